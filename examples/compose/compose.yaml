@@ -1,4 +1,4 @@
-# Three services: `steer compose up` in this folder, then open the address that it prints with /cgi-bin/page.
+# Three services: `steer compose up` in this folder, then open the address that it prints.
 services:
   web:
     build: web

@@ -9,12 +9,12 @@ import pytest
 from tests.e2e.raised import Lab, eventually
 
 FILE = ("compose", "-f", "examples/compose/compose.yaml", "-p", "visits")
-ASKED = ("exec", "-T", "web", "wget", "-q", "-O", "-", "http://localhost:8000/cgi-bin/page")
+ASKED = ("exec", "-T", "web", "wget", "-q", "-O", "-", "http://localhost:8000/")
 
 
 def answer() -> bytes:
     """What this machine's browser would show."""
-    with suppress(OSError), urllib.request.urlopen("http://127.0.0.1:8088/cgi-bin/page", timeout=5) as page:
+    with suppress(OSError), urllib.request.urlopen("http://127.0.0.1:8088/", timeout=5) as page:
         return page.read()
     return b""
 
