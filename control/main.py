@@ -33,6 +33,7 @@ from control.member.clock import SteadyClock
 from control.store.encryption import DEFAULT_RESOURCES
 from steersman import logs
 from steersman.clock import SystemClock, SystemEntropy
+from steersman.limits import allow_all_open_files
 from steersman.version import KUBERNETES_VERSION, VERSION
 
 log = logging.getLogger("control.main")
@@ -43,6 +44,8 @@ M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8
 # How many new containers make a round of the cycle collector. With Python's 700 it took a tenth of a batch's time:
 # nearly nothing here lives in cycles. A round over so many takes under a ms.
 GC_THRESHOLD = (10_000, 20, 10)
+# How long the event loop waits, after each system call, for a thread that computes (a snapshot, a long table). Python's 5 ms add up to an election.
+SWITCH_S = 0.001
 MALLOC = ((M_ARENA_MAX, 2), (M_TRIM_THRESHOLD, 64 << 20), (M_MMAP_THRESHOLD, 32 << 20))
 
 
@@ -227,14 +230,16 @@ def _oidc(flags: dict[str, Any]) -> OidcConfig | None:
 
 def _serve(config: MemberConfig) -> int:
     # Imported here, so that `pki` and `--help` answer at once.
-    import uvloop  # noqa: PLC0415
+    from steersman.eventloop import EventLoop  # noqa: PLC0415
 
+    allow_all_open_files()
+    sys.setswitchinterval(SWITCH_S)
     gc.disable()  # nothing that starting makes is garbage; `_run` turns it on
     libc = ctypes.CDLL(None)
     if hasattr(libc, "mallopt"):
         for option, value in MALLOC:
             libc.mallopt(option, value)
-    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+    with asyncio.Runner(loop_factory=EventLoop) as runner:
         return runner.run(_run(config))
 
 

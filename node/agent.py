@@ -20,7 +20,7 @@ import asyncio
 import logging
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -91,6 +91,7 @@ class AgentConfig:
     node_cgroup: str = "/"  # the control group that counts as the node; "/" is the whole machine
     metrics_interval_s: float = INTERVAL_S
     kubelet_dir: Path | None = None  # what drivers of volumes know as /var/lib/kubelet; None: a folder below `data_dir`
+    max_pods: int = MAX_PODS
 
 
 class Agent:
@@ -118,7 +119,7 @@ class Agent:
         self._runtime = runtime
         self._runtime_lost = -math.inf
         self._observer = observer or Observer(config.data_dir)
-        self._facts: HostFacts = self._observer.facts()
+        self._facts: HostFacts = replace(self._observer.facts(), max_pods=config.max_pods)
         self._checkpoint = Checkpoint(config.data_dir)
         self._files = ObjectFiles(config.data_dir, sleep)
         self.assignments.keep = self._files.changed
@@ -484,7 +485,7 @@ class Agent:
         return {
             "kind": "KubeletConfiguration",
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
-            "maxPods": MAX_PODS,
+            "maxPods": self.config.max_pods,
             "cgroupRoot": f"/{self.config.cgroup_parent.strip('/')}",
             "cgroupDriver": "cgroupfs",
             "clusterDNS": [self._cluster.dns_ip] if self._cluster.dns_ip else [],

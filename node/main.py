@@ -29,6 +29,7 @@ from node.etcfiles import ResolverConfig, parse_resolv_conf
 from node.isolation import keep_running
 from node.metrics import MetricsServer
 from node.metrics.sampler import INTERVAL_S
+from node.nodestatus import MAX_PODS
 from node.pods.checkpoint import NetworkRecord
 from node.runtime import standby
 from node.runtime.clusterimages import client_tls, member_addresses
@@ -234,6 +235,13 @@ def main() -> None:
     show_default=True,
     help="How what is sent to Services reaches their pods.",
 )
+@click.option(
+    "--max-pods",
+    type=click.IntRange(1),
+    default=MAX_PODS,
+    show_default=True,
+    help="How many pods the node takes; its range has addresses for 253.",
+)
 @click.option("--log-level", default="INFO", show_default=True)
 def run(
     *,
@@ -252,6 +260,7 @@ def run(
     metrics_interval: str,
     proxy_mode: str,
     kubelet_dir: Path,
+    max_pods: int,
     log_level: str,
 ) -> None:
     """Join the cluster and run the pods assigned to this node, until told to stop. Pods outlive the agent."""
@@ -269,14 +278,13 @@ def run(
         standby.start(data_dir)
         _share(kubelet_dir)
         podlogs.show(data_dir / LOGS)
-        # uvloop: about half the cost of the standard loop per message.
-        import uvloop  # noqa: PLC0415
+        from steersman.eventloop import EventLoop  # noqa: PLC0415
 
-        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        with asyncio.Runner(loop_factory=EventLoop) as runner:
             runner.run(
                 _run(
                     lambda resolver: AgentConfig(
-                        name, address, data_dir, resolver, cgroup_parent, node_cgroup, interval_s, kubelet_dir
+                        name, address, data_dir, resolver, cgroup_parent, node_cgroup, interval_s, kubelet_dir, max_pods
                     ),
                     members,
                     token,

@@ -36,6 +36,7 @@ class HostFacts:
     kernel: str
     os_image: str
     architecture: str
+    max_pods: int = MAX_PODS
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +103,7 @@ def capacity(facts: HostFacts) -> dict[str, str]:
         "cpu": str(facts.cpus),
         "memory": f"{facts.memory >> 10}Ki",
         "ephemeral-storage": f"{facts.disk >> 10}Ki",
-        "pods": str(MAX_PODS),
+        "pods": str(facts.max_pods),
     }
 
 
@@ -112,7 +113,7 @@ def allocatable(facts: HostFacts) -> dict[str, str]:
         "cpu": str(facts.cpus),
         "memory": f"{max(0, facts.memory - MEMORY_RESERVE) >> 10}Ki",
         "ephemeral-storage": quantity.render("ephemeral-storage", int(facts.disk * (1 - DISK_RESERVE))),
-        "pods": str(MAX_PODS),
+        "pods": str(facts.max_pods),
     }
 
 

@@ -9,7 +9,6 @@ All of them keep what they know below one directory, `state`.
 
 from __future__ import annotations
 
-import resource
 import shutil
 import ssl
 from collections.abc import AsyncIterator, Callable, Sequence
@@ -59,6 +58,7 @@ from node.runtime.sandboxes import Sandboxes
 from node.runtime.seccomp import SeccompProfiles
 from node.runtime.starts import ContainerStarter
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
+from steersman.limits import allow_all_open_files
 
 
 class ContainerdRuntime:
@@ -107,8 +107,7 @@ class ContainerdRuntime:
 
     async def start(self) -> None:
         # Three descriptors a container; the soft limit is often 1,024.
-        _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        allow_all_open_files()
         self._logs.start()
         self._garbage.free_waiting_shims()
         self._tasks.spawn(self._events.run(), "runtime events")

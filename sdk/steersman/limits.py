@@ -1,0 +1,9 @@
+"""What the kernel allows a process."""
+
+import resource
+
+
+def allow_all_open_files() -> None:
+    """Raise the limit on open files as far as it goes: the usual 1,024 are too few for a connection or pipe of everybody."""
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
