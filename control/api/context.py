@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from control import admission
 from control.admission import View, noderestriction
@@ -16,7 +16,9 @@ from control.identity import Caller
 from control.registry import REGISTRY, Context, Document, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
 from control.registry.kinds.core import NAMESPACES
+from control.store.index import Index
 from control.store.interface import Cause, KeyValue, Store
+from control.timeslice import TimeSlice
 from steersman.clock import Clock, Entropy
 from steersman.v1 import objects_pb2 as pb
 
@@ -26,6 +28,8 @@ if TYPE_CHECKING:
 
 GRANTING: Final = frozenset((certificates.GROUP, rbac.GROUP))  # groups with kinds that hand out rights
 PLACES: Final = 10_000  # namespaces remembered at once; beyond, all are forgotten, those that are gone among them
+
+INDEXED_AT_ONCE = 200  # objects: about 2 ms
 
 
 class DynamicAdmission(Protocol):
@@ -41,14 +45,6 @@ class DynamicAdmission(Protocol):
 
     async def validate(self, request: admission.Request, view: View, answers: dict[bytes, Any]) -> None:
         """Let them refuse `request.document` after it was validated. Raises ApiError."""
-        ...
-
-
-class Index(Protocol):
-    """What a store that keeps the state itself offers beside `Store`: which keys have a label, an owner, a node."""
-
-    def lookup(self, resource: str, index: Literal["label", "node", "phase", "uid"], value: str) -> Sequence[str]:
-        """Keys under a resource prefix as of the newest state, in key order."""
         ...
 
 
@@ -94,6 +90,13 @@ class ApiContext:
     def index(self) -> Index | None:
         """The store's indexes, if it has them."""
         return getattr(self.store, "index", None)
+
+    async def indexed(self, resource: Resource) -> Index | None:
+        """The same, once a lookup of a resource has little left to read: that is done here, in slices."""
+        index, turn = self.index, TimeSlice(self.clock)
+        while index is not None and index.catch_up(resource.prefix, INDEXED_AT_ONCE):
+            await turn.over()
+        return index
 
     @cached_property
     def _places(self) -> dict[str, tuple[KeyValue, Document]]:

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
-from typing import Any, Final, Literal
+from functools import lru_cache
+from typing import Any, Final
 
 import msgspec
 
 from control.registry import Resource, fields
+from control.store.index import IndexName
 from steersman import selectors
 from steersman.errors import bad_request
 
 NAME: Final = "metadata.name"
 NAMESPACE: Final = "metadata.namespace"
-# Field selectors that a store's index answers.
-INDEXED: Final[dict[str, Literal["node", "phase"]]] = {"spec.nodeName": "node", "status.phase": "phase"}
+# The fields that the store has an index of, by resource; the narrowest first.
+INDEXED: Final[dict[str, dict[str, IndexName]]] = {
+    "pods": {"status.podIP": "ip", "spec.nodeName": "node", "status.phase": "phase"},
+    "namespaces": {"status.phase": "phase"},
+    "events": {"involvedObject.uid": "involved"},
+}
 
 
 class _Metadata(msgspec.Struct, gc=False):
@@ -25,6 +31,8 @@ class _Labelled(msgspec.Struct, gc=False):
 
 
 _labelled = msgspec.json.Decoder(_Labelled)
+# Watchers with selectors of their own, one for each node say, all look at the same few documents.
+_document = lru_cache(maxsize=8)(msgspec.json.decode)
 
 
 class Selection:
@@ -63,20 +71,28 @@ class Selection:
             if not all(requirement.matches(place) for requirement in self._by_key):
                 return False
         if self._by_document:
-            document = msgspec.json.decode(value)
-            found: dict[str, Any] = fields.extract(self._resource, document)
+            found: dict[str, Any] = fields.extract(self._resource, _document(value))
             if not all(requirement.matches(found) for requirement in self._by_document):
                 return False
         return not self.labels or self.labels.matches(_labelled.decode(value).metadata.labels)
 
-    def index_term(self) -> tuple[Literal["label", "node", "phase"], str] | None:
-        """The index and value to look up, when an equality can be answered by the store's index: the narrowest
-        known.
-        """
+    @property
+    def has_one_requirement(self) -> bool:
+        return len(self.labels.requirements) + len(self.fields.requirements) == 1
+
+    def index_term(self) -> tuple[IndexName, str] | None:
+        """The index and value that answer one of the requirements, the narrowest known; None: no index does."""
+        if not self._resource.served_as_stored:
+            return None  # indexes know what is stored
+        if self.name:
+            return "name", self.name
         equal = self.fields.equalities()
-        for path, index in INDEXED.items():
-            if equal.get(path) and (index == "node" or self._resource.plural in ("pods", "namespaces")):
+        for path, index in INDEXED.get(self._resource.qualified, {}).items():
+            if equal.get(path):
                 return index, equal[path]
         for key, value in self.labels.equalities().items():
             return "label", f"{key}={value}"
+        for requirement in self.labels.requirements:
+            if requirement.operator == selectors.EXISTS:
+                return "label", requirement.key
         return None

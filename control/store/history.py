@@ -105,8 +105,17 @@ class History:
             CompactedError: that is before the oldest revision kept.
         """
         state = self._state
-        changes = [versions for versions in state.changes(state.compacted) if versions]
-        at = bisect_right(changes, int(when.timestamp() * 1000), key=lambda versions: versions[0].time)
-        if at == 0 and state.compacted:
+
+        def written(revision: int) -> tuple[int, int]:
+            """Time and revision of the last write up to a revision: on etcd, revisions may change nothing here."""
+            for one in range(revision, state.compacted, -1):
+                for versions in filter(None, state.changes(one - 1, 1)):
+                    return versions[0].time, one
+            return 0, 0
+
+        kept = range(state.compacted + 1, state.revision + 1)
+        before = bisect_right(kept, int(when.timestamp() * 1000), key=lambda revision: written(revision)[0])
+        _, found = written(state.compacted + before)
+        if not found and state.compacted:
             raise state.forgotten(state.compacted)
-        return changes[at - 1][0].kv.mod_revision if at else state.compacted
+        return found

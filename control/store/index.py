@@ -3,7 +3,7 @@
 Mechanism. A resource has indexes from its first lookup on; one that nobody looks up costs neither time nor memory,
 however often it is written. From then on a write only notes its key as *stale*, one set insertion, and the next lookup
 decodes the stale documents (a partial decode of the few members below, about 3 µs each), so ten writes between two
-lookups cost one decode. `refresh` lets an idle moment do that work in slices, for instance after a restart.
+lookups cost one decode. `refresh` lets an idle moment do that work in slices, `catch_up` a reader that is about to look.
 
 Invariant: `lookup` answers as of the state that `read` reads. Keys whose value is not a JSON document with metadata are
 in no index. The index only needs `read`, `keys`, `mark` and `reset`: a mirror of an external store, fed by a watch, can
@@ -13,6 +13,7 @@ Indexes (name: value):
     label   "app=web": one per label; and "app": has the label at all
     owner   uid of an owner reference
     uid     metadata.uid
+    name    metadata.name
     node    spec.nodeName (pods)
     phase   status.phase (pods, namespaces)
     ip      status.podIP (pods)
@@ -22,13 +23,15 @@ Indexes (name: value):
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import islice
 from typing import Literal, get_args
 
 import msgspec
 
 from control.store.interface import KeyValue
+from control.store.keys import SortedKeys
 
-IndexName = Literal["label", "owner", "uid", "node", "phase", "ip", "involved"]
+IndexName = Literal["label", "owner", "uid", "name", "node", "phase", "ip", "involved"]
 Term = tuple[str, str]  # index name, value
 
 
@@ -41,6 +44,7 @@ class _Owner(_Part):
 
 
 class _Metadata(_Part):
+    name: str = ""
     uid: str = ""
     labels: dict[str, str] | None = None
     owner_references: list[_Owner] | None = None
@@ -89,7 +93,7 @@ class _ResourceIndex:
     def __init__(self) -> None:
         self.stale: set[str] = set()
         self.terms: dict[str, tuple[Term, ...]] = {}  # by key, to find them again when it changes
-        self.keys: dict[Term, str | set[str]] = {}  # most terms (uids, addresses) have one key: no set for those
+        self.keys: dict[Term, str | SortedKeys] = {}  # most terms (uids, addresses) have one key: no set for those
 
 
 class Index:
@@ -118,22 +122,36 @@ class Index:
         resource_index.stale.update(self._keys(resource))
         return resource_index
 
-    def lookup(self, resource: str, index: IndexName, value: str) -> list[str]:
-        """The keys under a resource prefix ("/core/pods/") that have `value` in `index`, in key order.
+    def lookup(self, prefix: str, index: IndexName, value: str, *, after: str = "", limit: int = 0) -> list[str]:
+        """The keys of a resource ("/core/pods/"), or of one of its namespaces, that have `value` in `index`, in key order.
+
+        Costs the keys that it answers: those behind `after`, at most `limit` (0: all).
 
         Raises:
             ValueError: there is no such index.
         """
         if index not in get_args(IndexName):
             raise ValueError(f"there is no index {index!r}: choose one of {', '.join(get_args(IndexName))}")
-        resource_index = self._resources.get(resource)
-        if resource_index is None:
-            resource_index = self._resources[resource] = self._unread(resource)
+        resource = resource_of(prefix)
+        resource_index = self._of(resource)
         self._freshen(resource, resource_index, len(resource_index.stale))
         found = resource_index.keys.get((index, value))
         if found is None:
             return []
-        return [found] if isinstance(found, str) else sorted(found)
+        if isinstance(found, str):
+            return [found] if found.startswith(prefix) and found > after else []
+        return list(islice(found.under(prefix, after), limit or None))
+
+    def catch_up(self, resource: str, limit: int) -> int:
+        """Bring up to `limit` stale keys of a resource into its indexes; answer how many stay stale."""
+        resource_index = self._of(resource)
+        self._freshen(resource, resource_index, limit)
+        return len(resource_index.stale)
+
+    def _of(self, resource: str) -> _ResourceIndex:
+        if resource not in self._resources:
+            self._resources[resource] = self._unread(resource)
+        return self._resources[resource]
 
     def refresh(self, limit: int) -> int:
         """Bring up to `limit` stale keys of resources that are looked up into their indexes; answer how many stay
@@ -169,6 +187,8 @@ def _terms(decoder: msgspec.json.Decoder[_Plain], value: bytes) -> tuple[Term, .
         return ()  # an allocation, a token: not a document
     metadata = document.metadata
     terms: list[Term] = []
+    if metadata.name:
+        terms.append(("name", metadata.name))
     if metadata.uid:
         terms.append(("uid", metadata.uid))
     for name, text in (metadata.labels or {}).items():
@@ -196,15 +216,15 @@ def _replace(resource_index: _ResourceIndex, key: str, terms: tuple[Term, ...]) 
         if isinstance(found, str):
             del keys[term]
         else:
-            found.remove(key)
+            found.discard(key)
             if len(found) == 1:
-                keys[term] = found.pop()
+                keys[term] = next(found.under(""))
     for term in set(terms).difference(before):
         others = keys.get(term)
         if others is None:
             keys[term] = key
         elif isinstance(others, str):
-            keys[term] = {others, key}
+            keys[term] = SortedKeys((others, key))
         else:
             others.add(key)
     if terms:

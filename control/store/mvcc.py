@@ -238,7 +238,7 @@ class Mvcc:
         if revision == self.revision:
             keys = self._live.under(prefix, after)
             kvs = [latest[key].kv for key in (islice(keys, limit + 1) if limit else keys)]
-            count = self._live.count(prefix)
+            count = self._live.count(prefix) if limit or after else len(kvs)
         else:
             found = self._past(prefix, after, revision)
             kvs = list(islice(found, limit + 1) if limit else found)

@@ -4,7 +4,7 @@ Mechanism. A watcher is a cursor on the history. While it is behind, it reads th
 step. When it has caught up it goes *live*: it is entered in a dictionary under the folder of its prefix, and each
 change is handed to the watchers found under the folders of the changed key (`/core/pods/default/web` has `/`,
 `/core/`, `/core/pods/`, `/core/pods/default/`). Watchers of other folders cost nothing, a thousand as little as one.
-Events are made once per change and shared.
+Events are made once per change and shared. A reader that has taken everything need not even be woken for the next: see `Watcher.forward`.
 
 Invariants: a watcher gets each event under its prefix after its start once, in order, revisions never split between
 batches; when it is given a batch of revision N it has got everything up to N.
@@ -17,6 +17,7 @@ reader costs no memory. Only when that history is forgotten does it end, with To
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Sequence
 
 from control.store.interface import CompactedError, Event, EventBatch, StoreError, TooSlowError
@@ -24,6 +25,7 @@ from control.store.mvcc import Mvcc, Version
 
 BUFFER_EVENTS = 4096  # per live watcher; a reader that lags more reads history instead, which holds the same values
 STEP_REVISIONS = 2000  # of history examined at a step while catching up: about 2 ms of the event loop
+FORWARDED_AT_ONCE = 100  # watchers in one turn of the event loop: each may cost a write to a socket
 
 
 class Watcher:
@@ -40,6 +42,7 @@ class Watcher:
         self._delivered = after  # the newest revision that the reader was told of
         self._buffer: list[Event] = []
         self._waiter: asyncio.Future[None] | None = None
+        self._forward: Callable[[Sequence[Event]], bool] | None = None
         self._wants_progress = False
         self._error: StoreError | None = None
         self._closed = False
@@ -86,6 +89,26 @@ class Watcher:
         self._delivered = events[-1].revision
         return events
 
+    def forward(self, take: Callable[[Sequence[Event]], bool]) -> None:
+        """Give events that come while the reader waits to `take` instead. What that declines (False) the reader gets."""
+        self._forward = take
+
+    def flush(self) -> None:
+        """Forward what was offered, or else wake the reader for it."""
+        events = self._buffer
+        if self._forward is None or not events or self._waiter is None or self._waiter.done():
+            return  # the reader looks before it waits again
+        try:
+            if self._hub.check is not None:
+                self._hub.check(events)
+            taken = self._forward(events)
+        except Exception:
+            taken = False  # the reader meets the same error, and no other watcher does
+        if taken:
+            self._buffer = []  # how far it has come the reader learns by `progress`
+        else:
+            self.wake()
+
     async def aclose(self) -> None:
         """End the watch; whoever waits for its next batch sees the end."""
         self._end(None)
@@ -128,7 +151,10 @@ class Watcher:
         if found.revision <= self._position or not (self._exact or found.key.startswith(self._prefix)):
             return
         self._buffer.append(found)
-        self.wake()
+        if self._forward is None:
+            self.wake()
+        elif len(self._buffer) == 1:
+            self._hub.flush_soon(self)
 
     def settle(self) -> None:
         """After whole revisions were offered: go back to history when the buffer is too long."""
@@ -182,6 +208,7 @@ class WatchHub:
         self.published = state.revision  # live watchers were offered everything up to it
         self._folders: dict[str, dict[Watcher, None]] = {}  # live watchers, in the order they came
         self._count = 0
+        self._unflushed: deque[Watcher] = deque()
         self._closed: StoreError | None = None
         self.check: Callable[[Sequence[Event]], None] | None = None  # may refuse what is to be delivered, by StoreError
 
@@ -215,6 +242,18 @@ class WatchHub:
                         touched.update(watchers)
         for watcher in touched:
             watcher.settle()
+
+    def flush_soon(self, watcher: Watcher) -> None:
+        """Flush a watcher when all was offered that is applied in this turn of the event loop."""
+        if not self._unflushed:
+            asyncio.get_running_loop().call_soon(self._flush)
+        self._unflushed.append(watcher)
+
+    def _flush(self) -> None:
+        for _ in range(min(FORWARDED_AT_ONCE, len(self._unflushed))):
+            self._unflushed.popleft().flush()
+        if self._unflushed:
+            asyncio.get_running_loop().call_soon(self._flush)
 
     def progress(self) -> None:
         """Tell every live watcher that waits how far it is: an empty batch, if the revision is news to it."""

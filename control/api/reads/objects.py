@@ -28,6 +28,7 @@ from control.identity import Caller
 from control.insight.point_in_time import PointInTime
 from control.registry import Resource
 from control.store.interface import CompactedError, FutureRevisionError, KeyValue, StoreError
+from control.timeslice import TimeSlice
 from steersman.errors import ApiError, bad_request, expired, not_found
 from steersman.v1 import objects_pb2 as pb
 
@@ -38,6 +39,9 @@ if TYPE_CHECKING:
 # whoever may use those may not therefore read the whole object.
 SHOWN = frozenset(("status", "scale", "ephemeralcontainers", "resize", "approval"))
 PAGE = 1_000  # objects read from the store at once: a few milliseconds, after which others get their turn
+WATCH_PAGE = 100  # of the state with which a watch begins: a cache and its subscribers need some 20 ms for so many pods
+# Lists of more objects are made beside the event loop: those that are encoded anew (kubectl asks for tables of 500), and the others.
+ENCODED, JOINED = 500, 5_000
 
 Page = tuple[Sequence[KeyValue], bool, int]  # objects, whether more follow, how many there are in all (0: not counted)
 
@@ -137,13 +141,20 @@ class ObjectReader:
         response = pb.ListResponse(
             revision=found.revision, continue_token=found.continue_token, remaining=found.remaining
         )
-        if request.as_table:
-            values = [kv.value for kv in found.kvs]
-            response.table = self.table(
-                resource, values, revision=found.revision, following=response, moment=found.moment
-            )
+        values = [kv.value for kv in found.kvs]
+
+        def fill() -> None:
+            if request.as_table:
+                response.table = self.table(
+                    resource, values, revision=found.revision, following=response, moment=found.moment
+                )
+            else:
+                response.items = array_of(values)
+
+        if len(values) > (ENCODED if request.as_table else JOINED):
+            await asyncio.to_thread(fill)
         else:
-            response.items = array_of([kv.value for kv in found.kvs])
+            fill()
         return response, found.kvs
 
     async def collect(
@@ -175,6 +186,8 @@ class ObjectReader:
         if token is not None and now - begun > paging.LIFE_S:
             raise _too_old(token, f"the list was begun {now - begun} s ago")
         try:
+            if token is None and moment is None:
+                await self.prepare_index(resource, prefix, selection)
             shown, after = await self._list_start(token, prefix, moment, stale_ok=stale_ok)
             kvs, more, left = await self._collect(resource, prefix, selection, shown, after, limit)
             if more and token is not None:
@@ -269,16 +282,22 @@ class ObjectReader:
         self, resource: Resource, prefix: str, selection: Selection, revision: int
     ) -> AsyncIterator[Sequence[KeyValue]]:
         """All matching objects at a revision, page by page: for watches that begin with the present state."""
-        after = ""
+        after, turn = "", TimeSlice(self._context.clock)
         while True:
             kvs, more, _ = await self._collect(resource, prefix, selection, revision, after, PAGE)
-            yield kvs
+            for start in range(0, len(kvs), WATCH_PAGE):
+                yield kvs[start : start + WATCH_PAGE]
+                # Inside a member nothing else lets others have their turn here, and a new leader whose caches read 100,000
+                # objects in one go would be silent for so long that the others elect another.
+                await turn.over()
             if not more:
                 return
             after = kvs[-1].key
-            # Inside a member nothing else lets others have their turn here, and a new leader whose caches read 100,000
-            # objects in one go would be silent for so long that the others elect another.
-            await asyncio.sleep(0)
+
+    async def prepare_index(self, resource: Resource, prefix: str, selection: Selection) -> None:
+        """Before the revision of a list is chosen: an index answers for the newest alone, and to make one takes a while."""
+        if selection and selection.index_term() is not None and not _names_one_key(resource, prefix, selection):
+            await self._context.indexed(resource)
 
     async def reached(self, revision: int) -> None:
         """Let a member that lags behind catch up with a revision that its client saw elsewhere. Raises StoreError."""
@@ -328,28 +347,39 @@ class ObjectReader:
             # `count` is of the whole prefix: the first page knows what is left, and the token tells it to later ones.
             left = found.count - len(found.kvs) if not after else 0
             return await conversion.states(resource, found.kvs), found.more, left if found.more else 0
-        if selection.name and (resource.namespaced is False or prefix != resource.prefix):
+        if _names_one_key(resource, prefix, selection):
             key = prefix + selection.name
             kv = await store.get(key, revision) if key > after else None
             kvs = await conversion.states(resource, (kv,)) if kv is not None else ()
             return [kv for kv in kvs if selection.matches(key, kv.value)], False, 0
-        candidates = await self._candidates(resource, prefix, selection, revision, after)
-        if candidates is not None:
-            states = await conversion.states(resource, candidates)
-            chosen = [kv for kv in states if selection.matches(kv.key, kv.value)]
-            return (chosen[:limit], True, 0) if limit and len(chosen) > limit else (chosen, False, 0)
         matching: builtins.list[KeyValue] = []
+        turn = TimeSlice(self._context.clock)
+        size = min(limit + 1, PAGE) if limit else PAGE  # one more than is asked for tells whether more follow
         while True:
-            found = await store.range(prefix, revision=revision, limit=PAGE, after=after)
-            for kv in await conversion.states(resource, found.kvs):
-                if selection.matches(kv.key, kv.value):
-                    if limit and len(matching) == limit:
-                        return matching, True, 0
-                    matching.append(kv)
-            if not found.more:
+            chosen, after = await self._select(resource, prefix, selection, revision, after, size)
+            matching += chosen
+            if limit and len(matching) > limit:
+                return matching[:limit], True, 0
+            if not after:
                 return matching, False, 0
-            after = found.kvs[-1].key
-            await asyncio.sleep(0)
+            size = PAGE
+            await turn.over()
+
+    async def _select(
+        self, resource: Resource, prefix: str, selection: Selection, revision: int, after: str, size: int
+    ) -> tuple[Sequence[KeyValue], str]:
+        """Those that match of the next `size` candidates, and the key after which to go on; empty: there are no more."""
+        store, index, term = self._context.store, self._context.index, selection.index_term()
+        kvs: Sequence[KeyValue]
+        if index is not None and term is not None and revision == store.revision:
+            keys = index.lookup(prefix, *term, after=after, limit=size)
+            kvs, last = [kv for kv in map(store.peek, keys) if kv is not None], keys[-1] if len(keys) == size else ""
+            if selection.has_one_requirement:
+                return kvs, last
+        else:
+            found = await store.range(prefix, revision=revision, limit=size, after=after)
+            kvs, last = await conversion.states(resource, found.kvs), found.kvs[-1].key if found.more else ""
+        return [kv for kv in kvs if selection.matches(kv.key, kv.value)], last
 
     async def _collect_all(self, resource: Resource, prefix: str, revision: int, after: str, limit: int) -> Page:
         collected: builtins.list[KeyValue] = []
@@ -373,17 +403,9 @@ class ObjectReader:
             after = found.kvs[-1].key
             await asyncio.sleep(0)
 
-    async def _candidates(
-        self, resource: Resource, prefix: str, selection: Selection, revision: int, after: str
-    ) -> Sequence[KeyValue] | None:
-        """What an index says may match, or None when no index can tell: it knows the newest state only."""
-        store, index, term = self._context.store, self._context.index, selection.index_term()
-        if index is None or term is None or revision != store.revision or not resource.served_as_stored:
-            return None  # of what is converted, the index knows only what is stored
-        keys = [key for key in index.lookup(resource.prefix, *term) if key.startswith(prefix) and key > after]
-        # A store with indexes answers from memory, without giving way; the check holds should one ever not.
-        found = [await store.get(key, revision) for key in keys]
-        return [kv for kv in found if kv is not None] if store.revision == revision else None
+
+def _names_one_key(resource: Resource, prefix: str, selection: Selection) -> bool:
+    return bool(selection.name) and (not resource.namespaced or prefix != resource.prefix)
 
 
 def _kind_info(resource: Resource) -> pb.KindInfo:

@@ -13,7 +13,7 @@ history again; only when that is forgotten too the watch ends with Expired.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import aclosing
 from typing import Any, NamedTuple
 
@@ -104,6 +104,8 @@ class WatchReader:
         context.require(caller, "watch", resource, namespace, selection.name, selection=selection)
         prefix = resource.namespace_prefix(namespace)
         try:
+            if initial:
+                await self._reads.prepare_index(resource, prefix, selection)
             revision = await self._start(after, initial=initial)
             # The store's watch begins before the state is read, so that nothing in between can be forgotten.
             changes: Any = context.store.watch(prefix, revision)
@@ -178,6 +180,10 @@ class WatchStream:
                 yield Batch(changes_of(batch, self._selection), batch.revision)
         except StoreError as error:
             raise from_store(error) from None
+
+    def forward(self, take: Callable[[Sequence[Event]], bool]) -> None:
+        """See `Watcher.forward`: the store's own events, neither converted nor selected."""
+        self._changes.forward(take)
 
     async def aclose(self) -> None:
         """End it."""

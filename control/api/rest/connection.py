@@ -34,6 +34,7 @@ HEADERS_LIMIT: Final = 256
 PIECE: Final = 64 << 10  # bytes of an ordinary request, and of requests that may wait for their turn
 SLOW_S: Final = 1.0  # for all pieces of an ordinary request to come
 JOINED: Final = 16 << 10  # bytes: shorter bodies are copied behind their headers and leave in one piece
+ENCRYPTED: Final = 256 << 10  # bytes of a long body in one turn of the event loop
 METHODS: Final = frozenset((b"GET", b"POST", b"PUT", b"PATCH", b"DELETE"))
 BODILESS: Final = frozenset((204, 304))
 
@@ -225,7 +226,15 @@ class Connection(asyncio.Protocol):
         assert isinstance(answer, Response)  # all others need the request's stream
         if answer.packs:
             await answer.pack()
-        _write(self.transport, answer, int(self._loop.time()))
+        head, body = _head(answer, int(self._loop.time())), answer.body
+        if len(body) <= JOINED:
+            self.transport.write(head + body)
+        else:
+            whole = memoryview(body)
+            self.transport.writelines((head, whole[:ENCRYPTED]))
+            for start in range(ENCRYPTED, len(body), ENCRYPTED):
+                await (self._drained or asyncio.sleep(0))
+                self.transport.write(whole[start : start + ENCRYPTED])
         if self._drained is not None:
             await self._drained
 
@@ -263,16 +272,12 @@ def _date(_second: int) -> str:
     return formatdate(usegmt=True)
 
 
-def _write(transport: asyncio.Transport, answer: Response, second: int) -> None:
-    """Send an answer; `second`: of the loop's clock."""
+def _head(answer: Response, second: int) -> bytes:
+    """What goes before the body; `second`: of the loop's clock."""
     body, headers = answer.body, answer.headers
     lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
     if lines.count("\n") != len(headers) or lines.count("\r") != len(headers):
         raise ValueError(f"a header with a line break in it: {lines!r}")
     line = _LINES.get(answer.status) or f"HTTP/1.1 {answer.status} \r\n"  # webhooks refuse with codes of their own
     length = "" if answer.status in BODILESS else f"Content-Length: {len(body)}\r\n"
-    head = f"{line}{lines}{length}Date: {_date(second)}\r\n\r\n".encode()
-    if len(body) <= JOINED:
-        transport.write(head + body)
-    else:
-        transport.writelines((head, body))
+    return f"{line}{lines}{length}Date: {_date(second)}\r\n\r\n".encode()

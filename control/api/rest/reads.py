@@ -11,17 +11,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 
 from control import registry
 from control.api.errors import from_store
 from control.api.handlers import Handlers
-from control.api.reads.objects import Listing
+from control.api.reads.objects import ENCODED, JOINED, Listing
 from control.api.requestinfo import Target
 from control.api.rest import responses
-from control.api.rest.negotiation import METADATA, PROTOBUF_TYPE, TABLE, WHOLE, Representation
+from control.api.rest.negotiation import JSON_TYPE, METADATA, TABLE, WHOLE, Representation
 from control.api.rest.query import EXACT, ListOptions, Query, list_options
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
@@ -30,9 +30,6 @@ from control.registry import Resource
 from control.store.interface import StoreError
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
-
-# Objects, 20 ms of work: longer tables, and lists in protobuf, are made beside the event loop (kubectl asks for 500).
-ASIDE: Final = 500
 
 
 class _Object(msgspec.Struct, gc=False):
@@ -86,13 +83,13 @@ class ReadHandlers:
         else:
             listing = await self._collect(target, options, selection)
             values = [kv.value for kv in listing.kvs]
-        if representation.kind is TABLE and len(values) > ASIDE:
-            body = await asyncio.to_thread(self.represent_list, resource, listing, values, representation, query)
-        else:
+
+        def response() -> Response:
             body = self.represent_list(resource, listing, values, representation, query)
-        if representation.media == PROTOBUF_TYPE and len(values) > ASIDE:
-            return await asyncio.to_thread(responses.of_bytes, request, query, body, representation)
-        return responses.of_bytes(request, query, body, representation)
+            return responses.of_bytes(request, query, body, representation)
+
+        joined_only = representation.kind is WHOLE and representation.media == JSON_TYPE
+        return await asyncio.to_thread(response) if len(values) > (JOINED if joined_only else ENCODED) else response()
 
     async def _collect(self, target: Target, options: ListOptions, selection: Selection) -> Listing:
         revision = options.revision or 0

@@ -8,15 +8,18 @@ comes before the first event is the answer's status; a later one is an ERROR eve
 A slow client is waited for: while its connection takes no bytes nothing is read from the store for it. The store
 remembers for it up to its bound; then the watch ends with an ERROR event 410, and the client lists again. One that
 takes nothing for a long while is cut off.
+
+Watchers that ask for the same and have taken everything are sent the same bytes, straight to their connections (`SharedChunks`).
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import aclosing
 from functools import partial as bound
-from typing import Final
+from typing import Any, Final
+from weakref import WeakValueDictionary
 
 import msgspec
 from aiohttp import HttpVersion11, web
@@ -24,7 +27,7 @@ from aiohttp import HttpVersion11, web
 from control import metrics
 from control.api.handlers import Handlers
 from control.api.reads.objects import Listing
-from control.api.reads.watches import ADDED, DELETED, MODIFIED, Batch, Change, WatchStream
+from control.api.reads.watches import ADDED, DELETED, MODIFIED, Batch, Change, WatchStream, changes_of
 from control.api.requestinfo import Target
 from control.api.rest import negotiation, protobuf, responses
 from control.api.rest.negotiation import JSON_TYPE, PROTOBUF_TYPE, Representation
@@ -33,6 +36,8 @@ from control.api.rest.reads import ReadHandlers, included, partial, selection_of
 from control.api.rest.request import Request
 from control.api.rest.responses import CACHE_CONTROL
 from control.api.rest.streams.connections import accept_websocket, subprotocols, wants, while_open
+from control.api.selection import Selection
+from control.store.interface import Event, EventBatch
 from steersman.clock import Entropy
 from steersman.errors import ApiError
 
@@ -52,6 +57,7 @@ class WatchHandlers:
         self._handlers = handlers
         self._reads = reads
         self._entropy = entropy
+        self._shared = WeakValueDictionary[tuple[object, ...], SharedChunks]()  # by what is asked for
 
     async def watch(
         self, request: Request, target: Target, query: Query, representation: Representation
@@ -80,7 +86,13 @@ class WatchHandlers:
                 encoder = EventEncoder(target, representation, query, self._reads, options)
                 if messages:
                     return await self._in_messages(request.stream(), options, stream, encoder)
-                return await self._send(request.stream(), options, stream, encoder, target.resource.deprecation)
+                resource, connection = target.resource, request.stream()
+                chunked = connection.transport is not None and connection.version >= HttpVersion11
+                if chunked and resource.served_as_stored and representation.kind is not negotiation.TABLE:
+                    asked = resource.prefix, target.namespace, selection.labels, selection.fields, representation
+                    shared = self._shared.setdefault(asked, SharedChunks(selection, encoder))
+                    stream.forward(bound(shared.send, connection.transport))
+                return await self._send(connection, options, stream, encoder, resource.deprecation)
         finally:
             metrics.STREAMS.labels("watch").dec()
 
@@ -162,6 +174,37 @@ async def _write(request: web.Request, response: web.StreamResponse, data: bytes
         if timer.expired():
             raise StalledError from None
         raise
+
+
+class SharedChunks:
+    """Events as chunks of HTTP, selected and encoded once for all watchers that ask for the same."""
+
+    def __init__(self, selection: Selection, encoder: EventEncoder) -> None:
+        self._selection = selection
+        self._encoder = encoder
+        self._revisions = 0, 0  # the first and the last in `_chunk`
+        self._chunk: bytes | None = None
+
+    def send(self, transport: Any, events: Sequence[Event]) -> bool:
+        """Send the events of whole revisions; False when that takes waiting, because they are many or the client is slow."""
+        revisions = events[0].revision, events[-1].revision
+        if revisions != self._revisions:
+            self._chunk, self._revisions = self._encoded(events), revisions
+        if self._chunk is None or transport.get_write_buffer_size() or transport.is_closing():
+            return False
+        if self._chunk:
+            transport.write(self._chunk)
+        return True
+
+    def _encoded(self, events: Sequence[Event]) -> bytes | None:
+        revision = events[-1].revision
+        changes = changes_of(EventBatch(tuple(events), revision), self._selection)
+        if not changes:
+            return b""
+        if sum(len(change.value) for change in changes) > CHUNK:
+            return None
+        data = b"".join(self._encoder.of(Batch(changes, revision)))
+        return b"%x\r\n%b\r\n" % (len(data), data)
 
 
 class EventEncoder:

@@ -419,7 +419,7 @@ class Create(Change):
 
     async def _done_before(self, resource: Resource) -> KeyValue | None:
         """The object that an earlier try of this very request created under a generated name."""
-        index = self._context.index
+        index = await self._context.indexed(resource)
         for key in index.lookup(resource.prefix, "uid", self._caller.request_id) if index is not None else ():
             return await self._context.store.get(key)
         return None

@@ -102,7 +102,7 @@ class StateSource:
         if self._index is None or self.revision != self._newest():
             return None  # indexes know the newest state only
         prefix = resource.namespace_prefix(namespace)
-        return [key for key in self._index.lookup(resource.prefix, index, value) if key.startswith(prefix)]
+        return self._index.lookup(prefix, index, value)
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
         self._require("list", resource, namespace)

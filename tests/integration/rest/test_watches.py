@@ -165,3 +165,17 @@ async def test_a_client_that_goes_away_leaves_no_watch_behind(rest: Any, cluster
     async with rest.watch(f"{place}/configmaps?{NOW}"):
         await open_watches(1)
     await open_watches(0)
+
+
+async def test_watchers_side_by_side_get_each_what_it_asked_for(rest: Any, place: str) -> None:
+    path = f"{place}/configmaps"
+    async with (
+        rest.watch(f"{path}?{NOW}") as one,
+        rest.watch(f"{path}?{NOW}") as same,
+        rest.watch(f"{path}?{NOW}&fieldSelector=metadata.name%3Db") as other,
+    ):
+        await rest.made(path, config_map("a"))
+        await rest.made(path, config_map("b"))
+        for watch in (one, same):
+            assert [await watch.told(), await watch.told()] == [("ADDED", "a"), ("ADDED", "b")]
+        assert await other.told() == ("ADDED", "b")

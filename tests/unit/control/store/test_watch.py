@@ -218,3 +218,30 @@ def test_a_watch_delivers_every_event_once_in_order_in_whole_revisions(steps, pr
         asyncio.run(run())
     finally:
         module.BUFFER_EVENTS, module.STEP_REVISIONS = original, step
+
+
+async def test_what_is_forwarded_wakes_no_reader_and_overtakes_nothing() -> None:
+    bench, forwarded = Bench(), []
+
+    def take(events) -> bool:
+        if events[0].key == "/a/broken":
+            raise ValueError
+        if events[0].key == "/a/declined":
+            return False
+        forwarded.append([event.key for event in events])
+        return True
+
+    watch = bench.hub.watch("/a/", 0)
+    watch.forward(take)
+    reading = await begun(watch)
+    bench.write(put("/a/1"), put("/a/2"))
+    await asyncio.sleep(0)
+    bench.write(put("/a/declined"))
+    assert [event.key for event in (await reading).events] == ["/a/declined"]
+    bench.write(put("/a/while-the-reader-is-busy"))
+    await asyncio.sleep(0)
+    assert [event.key for event in (await anext(watch)).events] == ["/a/while-the-reader-is-busy"]
+    reading = await begun(watch)
+    bench.write(put("/a/broken"))
+    assert [event.key for event in (await reading).events] == ["/a/broken"]
+    assert forwarded == [["/a/1", "/a/2"]]

@@ -142,3 +142,28 @@ async def test_a_scale_has_a_table_of_its_own(api):
     table = msgspec.json.decode((await api.handlers.get(request, api.admin)).object.json)
     assert [column["name"] for column in table["columnDefinitions"]] == ["Name", "Desired", "Available", "Age"]
     assert table["rows"][0]["cells"][:3] == ["web", 3, 0]
+
+
+@pytest.mark.parametrize("asked", [{"labels": "app=web"}, {"labels": "app"}, {"fields": "metadata.name=p17"}])
+async def test_a_page_by_selector_reads_no_more_than_it_shows(api, monkeypatch, asked):
+    for number in range(20):
+        await api.pod(f"p{number}", app="web")
+    read, peek = [], api.store.peek
+    monkeypatch.setattr(api.store, "peek", lambda key: read.append(key) or peek(key))
+    monkeypatch.setattr(api.store, "range", None)
+    assert len(await api.client.list("pods", "", limit=1, **asked)) == 1
+    assert 1 <= len(read) <= 2
+
+
+@pytest.mark.parametrize("changing", [False, True])
+async def test_pages_by_selector_show_each_match_once(api, changing):
+    for number in range(10):
+        await api.pod(f"p{number}", app="web", third=str(number % 3))
+    request, names = pb.ListRequest(type=pb.Type(kind="Pod"), label_selector="app=web,third!=1", limit=2), []
+    while not names or request.continue_token:
+        page = await api.handlers.list(request, api.admin)
+        names += [pod["metadata"]["name"] for pod in msgspec.json.decode(page.items)]
+        request.continue_token = page.continue_token
+        if changing:
+            await api.pod(f"q{len(names)}", app="web")
+    assert names == ["p0", "p2", "p3", "p5", "p6", "p8", "p9"]
