@@ -15,6 +15,9 @@ import math
 WRITES_IN_TURN = 3  # candidate's vote, voter's vote, first entry
 FORGET = 0.9  # per sync: after some twenty quick ones a slow one is forgotten
 LONGEST = 10  # times the configured time-out: beyond, a disk is down rather than slow, and must not hold the others up
+# A large state counts as a slow disk: its leader has longer pauses, and a new one takes a minute to read it. From 85 MiB on this
+# stretches time-outs, by a second for each 170 MiB.
+STATE_BYTES_PER_S = 512 << 20
 
 
 class DiskLatency:

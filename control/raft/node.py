@@ -37,7 +37,7 @@ from prometheus_client import CollectorRegistry
 from control.raft import membership as changes
 from control.raft.barriers import Barriers
 from control.raft.core import Batch, Core, CoreConfig, ReadState, Role, StoredState
-from control.raft.disk_latency import DiskLatency
+from control.raft.disk_latency import STATE_BYTES_PER_S, DiskLatency
 from control.raft.disk_space import crowded, successor
 from control.raft.files import Closeable, File, Files, OsFiles
 from control.raft.interface import (
@@ -104,6 +104,7 @@ class RaftNode:
         self._members: Membership | None = None  # as last told to the transport
         self._applied = 0
         self._bytes_since_snapshot = 0
+        self._snapshot_length = 0  # of the last: a large state is written more rarely, so that a write costs the same
         self._snapshotting: asyncio.Task[None] | None = None
         self._snapshot_not_before = 0  # an applied index: after a failure, do not try again at once
         self._recovering: asyncio.Task[None] | None = None
@@ -516,7 +517,7 @@ class RaftNode:
 
     def _adapt(self, core: Core, save_seconds: float) -> None:
         """Let elections wait for a slow disk, or processor; see `disk_latency`."""
-        self._disk_latency.observe(save_seconds)
+        self._disk_latency.observe(max(save_seconds, self._snapshot_length / STATE_BYTES_PER_S))
         ticks = self._disk_latency.election_ticks(self.config.election_ticks, self.config.tick_s)
         if ticks != core.config.election_ticks:
             core.config = replace(core.config, election_ticks=ticks)
@@ -568,7 +569,7 @@ class RaftNode:
     def _maybe_snapshot(self, core: Core) -> None:
         due = (
             self._applied - core.snapshot.index >= self.config.snapshot_entries
-            or self._bytes_since_snapshot >= self.config.snapshot_bytes
+            or self._bytes_since_snapshot >= max(self.config.snapshot_bytes, self._snapshot_length // 2)
             or (self._wal.tight and self._bytes_since_snapshot >= self.config.segment_bytes // 2)
         )
         if not due or self._snapshotting is not None or self._applied < self._snapshot_not_before:
@@ -627,6 +628,7 @@ class RaftNode:
             self._unfit = False
             seconds = self._clock.monotonic() - started
             self.metrics.snapshots.labels("written").inc()
+            self._snapshot_length = length
             self.metrics.snapshot_bytes.set(length)
             self.metrics.snapshot_seconds.set(seconds)
             logger.info("wrote a snapshot %s", fields(index=meta.index, bytes=length, seconds=f"{seconds:.3f}"))

@@ -51,6 +51,7 @@ MESSAGE_OVERHEAD_BYTES = 64
 # Of the event loop, that a commit index waits for the entries that those who waited for it bring: under load they share
 # a message.
 WAITING_TURNS = 12
+WAITING_S = 0.01  # at most: heartbeats wait behind it, and the turns of a busy loop are long
 
 OPTIONS = [
     ("grpc.max_send_message_length", -1),  # batches are bounded by what the core sends
@@ -426,8 +427,7 @@ class Peer:
                     await self._wake.wait()
                     continue
                 if all(_can_wait(message) for message in self._queue):
-                    for _ in range(WAITING_TURNS):
-                        await asyncio.sleep(0)
+                    await _some_turns()
                 async with asyncio.timeout(WRITE_TIMEOUT_S):
                     await call.write(self._next_batch())
                 if not self.connected:
@@ -451,6 +451,15 @@ class Peer:
             problem=self._transport.own_problem,
             messages=messages,
         )
+
+
+async def _some_turns() -> None:
+    loop = asyncio.get_running_loop()
+    ends = loop.time() + WAITING_S
+    for _ in range(WAITING_TURNS):
+        await asyncio.sleep(0)
+        if loop.time() >= ends:
+            return
 
 
 def _reason(error: BaseException) -> str:

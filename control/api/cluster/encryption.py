@@ -37,6 +37,7 @@ log = logging.getLogger("control.encryption")
 
 # At the key file and for requests: a new key is in use a few seconds after the last member has it.
 LOOK_EVERY_S: Final = 3.0
+SCAN_SHARE = 0.01  # of the time, at most: a large disk is searched more rarely
 SCAN_EVERY_S: Final = 60.0  # through the data folder while several keys are held: reads all of it
 PURGES: Final = 3  # in a row; entries that were on their way during the first are gone with the second
 ROTATION: Final = "/bootstrap/encryption/rotation"
@@ -178,6 +179,7 @@ class KeyRotation:
     async def _scan(self) -> None:
         self._scanned = self._clock.monotonic()
         found = await self._search(self._report.keys)
+        self._scanned += max((self._clock.monotonic() - self._scanned) / SCAN_SHARE - SCAN_EVERY_S, 0.0)
         self._report = msgspec.structs.replace(self._report, on_disk=tuple(sorted(found)))
 
 
