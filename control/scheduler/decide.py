@@ -141,10 +141,14 @@ def passing(
 
 def rate(nodes: NodeTable, pod: PodInfo, profile: Profile, among: Mask) -> Scores:
     """The weighted sum of all scores, per row."""
-    total = np.zeros(nodes.size, np.float64)
+    total, alike = np.zeros(nodes.size, np.float64), 0.0
     for score in profile.scores:
-        total += score.weight * score.rate(pod, nodes, among)
-    return total
+        rated = score.weight * score.rate(pod, nodes, among)
+        if isinstance(rated, float):
+            alike += rated
+        else:
+            total += rated
+    return total + alike
 
 
 def explained(found: Sequence[tuple[Filter, Refusal, Mask]]) -> tuple[RefusalCount, ...]:

@@ -5,7 +5,7 @@ a node is not `alive` and is never chosen. Values of a label are numbered, so th
 comparison of an integer array; these columns are made when first asked for and dropped when nodes change.
 
 A placed pod is bound, or assumed to be: `place` with the same uid replaces what was known, so the watch event that
-confirms an assumption changes nothing. Counts of pods per node that match a selector or have an owner are made by
+confirms an assumption changes nothing. Counts of pods per node that match a selector are made by
 going through all pods once, then kept current.
 """
 
@@ -14,6 +14,7 @@ from __future__ import annotations
 import zlib
 from collections import Counter, OrderedDict
 from collections.abc import Iterable, Sequence
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -73,6 +74,8 @@ class NodeTable:
         self._free: list[int] = []
         self._codes: dict[str, tuple[Counts, list[str]]] = {}
         self._counters: OrderedDict[Group, Counts] = OrderedDict()
+        self._selectors: set[Group] = set()  # those of the counters that are not an owner's
+        self._owned: dict[str, dict[int, int]] = {}  # by owner: on which rows how many of its pods are
         self._taint_sets: tuple[Counts, list[tuple[Taint, ...]]] | None = None
 
     @property
@@ -83,7 +86,7 @@ class NodeTable:
     @property
     def count(self) -> int:
         """Nodes that exist."""
-        return int(self.alive.sum())
+        return int(np.count_nonzero(self.alive))
 
     @property
     def lowest_priority(self) -> int:
@@ -152,7 +155,7 @@ class NodeTable:
         return row
 
     def _grow(self) -> None:
-        more = self.size
+        more = max(FIRST_ROWS, self.size // 8)  # every decision pays for the rows that are empty
         self.allocatable = np.pad(self.allocatable, ((0, 0), (0, more)))
         self.used = np.pad(self.used, ((0, 0), (0, more)))
         self.nonzero_requested = np.pad(self.nonzero_requested, ((0, 0), (0, more)))
@@ -198,8 +201,7 @@ class NodeTable:
         for claim in pod.claims:
             self.claim_users.setdefault(f"{pod.namespace}/{claim.name}", {})[pod.uid] = row
         for term in pod.weighted_terms:
-            places = self.weighted_terms.setdefault(term, {})
-            places[row] = places.get(row, 0) + 1
+            _add(self.weighted_terms, term, row, 1)
 
     def remove(self, uid: str) -> bool:
         """Forget a pod; answers whether it was placed."""
@@ -214,12 +216,7 @@ class NodeTable:
         self._account(row, pod, -1)
         self.with_anti_affinity.pop(uid, None)
         for term in pod.weighted_terms:
-            places = self.weighted_terms[term]
-            places[row] -= 1
-            if not places[row]:
-                del places[row]
-            if not places:
-                del self.weighted_terms[term]
+            _add(self.weighted_terms, term, row, -1)
         for claim in pod.claims:
             users = self.claim_users[f"{pod.namespace}/{claim.name}"]
             users.pop(uid, None)
@@ -240,9 +237,12 @@ class NodeTable:
         self.nonzero_requested[1, row] += sign * pod.nonzero_memory
         if pod.deleting:
             return  # on its way out: it occupies the node but does not count for spreading
-        for group, counter in self._counters.items():
+        _add(self._owned, pod.owner, row, sign)
+        if pod.owner in self._counters:
+            self._counters[pod.owner][row] += sign
+        for group in self._selectors:
             if counts(group, pod):
-                counter[row] += sign
+                self._counters[group][row] += sign
 
     # --- columns ---
 
@@ -289,11 +289,16 @@ class NodeTable:
             self._counters.move_to_end(group)
             return counter
         counter = np.zeros(self.size, np.int32)
-        for row, pod in self.pods.values():
-            if not pod.deleting and counts(group, pod):
-                counter[row] += 1
+        if isinstance(group, str):
+            for row, number in self._owned.get(group, {}).items():
+                counter[row] = number
+        else:
+            self._selectors.add(group)
+            for row, pod in self.pods.values():
+                if not pod.deleting and counts(group, pod):
+                    counter[row] += 1
         if len(self._counters) >= COUNTERS_MAX:
-            self._counters.popitem(last=False)
+            self._selectors.discard(self._counters.popitem(last=False)[0])
         self._counters[group] = counter
         return counter
 
@@ -306,6 +311,16 @@ class NodeTable:
     def named(self, mask: Mask) -> Sequence[str]:
         """Names of the nodes in a mask."""
         return [self.names[row] for row in np.flatnonzero(mask)]
+
+
+def _add(numbers: dict[Any, dict[int, int]], key: object, row: int, step: int) -> None:
+    """Count on a row; what comes to nothing is not kept."""
+    rows = numbers.setdefault(key, {})
+    rows[row] = rows.get(row, 0) + step
+    if not rows[row]:
+        del rows[row]
+        if not rows:
+            del numbers[key]
 
 
 def counts(group: Group, pod: PodInfo) -> bool:

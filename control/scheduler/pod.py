@@ -31,6 +31,7 @@ class ClaimName:
 
 
 HostPort = tuple[str, str, int]  # protocol, address ("0.0.0.0": any), port
+NO_PORTS: frozenset[HostPort] = frozenset()  # one for nearly all pods
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,8 +56,7 @@ class Spread:
     selector: Selector
 
 
-@dataclass(frozen=True, slots=True)
-class PodInfo:
+class PodInfo(msgspec.Struct, frozen=True, gc=False):
     """Attributes:
     requests: integer amounts by resource (millicores, bytes, units), "pods" always 1.
     nonzero_cpu, nonzero_memory: the same with defaults for containers that request nothing, for scores.
@@ -132,7 +132,7 @@ def pod_info(pod: Pod) -> PodInfo:
         requests=requests,
         nonzero_cpu=cpu,
         nonzero_memory=memory,
-        ports=_host_ports(spec.containers),
+        ports=_host_ports(spec.containers) or NO_PORTS,
         node_selector=spec.node_selector,
         required_nodes=nodes.required_during_scheduling_ignored_during_execution if nodes is not None else None,
         preferred_nodes=nodes.preferred_during_scheduling_ignored_during_execution if nodes is not None else (),

@@ -28,7 +28,6 @@ class QueuedPod:
     since: float
     attempts: int = 0
     until: float = 0.0
-    unschedulable_since: float | None = None
     plugins: frozenset[str] = frozenset()
     number: int = 0  # in the order in which they came
 
@@ -45,6 +44,9 @@ class SchedulingQueue:
         self._requeue_on: Mapping[str, ClusterEvent] = {rule.name: rule.requeue_on for rule in filters}
         self._waiting: dict[str, QueuedPod] = {}
         self._active: set[str] = set()
+        self._order: list[tuple[int, int, str]] = []  # a heap of the active ones, and of some that were
+        # Since when, by the filters that refused them: an event concerns all of a group or none. The oldest come first.
+        self._unschedulable: dict[frozenset[str], dict[str, float]] = {}
         self._backoff: list[tuple[float, str]] = []
         self._came = 0
 
@@ -53,7 +55,7 @@ class SchedulingQueue:
 
     def lengths(self) -> dict[str, int]:
         """How many pods are active, backing off, unschedulable."""
-        asleep = sum(1 for one in self._waiting.values() if one.unschedulable_since is not None)
+        asleep = sum(map(len, self._unschedulable.values()))
         active = len(self._active)
         return {"active": active, "backoff": len(self._waiting) - active - asleep, "unschedulable": asleep}
 
@@ -65,8 +67,7 @@ class SchedulingQueue:
             self._waiting[pod.uid] = QueuedPod(pod, self._clock.monotonic(), number=self._came)
         else:
             known.pod = pod
-            known.unschedulable_since = None
-        self._active.add(pod.uid)
+        self.wake(pod.uid)
 
     def refresh(self, pod: PodInfo) -> None:
         """New facts that change nothing about where it fits."""
@@ -76,14 +77,20 @@ class SchedulingQueue:
 
     def wake(self, uid: str) -> None:
         """What a pod waited for is there: it is looked at without back-off."""
-        if uid in self._waiting:
-            self._waiting[uid].unschedulable_since = None
+        one = self._waiting.get(uid)
+        if one is None:
+            return
+        self._leave_unschedulable(one)
+        if uid not in self._active:
             self._active.add(uid)
+            heapq.heappush(self._order, (-one.pod.priority, one.number, uid))
 
     def remove(self, uid: str) -> None:
         """The pod is bound or gone."""
-        self._waiting.pop(uid, None)
-        self._active.discard(uid)
+        one = self._waiting.pop(uid, None)
+        if one is not None:
+            self._leave_unschedulable(one)
+            self._active.discard(uid)
 
     def pop(self, limit: int) -> list[QueuedPod]:
         """The pods to place now, the most important first. Each must be answered by `remove`, `refused` or `failed`."""
@@ -91,76 +98,75 @@ class SchedulingQueue:
         while self._backoff and self._backoff[0][0] <= now:
             until, uid = heapq.heappop(self._backoff)
             one = self._waiting.get(uid)
-            if one is not None and one.until == until and one.unschedulable_since is None:
-                self._active.add(uid)
-        order = sorted((self._waiting[uid] for uid in self._active), key=lambda w: (-w.pod.priority, w.number))
-        taken = order[:limit]
-        for one in taken:
-            self._active.discard(one.pod.uid)
-            one.attempts += 1
+            if one is not None and one.until == until and uid not in self._unschedulable.get(one.plugins, ()):
+                self.wake(uid)
+        taken: list[QueuedPod] = []
+        while self._order and len(taken) < limit:
+            _, _, uid = heapq.heappop(self._order)
+            if uid in self._active:
+                self._active.remove(uid)
+                self._waiting[uid].attempts += 1
+                taken.append(self._waiting[uid])
         return taken
 
     def refused(self, one: QueuedPod, plugins: frozenset[str]) -> None:
         """No node was found; sleep until one of these filters may change its mind."""
-        one.plugins = plugins
-        one.unschedulable_since = self._clock.monotonic()
-        one.until = one.unschedulable_since + _backoff(one.attempts)
+        if self._waiting.get(one.pod.uid) is not one:
+            return
+        self._leave_unschedulable(one)
+        now = self._clock.monotonic()
+        one.plugins, one.until = plugins, now + _backoff(one.attempts)
+        self._unschedulable.setdefault(plugins, {})[one.pod.uid] = now
 
     def failed(self, one: QueuedPod) -> None:
         """The binding was refused or not answered: try again after a back-off."""
-        if one.pod.uid not in self._waiting:
-            return
-        one.unschedulable_since = None
-        one.until = self._clock.monotonic() + _backoff(one.attempts)
-        heapq.heappush(self._backoff, (one.until, one.pod.uid))
+        if one.pod.uid in self._waiting:
+            one.until = self._clock.monotonic() + _backoff(one.attempts)
+            self._after_backoff(one)
 
     def requeue(self, event: ClusterEvent) -> int:
         """Something happened: look again at the pods that it may help; answers how many."""
-        now = self._clock.monotonic()
-        moved = 0
-        for uid, one in self._waiting.items():
-            if one.unschedulable_since is None or not self._concerns(one, event):
-                continue
-            self._requeue(uid, one, now)
-            moved += 1
-        return moved
-
-    def _concerns(self, one: QueuedPod, event: ClusterEvent) -> bool:
-        everything = ~ClusterEvent(0)  # refused before any filter ran: there were no nodes
-        return any(event & self._requeue_on.get(name, everything) for name in one.plugins) or not one.plugins
-
-    def _requeue(self, uid: str, one: QueuedPod, now: float) -> None:
-        one.unschedulable_since = None
-        if one.until <= now:
-            self._active.add(uid)
-        else:
-            heapq.heappush(self._backoff, (one.until, uid))
+        groups = (group for plugins, group in self._unschedulable.items() if self._concerns(plugins, event))
+        return self._requeue([uid for group in groups for uid in group])
 
     def requeue_stale(self) -> int:
         """Look again at pods that nothing happened for within UNSCHEDULABLE_MAX_S."""
-        now = self._clock.monotonic()
-        stale = [
-            (uid, one)
-            for uid, one in self._waiting.items()
-            if one.unschedulable_since is not None and now - one.unschedulable_since >= UNSCHEDULABLE_MAX_S
-        ]
-        for uid, one in stale:
-            self._requeue(uid, one, now)
-        return len(stale)
+        now, groups = self._clock.monotonic(), self._unschedulable.values()
+        return self._requeue(
+            [uid for group in groups for uid, since in group.items() if now - since >= UNSCHEDULABLE_MAX_S]
+        )
 
     def next_delay(self) -> float | None:
         """Seconds until a pod is due: 0.0 now, None never (but for changes)."""
         if self._active:
             return 0.0
-        now = self._clock.monotonic()
-        times = [
-            one.unschedulable_since + UNSCHEDULABLE_MAX_S
-            for one in self._waiting.values()
-            if one.unschedulable_since is not None
-        ]
+        times = [next(iter(group.values())) + UNSCHEDULABLE_MAX_S for group in self._unschedulable.values()]
         if self._backoff:
             times.append(self._backoff[0][0])
-        return max(min(times) - now, 0.0) if times else None
+        return max(min(times) - self._clock.monotonic(), 0.0) if times else None
+
+    def _concerns(self, plugins: frozenset[str], event: ClusterEvent) -> bool:
+        everything = ~ClusterEvent(0)  # refused before any filter ran: there were no nodes
+        return any(event & self._requeue_on.get(name, everything) for name in plugins) or not plugins
+
+    def _requeue(self, uids: list[str]) -> int:
+        for uid in uids:
+            self._after_backoff(self._waiting[uid])
+        return len(uids)
+
+    def _after_backoff(self, one: QueuedPod) -> None:
+        self._leave_unschedulable(one)
+        if one.until <= self._clock.monotonic():
+            self.wake(one.pod.uid)
+        else:
+            heapq.heappush(self._backoff, (one.until, one.pod.uid))
+
+    def _leave_unschedulable(self, one: QueuedPod) -> None:
+        group = self._unschedulable.get(one.plugins)
+        if group is not None:
+            group.pop(one.pod.uid, None)
+            if not group:
+                del self._unschedulable[one.plugins]
 
 
 def _backoff(attempts: int) -> float:

@@ -12,9 +12,10 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
+from msgspec.structs import replace
 from prometheus_client import Counter, Gauge, Histogram
 
 from control.events import Recorder
@@ -133,7 +134,7 @@ class Scheduler:
         self.offers = Offers(self.nodes, pods)  # for other schedulers
 
     def start(self) -> None:
-        """Subscribe to the caches; call it when they are synced."""
+        """Subscribe to the caches."""
         self.offers.start()
         self._node_cache.subscribe(self._node_changed)
         self._pod_cache.subscribe(self._pod_changed)

@@ -7,9 +7,9 @@ has a node, on the state just before it got it, as far as history reaches.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Final
 
+import msgspec
 import numpy as np
 
 from control.insight.why import claims
@@ -235,7 +235,7 @@ def _reason(view: View, pod: Pod, node: str) -> str:
     nodes = table(view)
     if node not in nodes.rows or "nodes" in view.hidden or "pods" in view.hidden:
         return ""
-    info = replace(pod_info(pod), node_name="")  # as it was before it had one
+    info = msgspec.structs.replace(pod_info(pod), node_name="")  # as it was before it had one
     left, lost = nodes.alive.copy(), []
     for rule in PROFILE.filters:
         for refusal in rule.refuse(info, nodes):

@@ -11,7 +11,7 @@ from control.scheduler.scores.least_allocated import fractions
 
 
 def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores:  # noqa: ARG001 - the form of a score
-    used = np.minimum(fractions(pod, nodes), 1.0)
+    used = fractions(pod, nodes)
     deviation: Scores = np.abs(used[0] - used[1]) / 2.0  # the standard deviation of two numbers
     return MAX_NODE_SCORE * (1.0 - deviation)
 

@@ -10,14 +10,14 @@ from control.scheduler.pod import PodInfo
 
 
 def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores:  # noqa: ARG001 - the form of a score
-    used: Scores = np.minimum(fractions(pod, nodes), 1.0).mean(axis=0)
-    return MAX_NODE_SCORE * (1.0 - used)
+    cpu, memory = fractions(pod, nodes)
+    return MAX_NODE_SCORE - (cpu + memory) * (MAX_NODE_SCORE / 2)
 
 
 def fractions(pod: PodInfo, nodes: NodeTable) -> Scores:
-    """Two rows, CPU and memory: the part of each node's allocatable that is in use with the pod on it."""
+    """Two rows, CPU and memory: the part of each node's allocatable that is in use with the pod on it, at most 1."""
     added = np.array([[pod.nonzero_cpu], [pod.nonzero_memory]], np.int64)
-    return (nodes.nonzero_requested + added) / np.maximum(nodes.allocatable[:2], 1)
+    return np.minimum((nodes.nonzero_requested + added) / np.maximum(nodes.allocatable[:2], 1), 1.0)
 
 
 SCORE = Score("NodeResourcesFit", rate, weight=1.0)

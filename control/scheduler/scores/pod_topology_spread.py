@@ -21,7 +21,7 @@ def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
     if not pod.owner:
         return MAX_NODE_SCORE
     counts = nodes.counted(pod.owner)
-    against: Scores = counts.astype(np.float64) * math.log(int(among.sum()) + 2)
+    against: Scores = counts.astype(np.float64) * math.log(np.count_nonzero(among) + 2)
     column, values = nodes.codes(ZONE)
     if values:
         per_zone = np.bincount(column[column >= 0], weights=counts[column >= 0], minlength=len(values))
