@@ -65,8 +65,11 @@ class Search:
         self._leader = ""  # by the word of a member
         self._next_dial = 0.0
 
-    async def next(self, members: Sequence[str]) -> tuple[str, grpc.aio.Channel]:
-        """The member to ask for a session, and the way to it: the one that is said to lead before all others."""
+    async def next(self, members: Sequence[str], connect_s: float = 0.0) -> tuple[str, grpc.aio.Channel]:
+        """The member to ask for a session, and the way to it: the one that is said to lead before all others.
+
+        `connect_s`: how long a connection is expected to take, where many agents dial at once.
+        """
         while True:
             now = self._clock.monotonic()
             for address in dict.fromkeys((self._leader, *members) if self._leader else members):
@@ -75,7 +78,7 @@ class Search:
                     if now < self._next_dial and address != self._leader:
                         continue
                     line = self._lines[address] = _Line(self._connect(address), now)
-                    self._next_dial = now + NEXT_S
+                    self._next_dial = now + max(NEXT_S, connect_s)
                 if now >= line.due and line.is_settled:
                     return address, line.channel
             await self._sleep(LOOK_S)
@@ -88,6 +91,8 @@ class Search:
         now, line = self._clock.monotonic(), self._lines[address]
         pause = max(line.pause, retry_after)
         line.due = now + pause * (0.5 + self._entropy.jitter() / 2)
+        if leader in self._lines:  # until that one may be asked again, this one would only name it again
+            line.due = max(line.due, self._lines[leader].due)
         line.pause = min(MAX_PAUSE_S, 2 * line.pause)
         self._next_dial = now
         self._leader = leader

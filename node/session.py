@@ -39,12 +39,10 @@ from steersman.v1 import node_pb2, node_pb2_grpc
 log = logging.getLogger(__name__)
 
 LEADER_KEY = "steersman-leader"
-LOOKS_PER_HEARTBEAT = 4  # how finely silence is noticed; each look costs a wake-up
+LATE_SHARE = 0.75  # of the time between two heartbeats: an agent that wakes so much too late was not listening
 SILENT_HEARTBEATS = 5.0  # unacknowledged ones after which a session is given up
 SILENT_SHARE = 0.625  # of the lease after which it is given up anyway: another must begin in the rest
-WELCOME_TIMEOUT_S = (
-    20.0  # a leader that everybody comes to at once needs some; a dead connection is noticed before (keepalive)
-)
+WELCOME_TIMEOUT_S = 15.0  # a leader that everybody comes to at once needs some
 
 
 class Lease:
@@ -148,6 +146,7 @@ class ControlPlane:
         self._sleep = sleep
         self._outbox: Outbox | None = None
         self._heard = -math.inf  # when the leader said anything last
+        self._period_s = 1.0  # between two heartbeats
         self._sequence = 0
 
     def send(self, message: node_pb2.AgentMessage) -> bool:
@@ -168,7 +167,7 @@ class ControlPlane:
         told: dict[str, str] = {}  # in this search, of each member: why there is no session with it
         try:
             while True:
-                target, channel = await self._search.next(self.members)
+                target, channel = await self.dial()
                 welcomed, leader, problem, retry_after = await self._session(target, channel)
                 if is_cancelled():  # which gRPC may tell as a call that failed
                     raise asyncio.CancelledError
@@ -180,9 +179,13 @@ class ControlPlane:
                     told = {}
                     await self._sleep(self._spread_s * self._entropy.jitter())
                 else:
-                    self._search.refused(target, leader, retry_after)
+                    self._search.refused(target, leader, max(retry_after, self._spread_s / 2))
         finally:
             await self._search.end()
+
+    async def dial(self) -> tuple[str, grpc.aio.Channel]:
+        """The member to ask next, and the way to it."""
+        return await self._search.next(self.members, self._spread_s / 10)
 
     async def _session(self, target: str, channel: grpc.aio.Channel) -> tuple[bool, str, str, float]:
         """One session. Answers whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how many seconds to wait."""
@@ -204,7 +207,7 @@ class ControlPlane:
                 return False, "", "the member ended the session without a word", 0.0
             welcome = first.welcome
             self.lease.lease_s, self.lease.everyone = welcome.lease_seconds, not welcome.fences_on_request
-            self._spread_s = welcome.reconnect_seconds
+            self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
             self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
             self.learn(welcome.members)
             await self._handler.welcomed(welcome)
@@ -213,7 +216,7 @@ class ControlPlane:
             self._metrics.session.set(1)
             self._metrics.sessions.inc()
             log.info("session with %s is up", target)
-            tasks.append(asyncio.create_task(self._heartbeats(outbox, welcome.heartbeat_seconds or 1.0)))
+            tasks.append(asyncio.create_task(self._heartbeats(outbox)))
             tasks.append(asyncio.create_task(self._read(call)))
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
@@ -241,23 +244,28 @@ class ControlPlane:
             if welcomed:
                 self._handler.disconnected()
 
-    async def _heartbeats(self, outbox: Outbox, period: float) -> None:
+    async def _heartbeats(self, outbox: Outbox) -> None:
         """Send heartbeats; TimeoutError when the leader says nothing for too long."""
-        began = due = looked = self._clock.monotonic()
+        began = due = wakes = self._clock.monotonic()
         while True:
-            now = self._clock.monotonic()
-            if now - looked > period:
+            now, period = self._clock.monotonic(), self._period_s
+            if now - wakes > LATE_SHARE * period:
                 began = now  # this agent did not get its turn: that is not the leader's silence
-            looked = now
-            silent = now - max(self._heard, began)  # a slow leader is no silent one
-            if silent > min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s):
-                raise TimeoutError(f"the leader said nothing for {silent:.1f} s")
-            if now >= due:
+            heard = max(self._heard, began)  # a slow leader is no silent one
+            given_up = heard + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
+            if now >= given_up:
+                raise TimeoutError(f"the leader said nothing for {now - heard:.1f} s")
+            if max(now, wakes) >= due:
                 due = now + period
                 self._sequence += 1
                 self.lease.sent(self._sequence, now)
                 outbox.put(node_pb2.AgentMessage(heartbeat=node_pb2.Heartbeat(sequence=self._sequence)), urgent=True)
-            await self._sleep(period / LOOKS_PER_HEARTBEAT)
+            wakes = min(due, given_up)
+            await self._sleep(wakes - now)
+
+    def unpack(self, packed: bytes) -> None:
+        """Take in what all nodes are told alike."""
+        self._handler.changes(node_pb2.Changes.FromString(zlib.decompress(packed)))
 
     async def _read(self, call: Any) -> None:
         while (message := await call.read()) is not grpc.aio.EOF:
@@ -265,6 +273,8 @@ class ControlPlane:
             match message.WhichOneof("message"):
                 case "heartbeat_ack":
                     self.learn(message.heartbeat_ack.members)
+                    self._period_s = message.heartbeat_ack.heartbeat_seconds or self._period_s
+                    self._spread_s = message.heartbeat_ack.reconnect_seconds or self._spread_s
                     sent = self.lease.confirm(message.heartbeat_ack.sequence)
                     if sent is not None:
                         self._metrics.heartbeat.observe(self._clock.monotonic() - sent)
@@ -272,8 +282,7 @@ class ControlPlane:
                 case "changes":
                     self._handler.changes(message.changes)
                 case "packed_changes":
-                    changes = zlib.decompress(message.packed_changes)
-                    self._handler.changes(node_pb2.Changes.FromString(changes))
+                    self.unpack(message.packed_changes)
                 case "status_ack":
                     self._handler.status_ack(message.status_ack)
                 case "close_stream":

@@ -23,14 +23,13 @@ from control.controllers.controller import Controller, ControllerContext, Enqueu
 from control.controllers.endpointslice import service_of
 from control.controllers.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
 from control.controllers.loadbalancer import addresses
-from control.controllers.nodelifecycle import Heartbeats
+from control.controllers.nodelifecycle import LEASE_S, REUNION_S, Heartbeats, heartbeat_period
 from control.events import reference
 from steersman.annotations import ANNOUNCED_BY
 from steersman.types import EndpointSlice, Node, Service
 
 NAME: Final = "announcer"
 SILENT_S: Final = 2.2  # two heartbeats of a second each were missed, and a little: with the take-over less than 3 s
-REUNION_S: Final = 0.01  # for each node, until a new leader can have heard from all of them
 EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node's label
 
 
@@ -42,6 +41,7 @@ class View:
     nodes: seconds since each node that could announce it was heard from.
     serving: for each Service with externalTrafficPolicy Local, the nodes with ready endpoints.
     deaf: no node at all is heard from.
+    silent_s: after how many seconds a node counts as gone; longer where heartbeats are rarer.
     """
 
     address: str
@@ -49,6 +49,7 @@ class View:
     nodes: Mapping[str, float]
     serving: tuple[frozenset[str], ...] = ()
     deaf: bool = False
+    silent_s: float = SILENT_S
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
@@ -62,7 +63,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
     if not chosen:
         plan.again(SILENT_S)
         return plan.result()
-    plan.again(max(SILENT_S - view.nodes.get(chosen, 0.0), 0.0) + 0.01)
+    plan.again(max(view.silent_s - view.nodes.get(chosen, 0.0), 0.0) + 0.01)
     for service in view.services:
         if service.metadata.annotations.get(ANNOUNCED_BY) == chosen:
             continue
@@ -79,7 +80,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
 
 def choose(view: View, present: str) -> str:
     """The node that announces an address; "" when none can, and then nothing changes."""
-    heard = {name for name, silence in view.nodes.items() if silence < SILENT_S}
+    heard = {name for name, silence in view.nodes.items() if silence < view.silent_s}
     able = heard.intersection(*view.serving)
     if present in able:
         return present
@@ -97,10 +98,12 @@ class Options:
     """Attributes:
     heartbeats: when each node was last heard from.
     pool: addresses outside of it are announced by others.
+    lease: the nodes', which bounds the time between their heartbeats.
     """
 
     heartbeats: Heartbeats
     pool: AddressPool
+    lease: float = LEASE_S
 
 
 class Announcer(Controller[str, View]):
@@ -115,6 +118,7 @@ class Announcer(Controller[str, View]):
         self._slices = context.cache(EndpointSlice, service=service_of)
         self._nodes = context.cache(Node)
         self._heartbeats, self._pool, self._clock = options.heartbeats, options.pool, context.clock
+        self._lease = options.lease
         self._began = self._clock.monotonic()
 
     def _announced(self, service: Service) -> tuple[str, ...]:
@@ -159,7 +163,8 @@ class Announcer(Controller[str, View]):
                 heard = self._heartbeats.last(node.name) or 0.0
                 silences[node.name] = max(now - (heard if heard >= self._began else listening_since), 0.0)
         serving = tuple(self._serving(one) for one in services if one.spec.external_traffic_policy == "Local")
-        return View(key, services, silences, serving, self._heartbeats.deaf)
+        silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease)
+        return View(key, services, silences, serving, self._heartbeats.deaf, silent_s)
 
     def _serving(self, service: Service) -> frozenset[str]:
         return frozenset(

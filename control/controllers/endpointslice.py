@@ -311,6 +311,7 @@ class EndpointSliceController(Controller[NamespacedName, View]):
     def __init__(self, context: ControllerContext) -> None:
         self._services = context.cache(Service)
         self._pods = context.cache(Pod)
+        self._pods.index_labels()
         self._slices = context.cache(EndpointSlice, service=service_of)
         self._nodes = context.cache(Node)
 
@@ -352,7 +353,8 @@ class EndpointSliceController(Controller[NamespacedName, View]):
         pods: list[Pod] = []
         if service.spec.selector:
             pods = self._pods.list(service.namespace, from_labels(service.spec.selector))
-        zones = {node.name: node.metadata.labels[ZONE_LABEL] for node in self._nodes.list() if _zoned(node)}
+        nodes = (self._nodes.get("", pod.spec.node_name) for pod in pods)
+        zones = {node.name: node.metadata.labels[ZONE_LABEL] for node in nodes if node is not None and _zoned(node)}
         slices = (
             one
             for one in self._slices.by_index("service", f"{service.namespace}/{service.name}")

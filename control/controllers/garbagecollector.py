@@ -71,7 +71,7 @@ class View:
     key, obj: the object looked at.
     owners: what is known of each of its owners, by uid.
     dependents: objects that name it as their owner; only filled while it is being deleted with a finalizer of ours.
-    has_dependents: whether it owns anything.
+    has_dependents: whether it owns anything; only filled while an owner waits for it.
     """
 
     key: Key
@@ -215,7 +215,7 @@ class GarbageCollector(Controller[Key, View]):
                 self._gone(one, old, enqueue)
                 return
             meta = new.metadata
-            if (old is None and meta.owner_references) or (
+            if (old is None and not self._owners_stay(new)) or (
                 old is not None and meta.owner_references != old.metadata.owner_references
             ):
                 enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
@@ -228,6 +228,11 @@ class GarbageCollector(Controller[Key, View]):
 
         one.cache.subscribe(changed)
         one.cache.on_gap(partial(self._look_at_all, enqueue))
+
+    def _owners_stay(self, obj: KubeObject) -> bool:
+        """Whether caches show all its owners, and none is going: their end will be seen, and nothing is to do before."""
+        owners = (self._cached(ref, obj.namespace) for ref in obj.metadata.owner_references)
+        return all(owner is not None and not owner[1].deleting for owner in owners)
 
     def _look_at_all(self, enqueue: Enqueue) -> None:
         """Owners may have gone unseen."""
@@ -300,7 +305,9 @@ class GarbageCollector(Controller[Key, View]):
         owners = {}
         for ref in obj.metadata.owner_references:
             owners[ref.uid] = await self._owner(ref, obj.namespace)
-        owns = any(one.cache.by_index("owners", obj.uid) for one in self._informers)
+        owns = Owner.WAITING in owners.values() and any(
+            one.cache.by_index("owners", obj.uid) for one in self._informers
+        )
         return View(key, obj, owners, (), owns)
 
     async def _owner(self, ref: OwnerReference, namespace: str) -> Owner:

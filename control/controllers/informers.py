@@ -117,11 +117,14 @@ class Informers:
             if not info.stored_as and {"list", "watch", "delete"} <= set(info.verbs)
         }
 
-    async def start(self, group: asyncio.TaskGroup) -> None:
-        """Fill the caches of all kinds, and keep them current."""
+    def add_others(self) -> None:
+        """Make the caches of the kinds that no controller asked for."""
         for kind, info in self._served.items():
             if kind not in self._informers:
                 self._add(info)
+
+    async def start(self, group: asyncio.TaskGroup) -> None:
+        """Fill the caches, and keep them current."""
         for informer in self:
             self._run(group, informer)
         for informer in self:
@@ -175,6 +178,7 @@ class Informers:
             indexes={"owners": _owners},
             skip=skip if view is None else None,
             entropy=self._entropy,
+            by_pages=True,
         )
         group = info.api_version.rpartition("/")[0]
         informer = Informer(kind, group, info.kind, info.plural, info.namespaced, cache)

@@ -158,7 +158,7 @@ class ControllerManager:
             self._profiles,
             self._extender,
         )
-        await self.informers.start(group)
+        self.informers.add_others()
         caches = self.caches
         for controller in controllers:
             recorder = self._recorder(controller.name)
@@ -166,6 +166,7 @@ class ControllerManager:
             self.runtimes.append(runtime)
             runtime.start()
         self.scheduler.start()
+        await self.informers.start(group)  # last: subscribers hear of what there is page by page, not of all at once
 
     def _controllers(self, context: ControllerContext) -> Iterator[Controller[Any, Any]]:
         for place in CONTROLLERS:

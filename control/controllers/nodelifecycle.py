@@ -1,7 +1,7 @@
 """Node life cycle: notice lost nodes, keep new pods off them, and have the pods that were there replaced.
 
 Heartbeats stay in the leader's memory and come here as the seconds since the last one. A node is silent when that is
-more than its lease plus a margin; a new leader, who has heard from nobody, counts from the start of its leadership, or
+more than its lease plus a margin; a new leader, who has heard from nobody, counts from the start of its leadership and a second for each hundred nodes, or
 from the node's creation if that is later.
 A silent node's Ready becomes Unknown, its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when
 they tolerate that no longer (DefaultTolerationSeconds of admission). Which of them are replaced, and when, stands in `tainteviction`.
@@ -53,6 +53,14 @@ CONDITION_TAINTS = {  # condition type -> taint when it is True
     "NetworkUnavailable": "node.kubernetes.io/network-unavailable",
 }
 OURS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
+REUNION_S = 0.01  # for each node, until a new leader can have heard from all of them
+HEARTBEATS_PER_S = 100.0  # that cost a leader little
+HEARTBEATS_PER_LEASE = 4  # at least, however large the cluster is
+
+
+def heartbeat_period(nodes: int, lease_s: float, shortest_s: float = 1.0) -> float:
+    """Seconds between two heartbeats of a node: the more nodes, the longer, as far as the lease allows."""
+    return max(shortest_s, min(nodes / HEARTBEATS_PER_S, lease_s / HEARTBEATS_PER_LEASE))
 
 
 class Heartbeats(Protocol):
@@ -339,7 +347,8 @@ class NodeLifecycle(Controller[str, View]):
             return View(key, None, pods, 0.0, self._lease, now - since, failure)
         self._missing.pop(key, None)
         heard = self._heartbeats.last(key)
-        silence = now - max(heard if heard is not None else self._began, self._began)
+        expected = self._began + math.floor(len(self._nodes) * REUNION_S)
+        silence = max(now - (heard if heard is not None and heard >= self._began else expected), 0.0)
         if heard is None:  # a node that someone wrote by hand has as long as any other to be heard from
             age = (self._clock.now() - parse_time(node.metadata.creation_timestamp)).total_seconds()
             silence = min(silence, max(age, 0.0))

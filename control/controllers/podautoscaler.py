@@ -258,7 +258,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             message = "the HPA target's scale is missing a selector"
             return replace(view, unclear=("SelectorRequired", "InvalidSelector", message))
         self._selectors[autoscaler.uid] = selector
-        pods = [pod for pod in self._pods.list(key[0]) if selector.matches(pod.metadata.labels)]
+        pods = self._pods.list(key[0], selector)
         if competitors := self._competitors(autoscaler, pods):
             names = ", ".join(sorted((autoscaler.name, *competitors)))
             message = f"pods by selector {scale.selector} are controlled by multiple HPAs: {names}"

@@ -8,6 +8,7 @@ No I/O, no tasks: the runtime asks what is due and how long to wait.
 from __future__ import annotations
 
 import heapq
+from collections import OrderedDict
 from collections.abc import Hashable
 from typing import Generic, TypeVar
 
@@ -24,7 +25,7 @@ class WorkQueue(Generic[Key]):
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
-        self._ready: dict[Key, int] = {}
+        self._ready = OrderedDict[Key, int]()
         self._later: dict[Key, float] = {}
         self._heap: list[tuple[float, int, Key]] = []
         self._causes: dict[Key, int] = {}
@@ -70,10 +71,7 @@ class WorkQueue(Generic[Key]):
             if self._later.get(key) == due:
                 del self._later[key]
                 self.add(key, self._causes.pop(key, 0))
-        taken = []
-        for key in list(self._ready)[:limit] if len(self._ready) > limit else list(self._ready):
-            taken.append((key, self._ready.pop(key)))
-        return taken
+        return [self._ready.popitem(last=False) for _ in range(min(limit, len(self._ready)))]
 
     def next_delay(self) -> float | None:
         """Seconds until a key is due: 0.0 now, None never."""

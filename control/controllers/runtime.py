@@ -97,7 +97,7 @@ class ControllerRuntime(Generic[Key, View]):
         self._retries = RETRIES.labels(self.name)
 
     def start(self) -> None:
-        """Subscribe to the caches; call it when they are synced."""
+        """Subscribe to the caches."""
         self._controller.watch(self.enqueue)
 
     def enqueue(self, key: Key, cause: int = 0, after: float = 0.0) -> None:

@@ -7,7 +7,7 @@ leaves it alone (a status that the agent itself reported, an image list of anoth
 
 from __future__ import annotations
 
-from typing import Any, ClassVar, Self
+from typing import ClassVar, Self
 
 import msgspec
 from msgspec import field
@@ -274,7 +274,7 @@ class PodDocument(Document, frozen=True):
             return cls(metadata=pod.metadata)  # no node needs it yet
         return cls(
             metadata=pod.metadata,
-            raw=raw,
+            raw=_without_managed_fields(raw),
             essence=_pod_essence(pod),
             node_name=pod.spec.node_name,
             config_maps=tuple(f"{pod.namespace}/{name}" for name in sorted(config_map_names(pod))),
@@ -285,13 +285,17 @@ class PodDocument(Document, frozen=True):
             peer=None if pod.spec.host_network or pod.finished else _peer(pod),
         )
 
-    def foreign_conditions(self) -> list[dict[str, Any]]:
-        """The conditions in its status that others than the agent write."""
-        status = _conditions.decode(self.raw).get("status") or {} if self.raw else {}
-        return [c for c in status.get("conditions") or () if c.get("type") not in AGENT_CONDITIONS]
+
+_members = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
-_conditions = msgspec.json.Decoder(dict[str, Any])
+def _without_managed_fields(raw: bytes) -> bytes:
+    """They are half of a pod, and no node reads them."""
+    document = _members.decode(raw)
+    metadata = _members.decode(document["metadata"])
+    if metadata.pop("managedFields", None) is None:
+        return raw
+    return msgspec.json.encode({**document, "metadata": metadata})
 
 
 def _peer(pod: Pod) -> PodPeer:

@@ -50,7 +50,7 @@ from control.gateway.shared import Mark, Part, SharedState, deleted, told
 from control.gateway.soonest import Soonest
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
-from steersman.cache import Cache
+from steersman.cache import Cache, Index
 from steersman.client import AsyncClient
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
@@ -79,6 +79,11 @@ KINDS: tuple[type[Document], ...] = (  # in the order in which they are sent
 RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
 NAMED: Final[dict[str, type[Document]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
+REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # what a pod names, by kind
+    "ConfigMap": lambda pod: pod.config_maps,
+    "Secret": lambda pod: pod.secrets,
+    "PersistentVolumeClaim": lambda pod: pod.claims,
+}
 # What all nodes are told costs a message to each. So in a cluster of many there is a pause after each telling, in which the next changes gather:
 # a tenth of a second with 100 nodes. Nodes that join can wait for longer, because the endpoints of their pods do not.
 FEW_NODES, PAUSE_S, NODES_PAUSE_S = 20, 0.001, 0.005
@@ -96,10 +101,9 @@ class Feeds:
             PodDocument,
             indexes={
                 "node": lambda pod: (pod.node_name,) if pod.node_name else (),
-                "ConfigMap": lambda pod: pod.config_maps,
-                "Secret": lambda pod: pod.secrets,
-                "PersistentVolumeClaim": lambda pod: pod.claims,
+                **REFERENCES,
             },
+            by_pages=True,
         )
         self.claims: Cache[ClaimDocument] = Cache(client, ClaimDocument)
         self.volumes: Cache[VolumeDocument] = Cache(
@@ -113,7 +117,7 @@ class Feeds:
         self.attachments: Cache[VolumeAttachmentDocument] = Cache(
             client, VolumeAttachmentDocument, indexes={"node": lambda attachment: (attachment.node_name,)}
         )
-        self.nodes: Cache[NodeDocument] = Cache(client, NodeDocument)
+        self.nodes: Cache[NodeDocument] = Cache(client, NodeDocument, by_pages=True)
         self._caches: dict[str, Cache[Any]] = {
             "Pod": self.pods,
             "Node": self.nodes,
@@ -123,7 +127,7 @@ class Feeds:
         }
         for kind in KINDS:
             if kind.KIND not in self._caches and kind.KIND not in (*NAMED, *PUBLISHED, PodPeerDocument.KIND):
-                self._caches[kind.KIND] = Cache(client, kind)
+                self._caches[kind.KIND] = Cache(client, kind, by_pages=True)
         self._followed = tuple(self._caches.values())
         self.published = {kind: Published() for kind in PUBLISHED}
         self._caches.update(self.published)  # type: ignore[arg-type] # it reads alike
@@ -172,6 +176,11 @@ class Feeds:
             return self._policies.peer(key)
         namespace, slash, name = key.rpartition("/")
         return self._caches[kind].get(namespace if slash else "", name)
+
+    def is_newest(self, pod: PodDocument) -> bool:
+        """Whether the store has no later state of a pod than the cache has."""
+        stored = self._store.peek(folder_of(PodDocument) + pod.key)
+        return stored is not None and stored.mod_revision == pod.metadata.revision
 
     def open(self, node: str, *, takes_packed: bool = False) -> Feed:
         """A feed for a new session of a node, which was told nothing yet."""
@@ -233,7 +242,7 @@ class Feeds:
         if kind == "VolumeAttachment":
             attachment = self.attachments.get("", key)
             return attachment is not None and attachment.node_name == node
-        if any(pod.node_name == node for pod in self.pods.by_index(kind, key)):
+        if any(key in REFERENCES[kind](pod) for pod in self.pods.by_index("node", node)):
             return True
         return kind == "Secret" and any(
             self.needed("PersistentVolume", volume.name, node) for volume in self.volumes.by_index("Secret", key)

@@ -19,6 +19,7 @@ from control.gateway.follower import Sleep
 from control.gateway.gatewayobjects import GatewayObjects, Lookup
 from control.gateway.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.gateway.shared import Mark
+from control.gateway.soonest import Soonest
 from control.ingress import ingresses, rules
 from control.ingress.gateway.statuses import Status
 from control.ingress.gateway.translation import Outcome, Translator, World
@@ -37,6 +38,7 @@ ACTOR: Final = "ingress-controller"
 GATHER_S: Final = 0.005  # changes that come together are one
 NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node with this label runs no proxy
 WRITES_MAX: Final = 200  # in one call
+NODE_PAUSE_S = 0.001  # for each node, in which changes of nodes gather: each look goes through all of them
 
 Found = list[tuple[Ingress, ingresses.Served]]
 Tables = Mapping[str, Iterable[rules.Rule]]
@@ -52,6 +54,7 @@ class Proxies:
         self._sleep = sleep
         self._events = EventRecorder(client, ACTOR, clock)
         self._changed = asyncio.Event()
+        self._nodes_changed = Soonest(self._changed.set)
         self._ingresses: Cache[Ingress] = Cache(client, Ingress)
         self._classes: Cache[IngressClass] = Cache(client, IngressClass)
         self._gateways = GatewayObjects(client, self._changed.set, sleep)
@@ -73,7 +76,7 @@ class Proxies:
         """There are many nodes, whose statuses change often and their addresses hardly ever."""
         before, after = ([(one.addresses, one.name) for one in _proxied(filter(None, [node]))] for node in (old, new))
         if before != after:
-            self._changed.set()
+            self._nodes_changed.at(asyncio.get_running_loop().time() + len(self._feeds.nodes) * NODE_PAUSE_S)
 
     def _may_matter(self, kind: str, key: str | None) -> None:
         """A Service, Secret, ConfigMap or Namespace changed."""

@@ -78,6 +78,7 @@ class StatusWriter:
         self._feeds = feeds
         self._sleep = sleep
         self._waiting: list[_Intent] = []
+        self._written: set[str] = set()  # the pods, by uid, whose status is in the present batch
         self._ready = asyncio.Event()
         self.drivers = NodeDrivers(client, feeds, sleep)
 
@@ -109,6 +110,7 @@ class StatusWriter:
             batch, self._waiting = self._waiting[:MAX_WRITES], self._waiting[MAX_WRITES:]
             if not self._waiting:
                 self._ready.clear()
+            self._written.clear()
             await self._write(batch)
 
     # --- one batch ---
@@ -196,13 +198,17 @@ class StatusWriter:
         return held
 
     def _pod(self, node: str, status: node_pb2.PodStatus) -> Callable[[], Write | None]:
-        def build() -> Write:
+        def build() -> Write | None:
             held = self._held(node, status)
             body: dict[str, Any] = msgspec.json.decode(held.raw)
             reported: dict[str, Any] = msgspec.json.decode(status.status_json)
-            foreign = held.foreign_conditions()
+            before = body.get("status") or {}
+            foreign = [c for c in before.get("conditions") or () if c.get("type") not in AGENT_CONDITIONS]
             own = [c for c in reported.get("conditions") or () if c.get("type") in AGENT_CONDITIONS]
             body["status"] = {**reported, "conditions": [*own, *foreign]}
+            if held.uid not in self._written and _same(body["status"], before) and self._feeds.is_newest(held):
+                return None  # a new leader is told of all pods again
+            self._written.add(held.uid)
             return pb.UpdateRequest(
                 object=pb.Object(json=msgspec.json.encode(body)),
                 subresource="status",
@@ -253,6 +259,20 @@ class StatusWriter:
 
     def _event(self, node: str, document: bytes) -> _EventWrite:
         return _EventWrite(self._client, node, document)
+
+
+def _same(reported: Any, stored: Any) -> bool:
+    """Whether two values are the same, but for members that are null or `{}` in the store because nobody said them."""
+    if reported == stored:
+        return True
+    if isinstance(reported, dict) and isinstance(stored, dict):
+        unsaid = (stored[name] for name in stored.keys() - reported.keys())
+        return all(value in (None, {}) for value in unsaid) and all(
+            _same(value, stored.get(name)) for name, value in reported.items()
+        )
+    if isinstance(reported, list) and isinstance(stored, list):
+        return len(reported) == len(stored) and all(map(_same, reported, stored))
+    return False
 
 
 def _repeat(intent: _Intent, problem: ApiError | None) -> bool:

@@ -19,6 +19,7 @@ import grpc.aio
 import msgspec
 
 from control.admission.noderestriction import RESTRICTED
+from control.controllers.nodelifecycle import heartbeat_period
 from control.gateway.documents import NodeDocument
 from control.gateway.feed import Feed, Feeds
 from control.gateway.heartbeats import Heartbeats
@@ -34,10 +35,8 @@ log = logging.getLogger(__name__)
 COALESCE_S = 0.002  # between a change and its sending: what one controller round changes travels together
 HELLO_TIMEOUT_S = 5.0
 SESSIONS_PER_S = 100.0  # that a leader begins without holding up other work: agents are told to spread themselves by it
-BEGINNING = 8  # sessions at once; the others wait, and count as heard from
+BEGINNING = 32  # sessions at once; the others wait, and count as heard from
 LONGEST_QUEUE = 200  # of sessions that wait to begin: what an agent waits for its Welcome, less some
-HEARTBEATS_PER_S = 500.0  # that cost a leader little; agents of larger clusters send theirs less often
-LONGEST_PERIOD = 2.0  # times the usual one: several heartbeats must fit into a lease
 ENSURE_ATTEMPTS = 5  # at bringing the Node object in line while others change it
 
 
@@ -148,6 +147,7 @@ class Sessions:
         self._over: ApiError | None = None  # why there are none any more
         self._beginning = asyncio.Semaphore(BEGINNING)
         self._queue = 0
+        self._booked_until = 0.0  # by those who were told to ask again; on the event loop's clock
 
     @property
     def nodes(self) -> list[str]:
@@ -203,7 +203,10 @@ class Sessions:
             ApiError: too many wait already; it says when to ask again.
         """
         if self._queue >= LONGEST_QUEUE:
-            wait = math.ceil(self._queue / SESSIONS_PER_S)
+            now = asyncio.get_running_loop().time()
+            self._booked_until = max(self._booked_until, now + self._queue / SESSIONS_PER_S) + 1 / SESSIONS_PER_S
+            self._booked_until = min(self._booked_until, now + self._settings.lease_s / 2)  # to ask is to be heard from
+            wait = math.ceil(self._booked_until - now)
             raise ApiError("ServiceUnavailable", f"{self._queue} nodes wait for their sessions", retry_after=wait)
         self._queue += 1
         try:
@@ -213,14 +216,17 @@ class Sessions:
             self._queue -= 1
 
     def _period(self) -> float:
-        """How many times the usual one the time between two heartbeats is."""
-        return min(max(len(self._feeds.nodes) / HEARTBEATS_PER_S, 1.0), LONGEST_PERIOD)
+        return heartbeat_period(len(self._feeds.nodes), self._settings.lease_s, self._settings.heartbeat_s)
+
+    def _spread(self) -> float:
+        """Seconds over which agents spread themselves when all have lost their sessions."""
+        return min(len(self._feeds.nodes) / SESSIONS_PER_S, self._settings.lease_s / 2)
 
     def _welcome(self, pod_cidr: str, members: Sequence[str]) -> node_pb2.Welcome:
         settings = self._settings
         return node_pb2.Welcome(
             lease_seconds=settings.lease_s,
-            heartbeat_seconds=settings.heartbeat_s * self._period(),
+            heartbeat_seconds=self._period(),
             pod_cidr=pod_cidr,
             cluster_cidr=settings.cluster_cidr,
             service_cidr=settings.service_cidr,
@@ -228,7 +234,7 @@ class Sessions:
             cluster_domain=settings.cluster_domain,
             members=members,
             fences_on_request=True,
-            reconnect_seconds=min(len(self._feeds.nodes) / SESSIONS_PER_S, settings.lease_s / 2),
+            reconnect_seconds=self._spread(),
         )
 
     async def _read(self, session: Session, context: Any) -> None:
@@ -245,7 +251,11 @@ class Sessions:
                     ):  # a new Hello says what the node is, its Ready condition too
                         session.end(ApiError("ServiceUnavailable", why, retry_after=1))
                         return
-                    ack = node_pb2.HeartbeatAck(sequence=message.heartbeat.sequence)
+                    ack = node_pb2.HeartbeatAck(
+                        sequence=message.heartbeat.sequence,
+                        heartbeat_seconds=self._period(),
+                        reconnect_seconds=self._spread(),
+                    )
                     members = tuple(self._members())
                     if members != session.known_members:  # or the agent would look for the control plane where it was
                         session.known_members = members

@@ -409,7 +409,7 @@ class Member:
         root_ca = self.context.root_ca
         pool = parse_pool(self.config.load_balancer_addresses)
         options = (
-            announcer.Options(self.heartbeats, pool),
+            announcer.Options(self.heartbeats, pool, self.config.node_lease_s),
             certificates.Options(self._sign_certificate),
             loadbalancer.Options(pool),
             nodelifecycle.Options(self.heartbeats, self.config.node_lease_s),

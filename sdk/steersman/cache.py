@@ -28,6 +28,7 @@ log = logging.getLogger(__name__)
 # How long a cache that skips most objects lets changes gather. They are looked at together then, at a fraction of the cost of a
 # turn for each; what its readers wait for is never urgent.
 GATHER_S = 0.02
+_LABELS = "metadata.labels"  # an index
 
 K = TypeVar("K", bound=KubeObject)
 Index = Callable[[K], Iterable[str]]
@@ -44,6 +45,7 @@ class Cache(Generic[K]):
         skip: whether an object as it came is of no interest: then it is not kept, and subscribers are told only when it
             goes. For kinds with very many objects of which few matter: what changes is taken in every `GATHER_S` at
             most.
+        by_pages: show and tell the first state as it comes, before it is whole: a large one then holds up no other task.
 
     `run` must be running for the cache to follow; `synced` waits for the first complete state.
     """
@@ -60,10 +62,12 @@ class Cache(Generic[K]):
         indexes: Mapping[str, Index[K]] | None = None,
         skip: Callable[[pb.Object], bool] | None = None,
         entropy: Entropy | None = None,
+        by_pages: bool = False,
     ) -> None:
         self.kind = kind
         self.revision = 0
         self.skip = skip
+        self._by_pages = by_pages
         self._client = client
         self._target: type[KubeObject] | str = resource or kind
         self._selection = {"namespace": namespace, "labels": labels, "fields": fields}
@@ -88,6 +92,10 @@ class Cache(Generic[K]):
             for value in function(obj):
                 self._indexes[name].setdefault(value, {})[key] = obj
 
+    def index_labels(self) -> None:
+        """From now on `list` of a namespace, by a selector with an equality, reads only the objects that have such a label."""
+        self.add_index(_LABELS, lambda obj: _labelled(obj.metadata.namespace, obj.metadata.labels))
+
     # --- reading ---
 
     def get(self, namespace: str, name: str) -> K | None:
@@ -97,6 +105,8 @@ class Cache(Generic[K]):
     def list(self, namespace: str = "", selector: Selector = EVERYTHING) -> list[K]:
         """Objects of a namespace, or of all, that the selector matches; in no promised order."""
         found: Iterable[K] = self._namespaces.get(namespace, {}).values() if namespace else self._objects.values()
+        if namespace and _LABELS in self._indexes and (labels := _labelled(namespace, selector.equalities())):
+            found = min((self._indexes[_LABELS].get(label, {}) for label in labels), key=len).values()
         return [obj for obj in found if selector.matches(obj.metadata.labels)] if selector else list(found)
 
     def by_index(self, index: str, value: str) -> builtins.list[K]:
@@ -158,11 +168,10 @@ class Cache(Generic[K]):
                         if self.skip is not None:
                             await asyncio.sleep(GATHER_S)
                         continue
-                    for event in response.events:
-                        if event.kind != pb.WatchEvent.BOOKMARK and not (self.skip and self.skip(event.object)):
-                            obj = self._decode(event.object)
-                            if obj is not None:
-                                fresh[obj.key] = obj
+                    page = self._page(response)
+                    fresh |= page
+                    if self._by_pages and not (self.is_synced or response.synced):
+                        self._tell(self._put_all(page))
                     if response.synced:
                         self._replace(fresh, response.revision)
                         fresh = None
@@ -175,15 +184,25 @@ class Cache(Generic[K]):
             failures += 1
             await asyncio.sleep(pause * (0.5 + self._entropy.jitter() / 2))
 
-    def _replace(self, fresh: dict[str, K], revision: int) -> None:
+    def _page(self, response: pb.WatchResponse) -> dict[str, K]:
+        """Of the state with which a watch begins."""
+        objects = (event.object for event in response.events if event.kind != pb.WatchEvent.BOOKMARK)
+        decoded = (self._decode(one) for one in objects if not (self.skip and self.skip(one)))
+        return {obj.key: obj for obj in decoded if obj is not None}
+
+    def _put_all(self, objects: dict[str, K]) -> builtins.list[tuple[K | None, K | None]]:
+        """Keep those that are news; answers the changes."""
         changes: builtins.list[tuple[K | None, K | None]] = []
-        for key in [key for key in self._objects if key not in fresh]:
-            changes.append((self._remove(key), None))
-        for key, obj in fresh.items():
+        for key, obj in objects.items():
             old = self._objects.get(key)
-            same = old is not None and old.metadata.resource_version == obj.metadata.resource_version
+            same = old is obj or (old is not None and old.metadata.resource_version == obj.metadata.resource_version)
             if not same and self._put(key, old, obj):
                 changes.append((old, obj))
+        return changes
+
+    def _replace(self, fresh: dict[str, K], revision: int) -> None:
+        gone = [key for key in self._objects if key not in fresh]
+        changes = [*((self._remove(key), None) for key in gone), *self._put_all(fresh)]
         self._advance(revision)
         gap = self._synced.is_set() and self.skip is not None
         self._synced.set()
@@ -269,6 +288,10 @@ class Cache(Generic[K]):
                     subscriber(old, new)
                 except Exception:
                     log.exception("a change of %s %s was not taken in", self.kind.KIND, (new or old).key)  # type: ignore[union-attr]
+
+
+def _labelled(namespace: str, labels: Mapping[str, str]) -> list[str]:
+    return [f"{namespace}/{key}={value}" for key, value in labels.items()]
 
 
 def _key(obj: pb.Object) -> str:

@@ -51,11 +51,16 @@ CHANNEL_OPTIONS = (
     ("grpc.use_local_subchannel_pool", 1),
 )
 
+# gRPC sizes its windows by a ping after nearly every message that comes alone: two more round trips for each heartbeat.
+FIXED_WINDOW = (("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 4 << 20))
+
 # For agents, whose heartbeats tell a dead leader from a busy one. When all connect at once each connection takes long, and to begin it anew
 # would take longer; other members are dialled beside it.
 PATIENT_OPTIONS = tuple(
     {
         **dict(CHANNEL_OPTIONS),
+        **dict(FIXED_WINDOW),
+        "grpc.keepalive_time_ms": 60_000,
         "grpc.min_reconnect_backoff_ms": 20_000,
         "grpc.keepalive_timeout_ms": 10_000,
         "grpc.http2.ping_timeout_ms": 10_000,

@@ -22,6 +22,7 @@ from grpc_health.v1.health import aio as health_aio
 from grpc_reflection.v1alpha import reflection
 
 from control.ca.files import PkiFolder
+from steersman.transport import FIXED_WINDOW
 from steersman.v1 import cluster_pb2, encryption_pb2, node_pb2, objects_pb2, scheduling_pb2, simulation_pb2, streams_pb2
 
 log = logging.getLogger("control.api")
@@ -34,9 +35,10 @@ OPTIONS: Final = (
     ("grpc.so_reuseport", 0),  # a port in use is an error, not a second server on it
     ("grpc.http2.min_ping_interval_without_data_ms", 1_000),  # clients look after idle watches with pings
     ("grpc.http2.max_ping_strikes", 0),
-    ("grpc.keepalive_time_ms", 10_000),  # and the server notices clients that are gone
+    ("grpc.keepalive_time_ms", 12_000),  # and the server notices clients that are gone; longer than a heartbeat of 10 s
     ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.max_connection_idle_ms", 30 * 60_000),
+    *FIXED_WINDOW,
 )
 SERVICES: Final = tuple(
     module.DESCRIPTOR.services_by_name[name].full_name

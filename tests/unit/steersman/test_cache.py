@@ -6,7 +6,7 @@ import asyncio
 from contextlib import asynccontextmanager
 from typing import Any
 
-from steersman import AsyncClient, Cache, errors
+from steersman import AsyncClient, Cache, errors, selectors
 from steersman.clock import SeededEntropy
 from steersman.types import Pod
 
@@ -34,6 +34,30 @@ async def test_nothing_is_shown_before_the_first_state_is_whole(make: Any, scrip
         await cache.synced()
         assert seen == [2, 2]
         assert cache.revision == 5
+
+
+async def test_a_cache_by_pages_takes_back_what_went_while_its_first_stream_was_broken(
+    make: Any, scripted: Any
+) -> None:
+    transport = scripted(
+        [make.response(5, make.change("ADDED", make.pod("a", 3)), synced=False), errors.expired("compacted")],
+        [make.response(9, make.change("ADDED", make.pod("b", 8)), synced=False), make.response(9)],
+    )
+    async with following(transport, by_pages=True) as cache:
+        told: list[tuple[str, bool]] = []
+        cache.subscribe(lambda old, new: told.append((f"+{new.name}" if new else f"-{old.name}", cache.is_synced)))
+        await cache.synced()
+        assert told == [("+a", False), ("+b", False), ("-a", True)]
+
+
+async def test_the_index_of_labels_follows_them(make: Any, scripted: Any) -> None:
+    first = [make.change("ADDED", make.pod(name, 3, app="web", tier=name)) for name in "abc"]
+    moved = make.change("MODIFIED", make.pod("a", 7, app="db"))
+    async with following(scripted([make.response(5, *first), make.response(7, moved)])) as cache:
+        cache.index_labels()
+        await cache.reached(7)
+        for text, names in {"app=web,tier!=b": "c", "app=db": "a", "tier": "bc", "app=web,x=y": ""}.items():
+            assert sorted(pod.name for pod in cache.list("default", selectors.parse(text))) == list(names)
 
 
 async def test_a_broken_stream_is_resumed_where_it_broke(make: Any, scripted: Any) -> None:

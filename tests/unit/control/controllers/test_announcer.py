@@ -4,6 +4,7 @@ from typing import Any
 
 from control.controllers.announcer import SILENT_S, View, choose, reconcile
 from control.controllers.intents import Patch
+from control.controllers.nodelifecycle import heartbeat_period
 from steersman.annotations import ANNOUNCED_BY
 from steersman.types import Service
 
@@ -44,6 +45,11 @@ def test_a_silent_node_is_followed_by_another_as_soon_as_that_shows(now: Any) ->
     assert reconcile(view("node-3"), now).requeue_after == SILENT_S - 0.5 + 0.01
     (successor,) = announcers(view("node-3", nodes={**NODES, "node-3": SILENT_S}), now)
     assert successor != "node-3"
+
+
+def test_an_address_stays_between_the_rare_heartbeats_of_a_large_cluster(now: Any) -> None:
+    assert [heartbeat_period(*size) for size in ((3, 8), (1_000, 8), (1_000, 40), (3, 40))] == [1, 2, 10, 1]
+    assert announcers(view("node-3", nodes={**NODES, "node-3": 9.0}, silent_s=10 * SILENT_S), now) == []
 
 
 def test_nothing_moves_while_nobody_is_heard_from(now: Any) -> None:

@@ -180,6 +180,30 @@ async def test_what_the_agent_itself_reported_is_not_sent_back(plane: Plane) -> 
     assert drain(feed) == [("MODIFIED", "Pod", "web")]
 
 
+async def test_a_status_that_is_told_again_is_not_even_planned(plane: Plane, monkeypatch: Any) -> None:
+    pod = await plane.pod("web")
+    running = observed(pod, {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]})
+    await plane.report("node-1", pods=[running])
+    monkeypatch.setattr(plane.client, "batch", None)
+    assert not (await plane.report("node-1", pods=[running])).errors
+
+
+async def test_a_status_that_goes_back_to_the_one_before_is_written(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    ready, unready = (observed(pod, {"conditions": [{"type": "Ready", "status": one}]}) for one in ("True", "False"))
+    await plane.report("node-1", pods=[ready])
+    await plane.report("node-1", pods=[unready, ready])
+    assert (await plane.client.get(Pod, "web", "default")).ready
+
+
+async def test_a_node_is_not_told_who_manages_the_fields_of_a_pod(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
+    stored = await plane.client.get("v1/Pod", "web", "default")
+    assert {entry["manager"] for entry in stored["metadata"].pop("managedFields")} == {"test", "kubelet"}
+    assert msgspec.json.decode(plane.feeds.get("Pod", "default/web").told) == stored
+
+
 async def test_a_status_keeps_labels_and_the_conditions_of_others(plane: Plane) -> None:
     pod = await plane.pod("web")
     await plane.client.patch(Pod, "web", {"metadata": {"labels": {"a": "b"}}}, "default")
