@@ -1,21 +1,21 @@
-"""What explanations cost a write: creations while somebody asks why, what changed and what it led to, beside creations that nobody asks about.
+"""What explanations cost a write: creations, after every few thousand of which somebody asks why, what changed or what it led to.
 
-In process, on a store in memory, and by the processor's time, which a busy machine does not change. Nothing is kept for these answers that
-was not there before, so what is left is the time that their reads take of the same processor.
+In process, on a store in memory, and by the processor's time. Nothing is kept for these answers when a write is made, so what they cost is the
+time of the questions, with what those have to read of the writes before them. That is measured by itself: two runs of writes differ by more.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from statistics import median
+from statistics import mean
 
 from bench.harness import Figure, at_most
 from bench.inprocess import control_plane
 from steersman.client import AsyncClient
 from steersman.v1 import objects_pb2 as pb
 
-ROUNDS = 4  # each question once
+ROUNDS = 8  # each question twice
 WRITES = 4_000  # a second or two: as often as an anxious person asks
 NODES, REPLICAS = 20, 50
 TEMPLATE = {
@@ -62,24 +62,18 @@ async def _measure() -> list[Figure]:
             began = time.process_time()
             await _write(plane.client, f"quiet-{number}")
             quiet.append(time.process_time() - began)
-            began = time.process_time()
-            writing = asyncio.create_task(_write(plane.client, f"asked-{number}"))
-            await asyncio.sleep(0.2)
-            await _ask(plane.client, pod, number)
-            await writing
-            asked.append(time.process_time() - began)
-        answers = [await _ask(plane.client, pod, number) for number in range(ROUNDS)]
-    beside = median(quiet) / WRITES * 1e6
+            asked.append(await _ask(plane.client, pod, number))
+    alone, share = mean(quiet) / WRITES * 1e6, mean(asked) / WRITES * 1e6
     return [
         at_most(
-            "a creation while one asks why: CPU",
-            median(asked) / WRITES * 1e6,
+            "a creation, with its share of the questions: CPU",
+            alone + share,
             "µs",
             1.03,
-            beside="nobody asks",
-            beside_value=beside,
+            beside="alone",
+            beside_value=alone,
         ),
-        Figure("such a question: CPU", median(answers) * 1000, "ms"),
+        Figure("such a question: CPU", mean(asked) * 1000, "ms"),
     ]
 
 

@@ -7,7 +7,6 @@ in a header. So a change is known by the revision of its first write, and any wr
 from __future__ import annotations
 
 import datetime as dt
-from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
@@ -72,18 +71,23 @@ def consequences(view: View, of: Change) -> Iterator[Written]:
 
 def recent(view: View, most: int, namespace: str = "") -> list[Finding]:
     """The newest changes that people made, the newest first, each with its other writes below it."""
-    found: deque[Written] = deque()
-    others: dict[int, list[Written]] = {}
-    for one in view.search(max(view.revision - RECENT, 0), lambda _, cause: is_person(cause.actor)):
-        first = others.get(one.cause.revision)
-        if first is not None and first[0].cause.actor == one.cause.actor:
-            first.append(one)
-        else:
-            others[one.revision] = [one]
-            found.append(one)
+    begun: dict[int, tuple[str, list[int]]] = {}  # by a change's first revision: whose it is, and all its revisions
+
+    def note(revision: int, cause: Cause) -> bool:
+        """Wants none: there may be thousands, of which few are read."""
+        if revision <= view.revision and is_person(cause.actor):
+            first = begun.get(cause.revision)
+            if first is not None and first[0] == cause.actor:
+                first[1].append(revision)
+            else:
+                begun[revision] = cause.actor, [revision]
+        return False
+
+    list(view.search(max(view.revision - RECENT, 0), note))
     changes: list[Finding] = []
-    while found and len(changes) < most:
-        writes = others[found.pop().revision]
+    while begun and len(changes) < most:
+        _, (_, revisions) = begun.popitem()
+        writes = [one for one in map(view.written, revisions) if one is not None]
         deeds = [deed for one in writes if (deed := told(view, one, namespace)) is not None]
         if deeds:
             changes.append(
