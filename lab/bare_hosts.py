@@ -24,7 +24,7 @@ from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, Host, LabError, Topolo
 LAYERS = Path("/var/cache/steersman/bare")
 DPKG_LOCK = Path("/var/lib/dpkg/lock-frontend")  # apt's and dpkg's own
 PACKAGES = (
-    "ca-certificates", "catatonit", "chrony", "conntrack", "containerd", "crun", "curl", "dbus", "iproute2", "kmod", "libnftables1", "nftables",
+    "ca-certificates", "catatonit", "chrony", "conntrack", "containerd", "crun", "curl", "dbus", "iproute2", "kmod", "libfaketime", "libnftables1", "nftables",
     "openssh-server", "prometheus", "python3-apt", "runc", "systemd-sysv",
 )  # fmt: skip
 OWN = {  # folders that each host has for itself, beside what it writes elsewhere: some programs want a real file system

@@ -1,21 +1,21 @@
-"""One drill, from a lab that is well to one that is well again."""
+"""One drill, from a cluster that is well to one that is well again."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from typing import Final
+from typing import Any, Final
 
-from lab import cluster
 from lab.drill import requests, verdict
-from lab.drill.applications import deployment, pod, service, stateful_set
+from lab.drill.applications import Document, deployment, pod, service, stateful_set
 from lab.drill.drills import DRILLS, Scene
+from lab.drill.hosts import Hosts
 from lab.drill.verdict import Verdict
 from lab.drill.watchers import Places, Writer
 from lab.output import Progress
 from lab.patience import patience
-from lab.topology import LabError, Topology
+from lab.topology import LabError
 from steersman import ApiError, Client
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Node, Pod
@@ -28,6 +28,7 @@ SETTLED_S: Final = (
 STEADY_S: Final = 5.0  # of being well, which count as recovered: longer than a silent connection looks alive
 REQUEST_S: Final = 10  # that a client waits for an answer: a busy machine is no failure
 ONE_S: Final = 31_536_000  # the one pod sleeps for about a year: a command line of its own
+WEB: Final = "hostname >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"
 
 CLOCK = SystemClock()
 
@@ -35,16 +36,24 @@ CLOCK = SystemClock()
 class _Applications:
     """What the drill brings: a Service with its pods, a client of it on each node, and a pod of which there is one."""
 
-    def __init__(self, topology: Topology, client: Client, namespace: str, one: str) -> None:
-        self.nodes = [host.name for host in topology.workers]
+    def __init__(self, client: Client, namespace: str, image: str, one: str) -> None:
+        self.nodes = [node.name for node in client.list(Node) if not node.spec.taints]
         self.namespace = namespace
         self._client = client
         self._count = 2 * len(self.nodes)
-        client.apply(
-            [deployment("web", self._count), service("web"), stateful_set("one", 1, f"exec {one}")], namespace=namespace
-        )
-        visitors = [pod(f"client-{node}", requests.visitor("http://web/", REQUEST_S), node=node) for node in self.nodes]
-        client.apply(visitors, namespace=namespace)
+
+        def running(script: str, **more: Any) -> list[Document]:
+            return [{"name": "c", "image": image, "command": ["sh", "-c", script], **more}]
+
+        web = running(WEB, readinessProbe={"tcpSocket": {"port": 8080}, "periodSeconds": 1})
+        visitor = running(requests.visitor("http://web/", REQUEST_S))
+        documents = [
+            deployment("web", self._count, containers=web),
+            service("web"),
+            stateful_set("one", 1, containers=running(f"exec sleep {one}")),
+            *(pod(f"client-{node}", node=node, containers=visitor) for node in self.nodes),
+        ]
+        client.apply(documents, namespace=namespace, check=True)
 
     def problem(self) -> str:
         """Why not all of it runs and answers; empty: it does. Raises ApiError."""
@@ -68,14 +77,14 @@ class _Applications:
 
 
 @contextmanager
-def _applications(topology: Topology, client: Client, one: str) -> Iterator[_Applications]:
+def _applications(client: Client, image: str, one: str) -> Iterator[_Applications]:
     """Have them in a namespace that goes with them."""
     namespace = f"drill-{SystemEntropy().token(6)}"
     client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
     try:
-        yield _Applications(topology, client, namespace, one)
+        yield _Applications(client, namespace, image, one)
     finally:
-        with suppress(ApiError):  # a lab that does not recover is told of by what is raised
+        with suppress(ApiError):  # a cluster that does not recover is told of by what is raised
             client.delete("namespaces", namespace)
 
 
@@ -91,7 +100,7 @@ def _problem(client: Client) -> str:
     return f"not Ready: {', '.join(unready)}" if unready else ""
 
 
-def _wait(topology: Topology, client: Client, applications: _Applications) -> float:
+def _wait(hosts: Hosts, client: Client, applications: _Applications) -> float:
     """Seconds until all is well, and stays so: a member that has just gone is missed a little later. Raises LabError when it does not become so."""
     began, limit = CLOCK.monotonic(), patience(60.0)
     well_since: float | None = None
@@ -108,7 +117,7 @@ def _wait(topology: Topology, client: Client, applications: _Applications) -> fl
         elif now - well_since >= STEADY_S:
             return well_since - began
         if problem and now - began > limit:
-            raise LabError(f"the lab {topology.name!r} is not well after {now - began:.0f} s: {problem}")
+            raise LabError(f"the cluster {hosts.name!r} is not well after {now - began:.0f} s: {problem}")
         time.sleep(LOOK_S)
 
 
@@ -123,32 +132,32 @@ def _containers(client: Client) -> dict[str, tuple[str, str]]:
 
 
 class _Run:
-    """One drill on a lab."""
+    """One drill."""
 
-    def __init__(self, name: str, topology: Topology, client: Client, seconds: float) -> None:
+    def __init__(self, name: str, hosts: Hosts, client: Client, seconds: float) -> None:
         self._name = name
         self._drill = DRILLS[name]
-        self._topology = topology
+        self._hosts = hosts
         self._client = client
         self._seconds = seconds
         self._fault = ""
         self._interrupted = False
-        self._noticed = 0.0  # uptime; when the cluster had noticed that a node is silent
+        self._noticed = 0.0  # monotonic; when the cluster had noticed that a node is silent
 
-    def run(self, progress: Progress) -> Verdict:
-        one = f"sleep {ONE_S + int(CLOCK.now().timestamp()) % 1_000_000}"
-        with _applications(self._topology, self._client, one) as applications:
-            _wait(self._topology, self._client, applications)
+    def run(self, writing: Client, image: str, progress: Progress) -> Verdict:
+        one = str(ONE_S + int(CLOCK.now().timestamp()) % 1_000_000)
+        with _applications(self._client, image, one) as applications:
+            _wait(self._hosts, self._client, applications)
             progress("a Service with clients on every node, and a StatefulSet are there")
             victim = applications.node_of_one()
             leader = self._client.cluster_status().leader
-            scene = Scene(self._topology, self._client, self._topology.host(leader), self._topology.host(victim))
-            before, began = _containers(self._client), requests.uptime()
-            with Client.connect(self._topology.name) as other, Places(self._topology, one) as places:
-                with Writer(other, applications.namespace) as writer:
+            scene = Scene(self._hosts, self._client, leader, victim)
+            before, began = _containers(self._client), CLOCK.monotonic()
+            with Places(self._hosts, one) as places:
+                with Writer(writing, applications.namespace) as writer:
                     self._suffer(scene, progress)
                     progress("interrupted: the fault is undone" if self._interrupted else "the fault is undone")
-                    recovered = _wait(self._topology, self._client, applications)
+                    recovered = _wait(self._hosts, self._client, applications)
                     time.sleep(SETTLED_S)  # what its end may still bring
                 lost = writer.lost()
             after = _containers(self._client)
@@ -157,9 +166,9 @@ class _Run:
             restarted = sorted(name for name, start in watched.items() if after[name] != start)
             return Verdict(
                 self._name,
-                self._topology.name,
+                self._hosts.name,
                 self._fault,
-                round(requests.uptime() - began, 1),
+                round(CLOCK.monotonic() - began, 1),
                 self._interrupted,
                 (
                     verdict.writes(len(writer.acknowledged), len(lost), writer.longest_s),
@@ -177,9 +186,9 @@ class _Run:
                 progress(f"{self._fault}, for {self._seconds:g} s")
                 ends = CLOCK.monotonic() + self._seconds
                 while (left := ends - CLOCK.monotonic()) > 0:
-                    if self._drill.takes_node and not self._noticed and self._lost(scene.node.name):
-                        self._noticed = requests.uptime() + SETTLED_S
-                        progress(f"the cluster noticed that {scene.node.name} is silent")
+                    if self._drill.takes_node and not self._noticed and self._lost(scene.node):
+                        self._noticed = CLOCK.monotonic() + SETTLED_S
+                        progress(f"the cluster noticed that {scene.node} is silent")
                     time.sleep(min(left, LOOK_S))
         except KeyboardInterrupt:
             self._interrupted = True
@@ -192,34 +201,36 @@ class _Run:
 
     def _service(self, applications: _Applications, began: float, gone: str) -> verdict.Promise:
         """What became of the requests from all nodes but the one that was gone."""
-        noticed = self._noticed or (requests.uptime() if gone else began)
+        noticed = self._noticed or (CLOCK.monotonic() if gone else began)
         asked, failed, explained, longest = 0, 0, 0, 0.0
         for node in applications.nodes:
-            found = None if node == gone else applications.requests(node, began)
+            ahead = self._hosts.uptime(node) - CLOCK.monotonic()  # of the clock by which its client tells times
+            found = None if node == gone else applications.requests(node, began + ahead)
             if found is None:
                 continue
-            early = sum(answer.began < noticed for answer in found.failures) if gone else 0
+            early = sum(answer.began < noticed + ahead for answer in found.failures) if gone else 0
             asked, failed, explained = asked + found.asked, failed + found.failed - early, explained + early
             longest = max(longest, found.longest_s)
         return verdict.service(asked, explained, failed, longest)
 
 
-def run(name: str, topology: Topology, seconds: float, progress: Progress) -> Verdict:
-    """Run a drill on a lab that is up.
+def run(
+    name: str, hosts: Hosts, connect: Callable[[], Client], seconds: float, image: str, progress: Progress
+) -> Verdict:
+    """Run a drill; its applications are of `image`, a busybox.
 
     Raises:
-        LabError: the lab is not well before, does not recover, or lacks what the drill needs.
+        LabError: the cluster is not well before, does not recover, or lacks what the drill needs.
     """
-    cluster.check_root()
-    if DRILLS[name].takes_node and len(topology.workers) < 2:
+    if DRILLS[name].takes_node and len(hosts.nodes) < 2:
         raise LabError(
-            f"{name} takes a node away, and this lab has {len(topology.workers)}: `steer lab add-host` first"
+            f"{name} takes a node away, and this cluster has {len(hosts.nodes)}: add one first (in a lab: `steer lab add-host`)"
         )
-    with Client.connect(topology.name) as client:
+    with connect() as client, connect() as writing:
         try:
             problem = _problem(client)
         except ApiError as error:
             problem = error.message
         if problem:
-            raise LabError(f"the lab {topology.name!r} is not well, so a drill would show nothing: {problem}")
-        return _Run(name, topology, client, seconds).run(progress)
+            raise LabError(f"the cluster {hosts.name!r} is not well, so a drill would show nothing: {problem}")
+        return _Run(name, hosts, client, seconds).run(writing, image, progress)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import threading
-from pathlib import Path
+from abc import ABC, abstractmethod
+from concurrent.futures import ThreadPoolExecutor
 from types import TracebackType
 from typing import Final, Self
 
-from lab import cgroups
-from lab.topology import Topology
+from lab.drill.hosts import Hosts
 from steersman import ApiError, Client
 from steersman.clock import SystemClock
 
@@ -17,31 +17,33 @@ WRITE_PAUSE_S: Final = 0.05
 LOOK_S: Final = 0.25
 
 
-class _Watcher:
-    """A thread that repeats `look` until its `with` ends."""
+class _Watcher(ABC):
+    """A thread that repeats `look` until its `with` ends, which raises what a look raised: a promise that was not watched is not kept."""
 
     pause_s = LOOK_S
 
     def __init__(self) -> None:
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._run, name=type(self).__name__, daemon=True)
+        self._thread = ThreadPoolExecutor(1, type(self).__name__)
 
-    def look(self) -> None:
-        raise NotImplementedError
+    @abstractmethod
+    def look(self) -> None: ...
 
     def _run(self) -> None:
         while not self._stop.wait(self.pause_s):
             self.look()
 
     def __enter__(self) -> Self:
-        self._thread.start()
+        self._watching = self._thread.submit(self._run)
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._stop.set()
-        self._thread.join()
+        self._thread.shutdown()
+        if error is None:
+            self._watching.result()
 
 
 class Writer(_Watcher):
@@ -82,24 +84,17 @@ class Writer(_Watcher):
 
 
 class Places(_Watcher):
-    """Counts the processes with a command line that only one pod's container has.
+    """Counts the processes with an argument that only one pod's container has.
 
     Attributes:
         most: how many there were at once.
     """
 
-    def __init__(self, topology: Topology, command: str) -> None:
+    def __init__(self, hosts: Hosts, argument: str) -> None:
         super().__init__()
         self.most = 0
-        self._topology = topology
-        self._command = command.encode().replace(b" ", b"\0") + b"\0"
+        self._hosts = hosts
+        self._argument = argument
 
     def look(self) -> None:
-        found = sum(map(self._runs_it, cgroups.processes(self._topology.cgroup)))
-        self.most = max(self.most, found)
-
-    def _runs_it(self, pid: int) -> bool:
-        try:
-            return Path(f"/proc/{pid}/cmdline").read_bytes() == self._command
-        except OSError:
-            return False
+        self.most = max(self.most, self._hosts.running(self._argument))

@@ -49,7 +49,7 @@ PARTS = {
         Part("unit", spread=("-n2", "--dist=worksteal")),
         Part("sim"),
         Part("integration", True, options=ONE_LOOP, spread=("-n3", "--dist=loadscope", "--no-loadscope-reorder")),
-        # The other plays take a quarter of an hour: scripts/check-ansible.
+        # The other plays take half an hour: scripts/check-ansible.
         Part("provisioning", True, "test_site.py", ONE_LOOP, ONE_QUEUE, labs=True),
         Part("e2e", True, "", ONE_LOOP, ONE_QUEUE, labs=True),
         Part("kubectl", True, "", ONE_LOOP, ONE_QUEUE, labs=True),

@@ -742,8 +742,11 @@ steer drain -l: {takes: text}
 steer drain <1>: {takes: text, values: -1}
 steer drill: {does: command}
 steer drill --for: {takes: duration, default: 30s}
+steer drill --image: {takes: text, default: 'busybox:1.36'}
 steer drill --name: {takes: text, default: lab}
 steer drill --output: {takes: choice, choices: [text, json], default: text}
+steer drill --ssh: {takes: text}
+steer drill --yes: {takes: nothing}
 steer drill -o: {takes: choice, choices: [text, json], default: text}
 steer drill <1>: {takes: choice, choices: [quorum-loss, partition, kill-node, slow-disk, full-disk, clock-jump], required: true}
 steer edit: {does: command}
@@ -2443,6 +2446,7 @@ steer-node run --containerd: {takes: text, default: /run/containerd/containerd.s
 steer-node run --data-dir: {takes: path, default: /var/lib/steersman}
 steer-node run --kubelet-dir: {takes: path, default: /var/lib/kubelet}
 steer-node run --log-level: {takes: text, default: INFO}
+steer-node run --max-pods: {takes: integer range, default: 110}
 steer-node run --metrics-interval: {takes: text, default: 15s}
 steer-node run --metrics-listen: {takes: text, default: '127.0.0.1:9100'}
 steer-node run --name: {takes: text, required: true}

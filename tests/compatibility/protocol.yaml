@@ -257,7 +257,9 @@ steersman.v1.GrownClaim.name: 2 string
 steersman.v1.GrownClaim.namespace: 1 string
 steersman.v1.GrownClaim.uid: 3 string
 steersman.v1.Heartbeat.sequence: 1 uint64
+steersman.v1.HeartbeatAck.heartbeat_seconds: 3 double
 steersman.v1.HeartbeatAck.members: 2 repeated string
+steersman.v1.HeartbeatAck.reconnect_seconds: 4 double
 steersman.v1.HeartbeatAck.sequence: 1 uint64
 steersman.v1.Hello.agent_version: 3 string
 steersman.v1.Hello.node_json: 2 bytes

@@ -23,11 +23,12 @@ steersman.answers.View: steersman.types.meta.View
 steersman.cache: module
 steersman.cache.ApiError: steersman.errors.ApiError
 steersman.cache.AsyncClient: steersman.client.AsyncClient
-steersman.cache.Cache: 'class (client, kind, *, resource='''', namespace='''', labels='''', fields='''', indexes=None, skip=None, entropy=None)'
+steersman.cache.Cache: 'class (client, kind, *, resource='''', namespace='''', labels='''', fields='''', indexes=None, skip=None, entropy=None, by_pages=False)'
 steersman.cache.Cache.__len__: ()
 steersman.cache.Cache.add_index: '(name, function)'
 steersman.cache.Cache.by_index: '(index, value)'
 steersman.cache.Cache.get: '(namespace, name)'
+steersman.cache.Cache.index_labels: ()
 steersman.cache.Cache.is_synced: property
 steersman.cache.Cache.list: '(namespace='''', selector=...)'
 steersman.cache.Cache.on_gap: (teller)
@@ -214,6 +215,10 @@ steersman.errors.invalid: '(kind, name, causes, *, group='''')'
 steersman.errors.not_found: '(resource, name, *, group='''')'
 steersman.errors.too_large: (message)
 steersman.errors.unavailable: '(message, *, retry_after=1)'
+steersman.eventloop: module
+steersman.eventloop.EventLoop: callable
+steersman.eventloop.EventLoop.add_reader: '(fd, callback, *args)'
+steersman.eventloop.GRPC_READER: value
 steersman.frames: module
 steersman.frames.IO: typing.IO
 steersman.frames.LENGTH: value
@@ -336,6 +341,8 @@ steersman.kubeconfig.read_text: steersman.texts.read_text
 steersman.kubeconfig.server_of: (cluster)
 steersman.kubeconfig.without: '(present, name, successor='''')'
 steersman.kubeconfig.write: '(path, content)'
+steersman.limits: module
+steersman.limits.allow_all_open_files: ()
 steersman.localvolumes: module
 steersman.localvolumes.COPY_OF: value
 steersman.localvolumes.FINALIZER: value
@@ -621,6 +628,7 @@ steersman.transport.Duplex.receive: async ()
 steersman.transport.Duplex.send: async (frame)
 steersman.transport.Entropy: steersman.clock.Entropy
 steersman.transport.FIRST_BACKOFF_S: value
+steersman.transport.FIXED_WINDOW: value
 steersman.transport.GrpcDuplex: class (call)
 steersman.transport.GrpcDuplex.cancel: ()
 steersman.transport.GrpcDuplex.receive: async ()

@@ -1,0 +1,99 @@
+"""What a drill does to hosts, and how a lab does it. `machines` does the same to hosts that are reached by SSH."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import Protocol
+
+from lab import cgroups, faults
+from lab.drill.requests import uptime
+from lab.topology import Topology
+
+Fault = AbstractContextManager[None]
+
+
+class Hosts(Protocol):
+    """The hosts of a cluster, by name. Each fault lasts as long as its `with`. All raise LabError.
+
+    Attributes:
+        name: the cluster's.
+        killed_means: what a host is that was killed, in words.
+    """
+
+    name: str
+    members: Sequence[str]
+    nodes: Sequence[str]
+    killed_means: str
+
+    def members_killed(self, names: Sequence[str]) -> Fault: ...
+
+    def node_killed(self, name: str) -> Fault: ...
+
+    def split(self, here: Sequence[str]) -> Fault:
+        """Nothing passes between these and the others."""
+        ...
+
+    def slow_disk(self, member: str) -> AbstractContextManager[Callable[[float], None]]:
+        """Answers what sets by how many seconds each sync takes longer."""
+        ...
+
+    def own_clock(self, member: str) -> AbstractContextManager[Callable[[str], None]]:
+        """Answers what sets the member's clock, to "+2h" or "+0"."""
+        ...
+
+    def disk(self, member: str) -> AbstractContextManager[Callable[[], Fault]]:
+        """Answers what fills the member's disk."""
+        ...
+
+    def running(self, argument: str) -> int:
+        """How many processes on nodes have this word in their command line."""
+        ...
+
+    def uptime(self, node: str) -> float:
+        """What its pods read from /proc/uptime now."""
+        ...
+
+
+class LabHosts:
+    """`Hosts` of a lab."""
+
+    killed_means = "without power"
+
+    def __init__(self, topology: Topology) -> None:
+        self.name = topology.name
+        self.members: Sequence[str] = [host.name for host in topology.controls]
+        self.nodes: Sequence[str] = [host.name for host in topology.workers]
+        self._topology = topology
+
+    def members_killed(self, names: Sequence[str]) -> Fault:
+        return faults.powered_off(self._topology, *map(self._topology.host, names))
+
+    def node_killed(self, name: str) -> Fault:
+        return faults.powered_off(self._topology, self._topology.host(name))
+
+    def split(self, here: Sequence[str]) -> Fault:
+        return faults.split(self._topology, here)
+
+    def slow_disk(self, member: str) -> AbstractContextManager[Callable[[float], None]]:
+        return faults.slow_disk(self._topology, self._topology.host(member))
+
+    def own_clock(self, member: str) -> AbstractContextManager[Callable[[str], None]]:
+        return faults.own_clock(self._topology, self._topology.host(member), "control")
+
+    @contextmanager
+    def disk(self, member: str) -> Iterator[Callable[[], Fault]]:
+        with faults.small_disk(self._topology, self._topology.host(member)) as folder:
+            yield partial(faults.filled, folder)
+
+    def running(self, argument: str) -> int:
+        found = 0
+        for pid in cgroups.processes(self._topology.cgroup):
+            with suppress(OSError):
+                found += argument.encode() in Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+        return found
+
+    def uptime(self, node: str) -> float:  # noqa: ARG002 - they share the kernel
+        return uptime()

@@ -1,0 +1,185 @@
+"""Faults on machines that `ansible/` has set up, done through SSH.
+
+Before a fault begins, its host is given a timer that undoes it. So the host heals also when the drill is killed, or does not reach it any more.
+"""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
+from functools import partial
+from typing import Final
+
+from lab import faults
+from lab.drill.hosts import Fault
+from lab.topology import LabError
+from steersman import Client
+from steersman.types import Node
+
+COMMAND_S: Final = 120.0
+SPARE_S: Final = 120  # beyond the time that a fault is to last: for its beginning, and for the drill to end it itself
+AS_ROOT: Final = 'if [ "$(id -u)" = 0 ]; then sh -e; else sudo -n sh -e; fi'
+MEMBER, AGENT = "steersman-control", "steersman-node"  # units
+FOLDER: Final = "/run/steersman-drill"  # there while a fault is
+TIMER: Final = "steersman-drill"
+DROP_IN: Final = f"/run/systemd/system/{MEMBER}.service.d/drill.conf"
+TASKS: Final = "ctr --namespace steersman tasks"
+
+
+class Machines:
+    """`Hosts` that are reached by the command `ssh`, in which {name} and {address} stand for the host's.
+
+    Args:
+        seconds: how long faults are to last.
+
+    Raises:
+        LabError: a host cannot be reached, or is not as `ansible/` leaves it.
+    """
+
+    killed_means = "killed"
+
+    def __init__(self, name: str, client: Client, ssh: Sequence[str], seconds: float) -> None:
+        members = {one.name: one.raft_address.rpartition(":")[0] for one in client.cluster_status().members}
+        nodes = {one.name: one.internal_ip for one in client.list(Node)}
+        self.name = name
+        self.members: Sequence[str] = list(members)
+        self.nodes: Sequence[str] = list(nodes)
+        self._addresses = members | nodes
+        self._ssh = ssh
+        self._undone_after_s = round(seconds) + SPARE_S
+        for host, address in self._addresses.items():
+            unit = MEMBER if host in members else AGENT
+            self._on(
+                host,
+                _require(
+                    f"ip -o address | grep -qF {shlex.quote(f' {address}/')}", f"the host has no address {address}"
+                ),
+                _require(f"systemctl is-active --quiet {unit}", f"the unit {unit} does not run"),
+                _require(f"[ ! -e {FOLDER} ]", f"another drill's fault is there: `sh {FOLDER}/undo` ends it"),
+            )
+
+    @contextmanager
+    def members_killed(self, names: Sequence[str]) -> Iterator[None]:
+        with ExitStack() as healing:
+            for host in names:
+                healing.enter_context(self._fault(host, _kill(MEMBER), [f"systemctl start {MEMBER}"]))
+            yield
+
+    def node_killed(self, name: str) -> Fault:
+        """As near to a power cut as leaves a way back: no network but SSH, no agent, no container."""
+        cut, mend = self._cut([name])
+        containers = f"for task in $({TASKS} list --quiet); do {TASKS} kill --all --signal KILL $task || true; done"
+        return self._fault(name, [*cut, *_kill(AGENT), containers], [*mend, f"systemctl start {AGENT}"])
+
+    @contextmanager
+    def split(self, here: Sequence[str]) -> Iterator[None]:
+        with ExitStack() as healing:
+            for host in dict.fromkeys(here):
+                healing.enter_context(self._fault(host, *self._cut(here)))
+            yield
+
+    def _cut(self, here: Sequence[str]) -> tuple[list[str], list[str]]:
+        """The commands after which a host sends nothing to the cluster's other hosts but SSH's answers, and their inverse."""
+        others = {*self._addresses.values()} - {self._addresses[host] for host in here}
+        rules = ["priority 1 ipproto tcp sport 22 lookup main"]
+        rules += [f"priority 2 to {shlex.quote(address)} blackhole" for address in sorted(others)]
+        return [f"ip rule add {rule}" for rule in rules], [f"ip rule delete {rule}" for rule in reversed(rules)]
+
+    def slow_disk(self, member: str) -> AbstractContextManager[Callable[[float], None]]:
+        hook = _write(f"{FOLDER}/sitecustomize.py", (faults.SLOW_DISK / "sitecustomize.py").read_text())
+        return self._started_with(member, {"PYTHONPATH": FOLDER, "SLOW_DISK": f"{FOLDER}/setting"}, hook)
+
+    def own_clock(self, member: str) -> AbstractContextManager[Callable[[str], None]]:
+        find = "ls /usr/lib/*/faketime/libfaketime.so.1 2>/dev/null"
+        library, *_ = self._on(
+            member, _require(find, "it lacks what sets a clock: apt-get install libfaketime")
+        ).split()
+        settings = {"LD_PRELOAD": library, "FAKETIME_TIMESTAMP_FILE": f"{FOLDER}/setting", **faults.FAKETIME}
+        return self._started_with(member, settings)
+
+    @contextmanager
+    def _started_with(
+        self, member: str, environment: dict[str, str], *before: str
+    ) -> Iterator[Callable[[object], None]]:
+        """A member that was started again with an environment; answers what changes the file `setting`, which is "+0" at first."""
+
+        def change(value: object) -> None:
+            self._on(member, _write(f"{FOLDER}/setting", str(value)))
+
+        unit = "[Service]\n" + "".join(f"Environment={name}={value}\n" for name, value in environment.items())
+        files = [f"mkdir -p $(dirname {DROP_IN})", _write(DROP_IN, unit), _write(f"{FOLDER}/setting", "+0")]
+        restart = ["systemctl daemon-reload", f"systemctl restart {MEMBER}"]
+        with self._fault(member, [*before, *files, *restart], [f"rm -f {DROP_IN}", *restart]):
+            yield change
+
+    def disk(self, member: str) -> AbstractContextManager[Callable[[], Fault]]:
+        """All room goes that is not kept for root."""
+        command = self._on(member, f"cat /proc/$(systemctl show --value --property MainPID {MEMBER})/cmdline").split(
+            "\0"
+        )
+        folder = shlex.quote(command[command.index("--data-dir") + 1])
+        fill = f"fallocate --length $(df --output=avail --block-size=1 {folder} | tail -n 1) {folder}/drill-filler"
+        filled = _require(f"{fill} || [ -s {folder}/drill-filler ]", "its disk cannot be filled")
+        return nullcontext(partial(self._fault, member, [filled], [f"rm -f {folder}/drill-filler"]))
+
+    def running(self, argument: str) -> int:
+        others = f"[{argument[0]}]{argument[1:]}"  # than grep itself
+        count = f"grep -lszx {shlex.quote(others)} /proc/[0-9]*/cmdline | wc -l"
+        with ThreadPoolExecutor() as pool:
+            return sum(pool.map(lambda node: int(self._on(node, count)), self.nodes))
+
+    def uptime(self, node: str) -> float:
+        return float(self._on(node, "cat /proc/uptime").split()[0])
+
+    @contextmanager
+    def _fault(self, host: str, do: Sequence[str], undo: Sequence[str]) -> Iterator[None]:
+        script = "\n".join([*undo, f"rm -r {FOLDER}", f"systemctl stop {TIMER}.timer"])
+        timer = f"--collect --unit {TIMER} --on-active {self._undone_after_s} --timer-property AccuracySec=1"
+        try:
+            armed = [
+                f"mkdir {FOLDER}",
+                _write(f"{FOLDER}/undo", script),
+                f"systemd-run --quiet {timer} sh {FOLDER}/undo",
+            ]
+            self._on(host, *armed)
+            self._on(host, f"exec 9<{FOLDER}", "flock 9", *do)
+            yield
+        finally:  # the lock: what was interrupted here may still be going on there
+            self._on(host, f"[ ! -e {FOLDER}/undo ] || flock {FOLDER} sh {FOLDER}/undo")
+
+    def _on(self, host: str, *commands: str) -> str:
+        """What commands print that root runs on a host, beyond the reach of a Ctrl-C."""
+        argv = [word.replace("{name}", host).replace("{address}", self._addresses[host]) for word in self._ssh]
+        script = "\n".join(["{ umask 022", *commands, "} </dev/null\n"])
+        try:
+            done = subprocess.run(
+                [*argv, AS_ROOT],
+                input=script,
+                capture_output=True,
+                text=True,
+                timeout=COMMAND_S,
+                start_new_session=True,
+                check=False,
+            )
+        except (OSError, subprocess.TimeoutExpired) as error:
+            raise LabError(f"{host} is not reached by `{shlex.join(argv)}`: {error}") from None
+        if done.returncode:
+            why = done.stderr.strip()[-500:] or f"exit code {done.returncode}"
+            raise LabError(f"{host}, by `{shlex.join(argv)}`: {why}")
+        return done.stdout
+
+
+def _require(test: str, otherwise: str) -> str:
+    return f"{test} || {{ echo {shlex.quote(otherwise)} >&2; exit 1; }}"
+
+
+def _write(path: str, text: str) -> str:
+    """At once: who reads it sees the old text or the new one."""
+    return f"printf %s {shlex.quote(text)} >{path}.new; mv {path}.new {path}"
+
+
+def _kill(unit: str) -> list[str]:
+    return [f"systemctl kill --kill-who main --signal KILL {unit}", f"systemctl stop {unit}"]
