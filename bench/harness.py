@@ -6,13 +6,18 @@ run, their ratio, and what is to be reached.
 
 from __future__ import annotations
 
+import ctypes
+import fcntl
 import json
+import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
+from functools import cache
 from pathlib import Path
 
 from lab import cluster, hosts
@@ -69,6 +74,15 @@ def at_most(
     return Figure(what, value, unit, beside, beside_value, reach, measured <= limit)
 
 
+@cache
+def _take_turn() -> None:
+    """The lab is this process' until it ends: another benchmark would take it down."""
+    try:
+        fcntl.flock(os.open("/run/steersman-bench.lock", os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        sys.exit("bench: another benchmark is running on this machine: wait for its end")
+
+
 @contextmanager
 def raised(
     control: int,
@@ -80,6 +94,7 @@ def raised(
 ) -> Iterator[Topology]:
     """A lab for one benchmark, gone afterwards."""
     topology = Topology(BENCH_LAB, control, nodes, GRPC_PORT, REST_PORT, control_flags, node_flags)
+    _take_turn()
     cluster.down(BENCH_LAB, lambda _: None)
     arguments = [
         "--control",
@@ -121,6 +136,20 @@ def timed(work: object) -> float:
     begin = CLOCK.monotonic()
     work()  # type: ignore[operator]
     return CLOCK.monotonic() - begin
+
+
+def cpu_s(pid: int) -> float:
+    """The processor time that a process has used, with all its threads; /proc tells it in hundredths of a second only."""
+    clock = ctypes.c_int()
+    if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise ProcessLookupError(pid)
+    return time.clock_gettime(clock.value)
+
+
+def rss_mb(pid: int, *, peak: bool = False) -> float:
+    """The resident memory of a process, or the most that it ever was."""
+    status = Path(f"/proc/{pid}/status").read_text()
+    return int(status.partition("VmHWM:" if peak else "VmRSS:")[2].split()[0]) / 1024
 
 
 def _spin(_: int) -> float:

@@ -8,6 +8,7 @@ are lost.
 from __future__ import annotations
 
 import asyncio
+import gc
 import json
 import sys
 from collections.abc import Sequence
@@ -25,9 +26,11 @@ from control.ca.files import PkiFolder
 from node.credentials import new_key
 from node.isolation import keep_running
 from node.session import ControlPlane, Lease
-from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy, rfc3339
+from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
+from steersman.eventloop import EventLoop
+from steersman.limits import allow_all_open_files
 from steersman.transport import PATIENT_OPTIONS
-from steersman.types import Pod
+from steersman.types import PartialObject
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 
@@ -60,6 +63,25 @@ class Record:
         self.worst_s = max(self.worst_s, seconds)
 
 
+class _Session(ControlPlane):
+    """`dialling` is shared by all nodes: one processor that begins thousands of TLS handshakes at once ends none in time."""
+
+    dialling: asyncio.Semaphore
+    _dials = False
+
+    async def dial(self) -> tuple[str, grpc.aio.Channel]:
+        if not self._dials:
+            self._dials = await self.dialling.acquire()
+        return await super().dial()
+
+    def dialled(self) -> None:
+        self._dials = False
+        self.dialling.release()
+
+    def unpack(self, packed: bytes) -> None:
+        """What all nodes are told is received and not read: real ones do that on processors of their own."""
+
+
 class HollowNode:
     """One node; `run` until cancelled."""
 
@@ -74,13 +96,12 @@ class HollowNode:
     ) -> None:
         self.name = name
         self.connected = False
-        self._clock = clock
         self._record = record
         key, request = new_key(name)
         trust = grpc.ssl_channel_credentials(authority.certificate_pem, key, authority.sign_node(request, name))
         nothing = SimpleNamespace(set=lambda _: None, inc=lambda: None)
         metrics: Any = SimpleNamespace(session=nothing, sessions=nothing, heartbeat=record)
-        self.control = ControlPlane(
+        self.control = _Session(
             members,
             lambda address: grpc.aio.secure_channel(address, trust, options=PATIENT_OPTIONS),
             self,
@@ -90,9 +111,8 @@ class HollowNode:
             entropy,
             _sleep,
         )
-        self._pods: dict[str, tuple[Pod, int]] = {}
+        self._pods: dict[str, tuple[PartialObject, int]] = {}
         self._sequence = 0
-        self._waiting: set[str] = set()
 
     async def run(self) -> None:
         await keep_running(self.name, self.control.run)
@@ -112,6 +132,7 @@ class HollowNode:
 
     async def welcomed(self, _welcome: node_pb2.Welcome) -> None:
         self.connected = True
+        self.control.dialled()
         self._record.begun += 1
         self._report(list(self._pods))
 
@@ -124,23 +145,31 @@ class HollowNode:
             if event.kind == pb.WatchEvent.DELETED:
                 self._pods.pop(key, None)
                 continue
-            self._pods[key] = Pod.decode(event.object.json), event.object.revision
-            fresh.append(key)
+            pod = PartialObject.decode(event.object.json)
+            if key not in self._pods or pod.deleting:
+                fresh.append(key)
+            self._pods[key] = pod, event.object.revision
         if fresh:
             asyncio.get_running_loop().call_later(START_S, self._report, fresh)
 
     def _report(self, keys: Sequence[str]) -> None:
-        now = rfc3339(self._clock.now())
         self._sequence += 1
         report = node_pb2.StatusReport(sequence=self._sequence)
         for key in keys:
             if key not in self._pods:
                 continue
             pod, revision = self._pods[key]
+            now = pod.metadata.creation_timestamp
             conditions = [
                 {"type": kind, "status": "True", "lastTransitionTime": now} for kind in ("Ready", "ContainersReady")
             ]
-            status = {"phase": "Running", "startTime": now, "podIP": "127.0.0.1", "conditions": conditions}
+            status = {
+                "phase": "Running",
+                "startTime": now,
+                "podIP": "127.0.0.1",
+                "podIPs": [{"ip": "127.0.0.1"}],
+                "conditions": conditions,
+            }
             report.pods.add(
                 namespace=pod.namespace,
                 name=pod.name,
@@ -177,11 +206,13 @@ async def _watch(record: Record, clock: Clock) -> None:
         record.late_s = max(record.late_s, clock.monotonic() - due)
 
 
-async def serve(members: Sequence[str], pki: Path, count: int) -> None:
+async def serve(members: Sequence[str], pki: Path, count: int, at_once: int) -> None:
     """Run so many nodes until the standard input ends; each line of it is answered with what happened since the last."""
     clock, entropy, record = SystemClock(), SystemEntropy(), Record()
+    _Session.dialling = asyncio.Semaphore(at_once)
     authority = PkiFolder(pki).authority(clock)
     nodes = [HollowNode(f"hollow-{number}", members, authority, record, clock, entropy) for number in range(count)]
+    print("prepared", flush=True)
     tasks = [asyncio.create_task(node.run()) for node in nodes]
     tasks.append(asyncio.create_task(_watch(record, clock)))
     loop = asyncio.get_running_loop()
@@ -198,4 +229,7 @@ async def serve(members: Sequence[str], pki: Path, count: int) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(serve(sys.argv[1].split(","), Path(sys.argv[2]), int(sys.argv[3])))
+    allow_all_open_files()
+    gc.disable()  # its pauses would count as the leader's
+    with asyncio.Runner(loop_factory=EventLoop) as runner:
+        runner.run(serve(sys.argv[1].split(","), Path(sys.argv[2]), *map(int, sys.argv[3:])))

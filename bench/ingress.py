@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import subprocess
 import tempfile
 from collections.abc import Sequence
@@ -21,7 +20,7 @@ import msgspec
 import uvloop
 from msgspec.structs import replace
 
-from bench.harness import CLOCK, Figure, at_most
+from bench.harness import CLOCK, Figure, at_most, cpu_s
 from control.ingress import ingresses, rules
 from control.ingress.views import Ingress
 from node.assignments import Assignments
@@ -61,19 +60,13 @@ async def _load(port: int, pid: int) -> tuple[float, float]:
     """Requests a second, and for each second of the proxy's processor time."""
     answered = [0]
     loop = asyncio.get_running_loop()
-    began, spent = CLOCK.monotonic(), _cpu(pid)
+    began, spent = CLOCK.monotonic(), cpu_s(pid)
     opened = [await loop.create_connection(lambda: Asker(answered), "127.0.0.1", port) for _ in range(CONNECTIONS)]
     await asyncio.sleep(ROUND_S)
-    count, seconds, cpu = answered[0], CLOCK.monotonic() - began, _cpu(pid) - spent
+    count, seconds, cpu = answered[0], CLOCK.monotonic() - began, cpu_s(pid) - spent
     for transport, _ in opened:
         transport.abort()
     return count / seconds, count / cpu
-
-
-def _cpu(pid: int) -> float:
-    """Seconds of processor time that a process has used."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _static(port: int, route: dict[str, Any], folder: Path) -> dict[str, Any]:

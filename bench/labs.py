@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-import os
+import subprocess
+import sys
 import time
+from functools import partial
 from pathlib import Path
 from statistics import median
 
-from bench.harness import CLOCK, Figure, at_most, raised
+from bench.harness import CLOCK, STEER, Figure, at_most, cpu_s, raised, rss_mb, timed
 from lab import hosts
 from lab.topology import Topology
 
@@ -23,16 +25,6 @@ def _tree(pid: int) -> list[int]:
     return found
 
 
-def _rss_mb(pid: int) -> float:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(next(line for line in status.splitlines() if line.startswith("VmRSS:")).split()[1]) / 1024
-
-
-def _cpu_s(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def at_rest(topology: Topology) -> list[Figure]:
     """Memory and CPU of every member, every agent and what outlives that, with nothing to do; the worst of each is the figure."""
     pids = {
@@ -40,7 +32,7 @@ def at_rest(topology: Topology) -> list[Figure]:
         for role, service in (("control", "control"), ("node", "node"), ("node", "dns"), ("node", "standby"))
     }
     time.sleep(SETTLE_S)
-    before = {pid: sum(map(_cpu_s, _tree(pid))) for each in pids.values() for pid in each}
+    before = {pid: sum(map(cpu_s, _tree(pid))) for each in pids.values() for pid in each}
     begin = CLOCK.monotonic()
     time.sleep(WATCH_S)
     passed = CLOCK.monotonic() - begin
@@ -54,14 +46,24 @@ def at_rest(topology: Topology) -> list[Figure]:
         figures.append(
             at_most(
                 f"idle memory (RSS), {label}, largest",
-                max(sum(map(_rss_mb, _tree(p))) for p in pids[service]),
+                max(sum(map(rss_mb, _tree(p))) for p in pids[service]),
                 "MB",
                 memory,
             )
         )
-        used = max((sum(map(_cpu_s, _tree(p))) - before[p]) / passed * 100 for p in pids[service])
+        used = max((sum(map(cpu_s, _tree(p))) - before[p]) / passed * 100 for p in pids[service])
         figures.append(at_most(f"idle CPU, {label}, largest", used, "% core", 2.0))
     return figures
+
+
+def command(topology: Topology) -> Figure:
+    """`steer get pods` as a whole process, beside one that only loads what a gRPC client in Python needs."""
+    floor = [sys.executable, "-c", "import grpc.aio, google.protobuf.any_pb2"]
+    ours, bare = (
+        median(timed(partial(subprocess.run, argv, check=True, capture_output=True)) for _ in range(9))
+        for argv in ([STEER, "--cluster", topology.name, "get", "pods"], floor)
+    )
+    return Figure("steer get pods", ours, "s", "Python loads gRPC", bare, "≤ 0.15 s", ours <= 0.15)
 
 
 def run() -> list[Figure]:
@@ -73,7 +75,7 @@ def run() -> list[Figure]:
             with raised(control, nodes) as topology:
                 times.append(CLOCK.monotonic() - begin)
                 if (control, round_) == (3, ROUNDS - 1):
-                    figures += at_rest(topology)
+                    figures += [*at_rest(topology), command(topology)]
         figures.append(
             at_most(f"steer lab up, {control} control and {nodes} nodes, to all Ready", median(times), "s", limit)
         )

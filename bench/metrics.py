@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import re
 import ssl
-from pathlib import Path
 
 import aiohttp
 
-from bench.harness import CLOCK, Figure, at_most, on_host, raised
+from bench.harness import CLOCK, Figure, at_most, cpu_s, on_host, raised
 from bench.pods import _started as start_pods
 from lab import hosts
 from lab.topology import Topology
@@ -23,19 +21,14 @@ CPU_LIMIT = 5.0  # per cent of a core
 AGE_LIMIT_S = 15.5  # one interval, and the way
 
 
-def _cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 async def _share(pid: int, topology: Topology, *, scraped: bool) -> float:
     """Per cent of a core that a process uses, while Prometheus reads its largest page or does not."""
-    began, used = CLOCK.monotonic(), _cpu_seconds(pid)
+    began, used = CLOCK.monotonic(), cpu_s(pid)
     while CLOCK.monotonic() - began < SPAN_S:
         if scraped:
             on_host(topology, "node-1", "curl -sf -o /dev/null http://127.0.0.1:9100/metrics/cadvisor")
         await asyncio.sleep(SCRAPE_S)
-    return 100 * (_cpu_seconds(pid) - used) / (CLOCK.monotonic() - began)
+    return 100 * (cpu_s(pid) - used) / (CLOCK.monotonic() - began)
 
 
 async def _oldest(topology: Topology) -> float:

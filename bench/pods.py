@@ -12,12 +12,13 @@ from statistics import median
 from bench.harness import CLOCK, Figure, at_most, on_host, raised, timed
 from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, Topology
 from steersman.client import AsyncClient
-from steersman.types import Pod
+from steersman.types import Deployment, Pod
 
 IMAGE = "registry.lab/library/busybox:latest"
 FLOOR_IMAGE = f"{REGISTRY_ADDRESS}:{REGISTRY_PORT}/library/busybox:latest"
 ROUNDS = 3
-START_LIMIT = DELETE_LIMIT = 1.4
+START_LIMIT, DELETE_LIMIT = 1.05, 1.4
+UPDATE_LIMIT_S = 1.2
 
 
 def _deployment(count: int) -> dict[str, object]:
@@ -48,6 +49,18 @@ async def _started(client: AsyncClient, count: int) -> float:
             ready.add(event.object.name)
             if len(ready) == count:
                 return CLOCK.monotonic() - begin
+    raise AssertionError("the watch ended")
+
+
+async def _updated(client: AsyncClient, count: int, version: str) -> float:
+    """Seconds from a change of the template until all pods are of it, and available."""
+    begin = CLOCK.monotonic()
+    await client.patch(Deployment, "many", {"spec": {"template": {"metadata": {"labels": {"version": version}}}}})
+    async for event in client.watch(Deployment, "default"):
+        status = event.object.status
+        done = status.replicas == status.updated_replicas == status.available_replicas == count
+        if done and status.observed_generation == event.object.metadata.generation:
+            return CLOCK.monotonic() - begin
     raise AssertionError("the watch ended")
 
 
@@ -98,11 +111,13 @@ async def measure(topology: Topology) -> list[Figure]:
     figures = []
     on_host(topology, "node-1", f"ctr -n floor images pull --plain-http {FLOOR_IMAGE} >/dev/null")
     async with AsyncClient.connect(topology.name) as client:
-        await _started(client, 2)
+        await _started(client, 10)
+        updates = [await _updated(client, 10, str(number)) for number in range(ROUNDS)]
+        figures.append(at_most("a rolling update of 10 pods", median(updates), "s", UPDATE_LIMIT_S))
         await _cleared(client, topology)
-        for count in (50, 100):
+        for count in (50, 100, 250):
             ours, floor, floor_deletes = [], [], []
-            for _ in range(ROUNDS):
+            for _ in range(ROUNDS if count <= 100 else 1):
                 floor.append(_floor_start(topology, count))
                 floor_deletes.append(_floor_delete(topology, count))
                 ours.append(await _started(client, count))
@@ -129,5 +144,5 @@ async def measure(topology: Topology) -> list[Figure]:
 
 
 def run() -> list[Figure]:
-    with raised(1, 1) as topology:
+    with raised(1, 1, node_flags=("--max-pods=250",)) as topology:
         return asyncio.run(measure(topology))

@@ -6,6 +6,7 @@ import asyncio
 import re
 import ssl
 import sys
+from itertools import islice
 from pathlib import Path
 
 import uvloop
@@ -38,7 +39,7 @@ class Floor:
         if "watch" in query:
             return await self._watch(request)
         if name == "configmaps":
-            listed = list(self._documents.values())[: int(query.partition("=")[2])]
+            listed = islice(self._documents.values(), int(query.partition("=")[2]))
             body = b'{"items":[' + b",".join(listed) + b"]}"
         else:
             body = self._documents[name]

@@ -1,0 +1,134 @@
+"""Hollow nodes in a lab, pods for them, and a bystander on a real node that has nothing to do with either."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Any, Final
+
+from bench.harness import CLOCK
+from lab.topology import GRPC_PORT, Host, Topology
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import Deployment, Pod
+
+LIMIT_S: Final = 240.0  # without progress, however busy the machine is
+IMAGE: Final = "registry.lab/library/busybox:latest"
+POD_RANGE: Final = "--cluster-cidr=10.128.0.0/9"  # a part of it for each node
+
+
+class Crowd:
+    """The hollow nodes, in a process of their own on the lab's network."""
+
+    def __init__(self, topology: Topology, count: int, at_once: int, known: Sequence[Host]) -> None:
+        self.worst_s, self.lost = 0.0, 0  # heartbeat and sessions, as far as was asked
+        self._count = count
+        members = ",".join(f"{host.address}:{GRPC_PORT}" for host in known)
+        self._process = subprocess.Popen(
+            [
+                *("nsenter", f"--net=/run/netns/{topology.switch}", "--", sys.executable, "-m", "bench.hollow"),
+                *(members, str(topology.directory / "pki"), str(count), str(at_once)),
+            ],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+
+    def prepared(self) -> None:
+        """Wait until all have their certificates, and begin to dial."""
+        assert self._process.stdout is not None
+        self._process.stdout.readline()
+
+    async def ask(self) -> dict[str, Any]:
+        """What happened since the last question."""
+        return await asyncio.to_thread(self._ask)
+
+    def _ask(self) -> dict[str, Any]:
+        assert self._process.stdin is not None
+        assert self._process.stdout is not None
+        print(file=self._process.stdin, flush=True)
+        found: dict[str, Any] = json.loads(self._process.stdout.readline())
+        self.worst_s, self.lost = max(self.worst_s, found["worst_s"]), self.lost + found["lost"]
+        return found
+
+    async def connected(self) -> float:
+        """Seconds until all have a session."""
+        began = CLOCK.monotonic()
+        while (await self.ask())["connected"] < self._count:
+            if CLOCK.monotonic() - began > LIMIT_S:
+                return LIMIT_S
+            await asyncio.sleep(0.2)
+        return CLOCK.monotonic() - began
+
+    async def reconnected(self) -> float:
+        """Seconds until all have noticed that their leader is gone, and have another session."""
+        began, lost = CLOCK.monotonic(), self.lost
+        while self.lost < lost + self._count and CLOCK.monotonic() - began < LIMIT_S:
+            await asyncio.sleep(0.2)
+            await self.ask()
+        await self.connected()
+        return CLOCK.monotonic() - began
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+
+@asynccontextmanager
+async def crowd_of(
+    topology: Topology, count: int, *, at_once: int = 0, known: Sequence[Host] = ()
+) -> AsyncIterator[Crowd]:
+    """So many nodes, of which `at_once` dial (0: all), to begin with the members that are `known` (none: all)."""
+    crowd = Crowd(topology, count, at_once or count, known or topology.controls)
+    try:
+        await asyncio.to_thread(crowd.prepared)
+        yield crowd
+    finally:
+        crowd.close()
+
+
+async def scaled(client: AsyncClient, replicas: int, *, every_s: float = 0.25) -> float:
+    """Seconds until so many pods are ready on hollow nodes. Raises TimeoutError when no more get ready."""
+    spec = {"nodeSelector": {"hollow": "true"}, "containers": [{"name": "c", "image": IMAGE}]}
+    template = {"metadata": {"labels": {"app": "load"}}, "spec": spec}
+    load = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "load"},
+        "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": "load"}}, "template": template},
+    }
+    began = told = CLOCK.monotonic()
+    await client.apply([load], check=True)
+    ready = 0
+    async with asyncio.timeout(LIMIT_S) as limit:
+        while ready < replicas:
+            await asyncio.sleep(every_s)
+            before = ready
+            with suppress(ApiError):
+                ready = (await client.get(Deployment, "load", "default")).status.ready_replicas
+            if ready > before:
+                limit.reschedule(asyncio.get_running_loop().time() + LIMIT_S)
+            if CLOCK.monotonic() - told > 30:
+                told = CLOCK.monotonic()
+                print(f"  {ready:,} of {replicas:,} pods are ready", file=sys.stderr, flush=True)
+    return CLOCK.monotonic() - began
+
+
+async def bystander(client: AsyncClient, topology: Topology) -> str:
+    """Have the pod on the real node; answers which start of its container is ready."""
+    container = {"name": "c", "image": IMAGE, "command": ["sleep", "86400"]}
+    spec = {"nodeSelector": {"kubernetes.io/hostname": topology.workers[0].name}, "containers": [container]}
+    await client.apply([{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bystander"}, "spec": spec}])
+    async with asyncio.timeout(LIMIT_S):
+        while not (pod := await client.get(Pod, "bystander", "default")).ready:
+            await asyncio.sleep(0.2)
+    return pod.status.container_statuses[0].container_id
+
+
+async def called_lost(client: AsyncClient) -> int:
+    """How many nodes were ever called lost."""
+    return len((await client.list("v1/Event", fields="reason=NodeNotReady,involvedObject.kind=Node")).items)

@@ -1,0 +1,150 @@
+"""A cluster at several sizes, up to Kubernetes' own limit, and how each figure grows from one size to the next.
+
+Nodes are hollow (`bench.hollow`) but for one, with a bystander's pod. CPU and memory are the leader's. With three members the leader's power
+is cut in the end. `STEERSMAN_SCALE=1x100x1000,3x1000x10000` measures other sizes: members, nodes, pods.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from statistics import median
+from typing import Final, NamedTuple
+
+from bench.crowd import IMAGE, POD_RANGE, Crowd, bystander, called_lost, crowd_of, scaled
+from bench.harness import CLOCK, Figure, at_most, cpu_s, raised, rss_mb
+from lab import hosts
+from lab.topology import Topology
+from steersman.client import AsyncClient
+from steersman.types import Pod
+
+SIZES: Final = "1x100x1000,1x100x10000,1x1000x10000,3x5000x150000"
+DIALLING: Final = 250  # nodes at once
+REST_S: Final = 6.0
+CREATES, CLIENTS = 1_600, 16
+SINGLE: Final = 9  # pods that come one by one
+ASK_EVERY_S: Final = 0.1
+
+
+class Size(NamedTuple):
+    members: int
+    nodes: int
+    pods: int
+
+    @property
+    def lease_s(self) -> int:
+        """What docs/performance.md advises."""
+        return 8 if self.nodes < 1_000 else 40 if self.nodes < 5_000 else 120
+
+
+async def _create(client: AsyncClient, name: str) -> float:
+    began = CLOCK.monotonic()
+    await client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {"a": "b" * 180}})
+    return CLOCK.monotonic() - began
+
+
+async def _create_ms(client: AsyncClient, leader: int) -> float:
+    """CPU of a ConfigMap's creation through the SDK."""
+    used = cpu_s(leader)
+    for first in range(0, CREATES, CLIENTS):
+        await asyncio.gather(*(_create(client, f"floor-{first + number}") for number in range(CLIENTS)))
+    return (cpu_s(leader) - used) / CREATES * 1e3
+
+
+async def _at_rest(leader: int) -> float:
+    """The share of a core, once what came before is over."""
+    await asyncio.sleep(REST_S / 2)
+    used = cpu_s(leader)
+    await asyncio.sleep(REST_S)
+    return (cpu_s(leader) - used) / REST_S
+
+
+async def _one_more_ms(client: AsyncClient, leader: int, pods: int) -> float:
+    """CPU from one more replica to its being ready, beyond what the same time costs at rest."""
+    rest, costs = await _at_rest(leader), []
+    for more in range(1, SINGLE + 1):
+        used = cpu_s(leader)
+        seconds = await scaled(client, pods + more, every_s=0.4)
+        costs.append(cpu_s(leader) - used - rest * seconds)
+    return median(costs) * 1e3
+
+
+async def _bound_s(client: AsyncClient, name: str) -> float:
+    began, spec = CLOCK.monotonic(), {"nodeSelector": {"hollow": "true"}, "containers": [{"name": "c", "image": IMAGE}]}
+    await client.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+    while not (await client.get(Pod, name, "default")).spec.node_name:
+        await asyncio.sleep(0.005)
+    return CLOCK.monotonic() - began
+
+
+async def _growing(
+    client: AsyncClient, crowd: Crowd, leader: int, size: Size, create_ms: float
+) -> AsyncIterator[Figure]:
+    yield at_most("all sessions up", await crowd.connected(), "s", max(2, size.nodes / 100))
+    yield Figure("worst heartbeat while they came", crowd.worst_s, "s")
+    crowd.worst_s = 0.0
+    rest = await _at_rest(leader)
+    yield at_most("nodes at rest: CPU", 100 * rest, "% core", max(5, 0.015 * size.nodes))
+    used, scaling = cpu_s(leader), asyncio.create_task(scaled(client, size.pods))
+    waits: list[float] = []
+    while not scaling.done():
+        waits.append(await _create(client, f"meanwhile-{len(waits)}"))
+        await asyncio.wait((scaling,), timeout=ASK_EVERY_S)
+    seconds = await scaling
+    pod_ms = (cpu_s(leader) - used - rest * seconds) / size.pods * 1e3
+    yield at_most("all pods ready", seconds, "s", max(20, size.pods / 500))
+    yield at_most("CPU a pod", pod_ms, "ms", 1.5, beside="a ConfigMap", beside_value=create_ms)
+    yield at_most("a stranger's writes meanwhile, p99", sorted(waits)[int(0.99 * len(waits))], "s", 1)
+    yield at_most("one more replica: CPU", await _one_more_ms(client, leader, size.pods), "ms", 5)
+    yield at_most(
+        "a new pod is bound, at worst", max([await _bound_s(client, f"new-{n}") for n in range(SINGLE)]), "s", 1
+    )
+    yield at_most("memory, at most", rss_mb(leader, peak=True), "MB", 4_096)
+    await crowd.ask()
+    yield at_most("worst heartbeat since", crowd.worst_s, "s", 1)
+    yield at_most("sessions lost", crowd.lost, "", 0)
+
+
+async def _figures(topology: Topology, size: Size) -> AsyncIterator[Figure]:
+    async with AsyncClient.connect(topology.name) as client:
+        container, before = await bystander(client, topology), await client.cluster_status()
+        host = topology.host(before.leader)
+        leader = hosts.services(topology, host)["control"]
+        create_ms = await _create_ms(client, leader)
+        async with crowd_of(topology, size.nodes, at_once=DIALLING, known=[host]) as crowd:
+            async for figure in _growing(client, crowd, leader, size, create_ms):
+                yield figure
+            if size.members > 1:
+                status = await client.cluster_status()
+                yield at_most("elections", status.term - before.term, "", 0)
+                hosts.kill(topology, topology.host(status.leader))
+                yield Figure("the leader is killed: all sessions again", await crowd.reconnected(), "s")
+                await asyncio.sleep(size.lease_s)
+            yield at_most("nodes called lost", await called_lost(client), "", 0)
+            yield at_most("restarts of the bystander", int(await bystander(client, topology) != container), "", 0)
+
+
+async def _measure(topology: Topology, size: Size, smaller: dict[str, float]) -> list[Figure]:
+    """The rows of one size; `smaller` has the values of the size before, and then those of this one."""
+    rows = []
+    async for figure in _figures(topology, size):
+        row = replace(figure, what=f"{size.nodes:,} nodes, {size.pods:,} pods: {figure.what}")
+        if not figure.beside and smaller.get(figure.what):
+            row = replace(row, beside="the size before", beside_value=smaller[figure.what])
+        smaller[figure.what] = figure.value
+        print(f"  {row.what}: {row.value:.2f} {row.unit}", file=sys.stderr, flush=True)
+        rows.append(row)
+    return rows
+
+
+def run() -> list[Figure]:
+    figures: list[Figure] = []
+    smaller: dict[str, float] = {}
+    for text in os.environ.get("STEERSMAN_SCALE", SIZES).split(","):
+        size = Size(*map(int, text.split("x")))
+        with raised(size.members, 1, control_flags=(POD_RANGE, f"--node-lease={size.lease_s}s")) as topology:
+            figures += asyncio.run(_measure(topology, size, smaller))
+    return figures

@@ -1,0 +1,207 @@
+"""A member and its floor on loopback, and a client of their HTTPS that is as thin as Python allows."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import socket
+import ssl
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from bench.harness import CLOCK, cpu_s, rss_mb
+from control.ca import files
+
+CONNECTIONS = 16
+START_S = 30.0
+
+
+class Connection(asyncio.Protocol):
+    """One keep-alive connection with one request at a time."""
+
+    def __init__(self) -> None:
+        self._transport: Any = None
+        self._buffer = bytearray()
+        self._need = -1
+        self._head = 0
+        self._waiting: asyncio.Future[tuple[int, bytes]] | None = None
+        self.lines: asyncio.Queue[tuple[float, bytes]] | None = None
+
+    @classmethod
+    async def open(cls, port: int, tls: ssl.SSLContext) -> Connection:
+        """Connect to the member on loopback."""
+        _, connection = await asyncio.get_running_loop().create_connection(
+            cls, "127.0.0.1", port, ssl=tls, server_hostname="127.0.0.1"
+        )
+        return connection
+
+    def connection_made(self, transport: Any) -> None:
+        self._transport = transport
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if self._waiting is not None and not self._waiting.done():
+            self._waiting.set_exception(exc or ConnectionError("the server closed the connection"))
+
+    def data_received(self, data: bytes) -> None:
+        if self.lines is not None:
+            self.lines.put_nowait((CLOCK.monotonic(), data))
+            return
+        self._buffer += data
+        if self._need < 0:
+            end = self._buffer.find(b"\r\n\r\n")
+            if end < 0:
+                return
+            head = self._buffer[:end].lower()
+            at = head.find(b"content-length: ")
+            length = int(head[at + 16 :].split(b"\r", 1)[0]) if at >= 0 else 0
+            self._head, self._need = end + 4, end + 4 + length
+        if len(self._buffer) >= self._need:
+            answer = int(self._buffer[9:12]), bytes(memoryview(self._buffer)[self._head : self._need])
+            self._buffer, self._need = self._buffer[self._need :], -1
+            waiting, self._waiting = self._waiting, None
+            if waiting is not None and not waiting.done():
+                waiting.set_result(answer)
+
+    def ask(self, request: bytes) -> Awaitable[tuple[int, bytes]]:
+        """Send a request; await its status and body."""
+        self._waiting = asyncio.get_running_loop().create_future()
+        self._transport.write(request)
+        return self._waiting
+
+    def follow(self, request: bytes) -> asyncio.Queue[tuple[float, bytes]]:
+        """Send a request whose answer does not end: what comes goes to `lines`."""
+        self.lines = asyncio.Queue()
+        self._transport.write(request)
+        return self.lines
+
+    def close(self) -> None:
+        self._transport.close()
+
+
+def request_of(method: str, path: str, body: bytes = b"") -> bytes:
+    """A request as a Go client writes it."""
+    kind = "Content-Type: application/json\r\n" if body else ""
+    head = (
+        f"{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nUser-Agent: bench/v1\r\n"
+        f"Content-Length: {len(body)}\r\nAccept: application/json\r\n{kind}\r\n"
+    )
+    return head.encode() + body
+
+
+@dataclass
+class Server:
+    """A server under measurement."""
+
+    port: int
+    tls: ssl.SSLContext
+    process: subprocess.Popen[bytes]
+    prefix: str = ""
+    made: int = 0
+    found: dict[str, list[float]] = field(default_factory=dict)
+
+    def note(self, what: str, value: float) -> None:
+        self.found.setdefault(what, []).append(value)
+
+    def median(self, what: str) -> float:
+        return statistics.median(self.found[what])
+
+    @property
+    def memory(self) -> float:
+        """Resident MiB."""
+        return rss_mb(self.process.pid)
+
+    @property
+    def cpu_s(self) -> float:
+        return cpu_s(self.process.pid)
+
+
+async def loaded(server: Server, total: int, make: Callable[[int], bytes], status: int) -> tuple[float, list[float]]:
+    """Send `total` requests over CONNECTIONS connections; requests a second, and each one's time in ms."""
+    connections = [await Connection.open(server.port, server.tls) for _ in range(CONNECTIONS)]
+    requests = iter([make(number) for number in range(total)])
+    times: list[float] = []
+
+    async def work(connection: Connection) -> None:
+        for request in requests:
+            begin = CLOCK.monotonic()
+            got, body = await connection.ask(request)
+            times.append((CLOCK.monotonic() - begin) * 1e3)
+            if got != status:
+                raise RuntimeError(f"{got}: {body[:300]!r}")
+
+    begin = CLOCK.monotonic()
+    await asyncio.gather(*(work(connection) for connection in connections))
+    seconds = CLOCK.monotonic() - begin
+    for connection in connections:
+        connection.close()
+    return total / seconds, sorted(times)
+
+
+def _free_ports(count: int) -> list[int]:
+    sockets = [socket.socket() for _ in range(count)]
+    for one in sockets:
+        one.bind(("127.0.0.1", 0))
+    ports = [one.getsockname()[1] for one in sockets]
+    for one in sockets:
+        one.close()
+    return ports
+
+
+@asynccontextmanager
+async def _started(argv: list[str], port: int, tls: ssl.SSLContext, log: Path, prefix: str) -> AsyncIterator[Server]:
+    with log.open("wb") as out:
+        process = subprocess.Popen(argv, stdout=out, stderr=out)  # noqa: ASYNC220 - nothing else runs yet
+    server = Server(port, tls, process, prefix)
+    try:
+        async with asyncio.timeout(START_S):
+            while True:
+                try:
+                    connection = await Connection.open(port, tls)
+                    status, _ = await connection.ask(request_of("GET", "/readyz"))
+                    connection.close()
+                    if status == 200:
+                        break
+                except OSError:
+                    pass
+                await asyncio.sleep(0.05)
+        yield server
+    except BaseException:
+        print(log.read_text()[-2000:], file=sys.stderr)  # noqa: ASYNC240
+        raise
+    finally:
+        process.terminate()
+        process.wait(20)
+
+
+@asynccontextmanager
+async def member_and_floor() -> AsyncIterator[tuple[Server, Server]]:
+    """Both, empty, and gone afterwards."""
+    folder = Path(tempfile.mkdtemp(prefix="steersman-bench-"))
+    try:
+        files.create_ca(folder / "ca", CLOCK)
+        files.create_member(folder / "member", folder / "ca", "bench-1", ["127.0.0.1"], CLOCK)
+        files.create_user(folder, folder / "ca", "admin", ["system:masters"], CLOCK)
+        tls = ssl.create_default_context(cafile=str(folder / "ca" / "ca.crt"))
+        tls.load_cert_chain(str(folder / "admin.crt"), str(folder / "admin.key"))
+        raft, grpc, rest, join, floor = _free_ports(5)
+        member_argv = [
+            *(sys.executable, "-m", "control.main", "run", "--name", "bench-1", "--data-dir", str(folder / "data")),
+            *("--pki-dir", str(folder / "member"), "--raft-listen", f"127.0.0.1:{raft}"),
+            *("--grpc-listen", f"127.0.0.1:{grpc}", "--rest-listen", f"127.0.0.1:{rest}"),
+            *("--bootstrap-listen", f"127.0.0.1:{join}"),
+        ]
+        floor_argv = [sys.executable, "-m", "bench.rest_floor", str(floor), str(folder / "member")]
+        async with (
+            _started(member_argv, rest, tls, folder / "member.log", "member") as member,
+            _started(floor_argv, floor, tls, folder / "floor.log", "floor") as bare,
+        ):
+            yield member, bare
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
