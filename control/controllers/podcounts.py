@@ -37,21 +37,25 @@ class PodCounts:
 
     def __init__(self, pods: Cache[Pod], kind: type[KubeObject]) -> None:
         self._kind = kind
-        self._counts: dict[str, Counter[PodState]] = {}  # by the owner's uid
+        self._counts: dict[tuple[str, bool], Counter[PodState]] = {}  # by the owner's uid, with times and without
         pods.subscribe(self._changed)
 
-    def of(self, owner: KubeObject) -> Mapping[PodState, int]:
-        """How many of its pods are in each state."""
-        return self._counts.get(owner.uid, {})
+    def of(self, owner: KubeObject, *, times: bool = True) -> Mapping[PodState, int]:
+        """How many of its pods are in each state. Without `times` none says since when it is ready, and there are few."""
+        return dict(self._counts.get((owner.uid, times), {}))
 
     def _changed(self, old: Pod | None, new: Pod | None) -> None:
         for pod, step in ((old, -1), (new, 1)):
             owner = pod.metadata.controller if pod is not None else None
-            if pod is None or owner is None or not is_kind(owner, self._kind):
-                continue
-            counts, state = self._counts.setdefault(owner.uid, Counter()), state_of(pod)
-            counts[state] += step
-            if not counts[state]:
-                del counts[state]
-                if not counts:
-                    del self._counts[owner.uid]
+            if pod is not None and owner is not None and is_kind(owner, self._kind):
+                state = state_of(pod)
+                self._add((owner.uid, True), state, step)
+                self._add((owner.uid, False), state._replace(ready_since=""), step)
+
+    def _add(self, key: tuple[str, bool], state: PodState, step: int) -> None:
+        counts = self._counts.get(key) or self._counts.setdefault(key, Counter())
+        counts[state] += step
+        if not counts[state]:
+            del counts[state]
+            if not counts:
+                del self._counts[key]

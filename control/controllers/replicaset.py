@@ -163,7 +163,7 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         rs = self._sets.get(*key)
         if rs is None:
             return None
-        states = self._counts.of(rs)
+        states = self._counts.of(rs, times=rs.spec.min_ready_seconds > 0)
         surplus = _active(states) > rs.spec.replicas
         if not (surplus or self._pods.without_controller(rs) or self._has_pods_to_release(rs, states)):
             return View(rs, failure=failure, states=states)
