@@ -61,6 +61,7 @@ async def _measure() -> list[Figure]:
         for number in range(ROUNDS):
             began = time.process_time()
             await _write(plane.client, f"quiet-{number}")
+            await asyncio.sleep(0.1)  # in which the caches take them in
             quiet.append(time.process_time() - began)
             asked.append(await _ask(plane.client, pod, number))
     alone, share = mean(quiet) / WRITES * 1e6, mean(asked) / WRITES * 1e6

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 from collections.abc import Callable, Coroutine, Sequence
+from concurrent.futures import Future
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from control.registry import Resource
@@ -175,7 +176,13 @@ class LoopSource:
         return LoopSource(self._source.at(revision), self._loop)  # nobody can try a port of the past
 
     def _turn(self, read: Callable[..., R], *arguments: Any) -> R:
-        async def turn() -> R:
-            return read(*arguments)
+        answer: Future[R] = Future()
 
-        return asyncio.run_coroutine_threadsafe(turn(), self._loop).result(TURN_S)
+        def turn() -> None:
+            try:
+                answer.set_result(read(*arguments))
+            except Exception as error:
+                answer.set_exception(error)
+
+        self._loop.call_soon_threadsafe(turn)
+        return answer.result(TURN_S)
