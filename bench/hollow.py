@@ -165,6 +165,7 @@ class HollowNode:
             ]
             status = {
                 "phase": "Running",
+                "qosClass": "BestEffort",
                 "startTime": now,
                 "podIP": "127.0.0.1",
                 "podIPs": [{"ip": "127.0.0.1"}],

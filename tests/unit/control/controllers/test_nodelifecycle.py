@@ -5,7 +5,7 @@ import math
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import MagicMock, Mock
 
 import msgspec
 import pytest
@@ -197,7 +197,7 @@ def test_a_node_that_never_reported_says_so_in_every_condition(now: Any) -> None
 
 async def test_a_node_written_by_hand_has_its_grace_from_its_creation() -> None:
     clock = ManualClock(dt.datetime(2026, 1, 1, 12, 0, tzinfo=dt.UTC))
-    nodes, pods = Mock(), Mock()
+    nodes, pods = MagicMock(), Mock()
     context = Mock(clock=clock, cache=lambda view, **_: nodes if view is Node else pods)
     controller = NodeLifecycle(context, Options(Mock(last=lambda _: None, deaf=False), LEASE))
     clock.advance(200.0)
@@ -226,3 +226,13 @@ def test_the_shortest_toleration_counts(now: Any) -> None:
     assert eviction_time(tolerations, [taint], now) == now + dt.timedelta(seconds=10)
     assert eviction_time([Toleration(operator="Exists")], [taint], now) is None
     assert eviction_time([], [taint], now) == now
+
+
+@pytest.mark.parametrize(("count", "silent"), [(3, True), (5_000, False)])
+async def test_a_new_leader_waits_the_longer_the_more_nodes_must_find_it(count: int, silent: bool) -> None:
+    clock, cache = ManualClock(), MagicMock(__len__=lambda _: count)
+    cache.get.return_value = Node.from_dict({"metadata": {"name": "n1", "creationTimestamp": rfc3339(clock.now())}})
+    context = Mock(clock=clock, cache=lambda _view, **_: cache)
+    controller = NodeLifecycle(context, Options(Mock(last=lambda _: None, deaf=False), LEASE))
+    clock.advance(30.0)
+    assert (await controller.observe("n1", None)).silent == silent

@@ -182,7 +182,9 @@ async def test_what_the_agent_itself_reported_is_not_sent_back(plane: Plane) -> 
 
 async def test_a_status_that_is_told_again_is_not_even_planned(plane: Plane, monkeypatch: Any) -> None:
     pod = await plane.pod("web")
-    running = observed(pod, {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]})
+    running = observed(
+        pod, {"phase": "Running", "qosClass": "BestEffort", "conditions": [{"type": "Ready", "status": "True"}]}
+    )
     await plane.report("node-1", pods=[running])
     monkeypatch.setattr(plane.client, "batch", None)
     assert not (await plane.report("node-1", pods=[running])).errors
