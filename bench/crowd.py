@@ -75,7 +75,7 @@ class Crowd:
 
     def close(self) -> None:
         self._process.kill()
-        self._process.wait()
+        self._process.communicate()
 
 
 @asynccontextmanager
