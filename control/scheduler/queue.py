@@ -133,7 +133,7 @@ class SchedulingQueue:
         """Look again at pods that nothing happened for within UNSCHEDULABLE_MAX_S."""
         now, groups = self._clock.monotonic(), self._unschedulable.values()
         return self._requeue(
-            [uid for group in groups for uid, since in group.items() if now - since >= UNSCHEDULABLE_MAX_S]
+            [uid for group in groups for uid, since in group.items() if since + UNSCHEDULABLE_MAX_S <= now]
         )
 
     def next_delay(self) -> float | None:

@@ -28,10 +28,11 @@ from steersman.simulation import Simulation as Copy
 from steersman.v1 import simulation_pb2 as pb
 
 ADMIN = Caller("admin", frozenset((MASTERS,)))
+ROUNDING = 155  # the end of a pending pod's wait is a sum that rounds down
 SEEDS = (
     [int(seed)]
     if (seed := os.environ.get("STEERSMAN_FORECAST"))
-    else range(int(os.environ.get("STEERSMAN_FORECASTS", "12")))
+    else sorted({*range(int(os.environ.get("STEERSMAN_FORECASTS", "11"))), ROUNDING})
 )
 SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b")  # that a generated name ends with
 QUOTA = re.compile(r"exceeded quota: \w+")
