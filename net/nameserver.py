@@ -12,6 +12,7 @@ import logging
 import os
 import socket
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -34,6 +35,7 @@ BACKLOG: Final = 256  # connections that wait while a process starts
 IP_FREEBIND: Final = 15  # listen though the address may come back only with the next repair
 RETRY_S: Final = 1.0  # before a process that ended is started again
 PATIENCE_S: Final = 10.0  # for the word of a process that runs
+CALLS: Final = 3  # to a process that hangs up without a word
 CONTROL: Final = "dns.sock"
 
 
@@ -100,16 +102,11 @@ class Nameserver:
 
     def _find(self) -> socket.socket | None:
         """Take the sockets of the process that is there, or make some; answers the way to it if it can stay. Raises OSError."""
-        process = socket.socket(socket.AF_UNIX)
-        process.settimeout(PATIENCE_S)
-        try:
-            with _reachable(self._control) as path:
-                process.connect(path)
-            settings, sockets = greeting(process)
-        except (FileNotFoundError, ConnectionError):
-            process.close()
+        greeted = self._greeted()
+        if greeted is None:
             self._sockets = _listen(self._address)
             return None
+        process, settings, sockets = greeted
         if sockets.datagrams.getsockname() == self._address:
             self._sockets = sockets
         else:
@@ -119,6 +116,23 @@ class Nameserver:
             return process
         log.info("the DNS server has another version or other settings, and is replaced")
         self._outdated = process
+        return None
+
+    def _greeted(self) -> tuple[socket.socket, bytes, Sockets] | None:
+        """The way to the process, and what it says first; None: there is none. Raises OSError."""
+        for _ in range(CALLS):
+            process = socket.socket(socket.AF_UNIX)
+            process.settimeout(PATIENCE_S)
+            try:
+                with _reachable(self._control) as path:
+                    process.connect(path)
+                return process, *greeting(process)
+            except (FileNotFoundError, ConnectionRefusedError):
+                process.close()
+                return None
+            except ConnectionError:  # it dropped this call, or is just ending: the port is still its own
+                process.close()
+                time.sleep(RETRY_S)
         return None
 
     async def _keep(self, thread: NamespaceThread, process: socket.socket | None) -> None:
