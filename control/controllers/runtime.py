@@ -17,6 +17,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import re
 from collections.abc import Hashable, Sequence
 from typing import Any, Generic, TypeVar
 
@@ -47,6 +48,7 @@ KEYS_PER_ROUND = 64  # decisions between two yields to the event loop's other wo
 BATCH_MAX = 200  # writes per call: about 100 ms of the API's time, so that others get their turn in between
 LONG_S = 0.01  # a decision that takes longer is made in a thread the next time
 STALE_WARNING_S = 10.0  # say so when a cache does not show our writes after this long
+OVER_QUOTA = re.compile(r"exceeded quota: ([a-z0-9.-]+)")
 
 RECONCILE = Histogram(
     "steersman_controller_reconcile_seconds",
@@ -90,6 +92,7 @@ class ControllerRuntime(Generic[Key, View]):
         self._clock = clock
         self._wake = asyncio.Event()
         self._failures: dict[Key, Failure] = {}
+        self._over_quota: dict[tuple[str, str], set[Key]] = {}  # by the namespace and name of the quota that refused
         self._long: set[Key] = set()  # about which a decision took long
         self._reconcile_time = RECONCILE.labels(self.name)
         self._round_time = ROUND.labels(self.name)
@@ -99,6 +102,14 @@ class ControllerRuntime(Generic[Key, View]):
     def start(self) -> None:
         """Subscribe to the caches."""
         self._controller.watch(self.enqueue)
+        if "ResourceQuota" in self._caches:
+            self._caches["ResourceQuota"].subscribe(self._quota_changed)
+
+    def _quota_changed(self, old: Any, _new: Any) -> None:
+        """What it refused is tried at once, and in an order: else room would go to whose back-off happens to end first."""
+        if old is not None:
+            for key in sorted(self._over_quota.pop((old.namespace, old.name), ()), key=str):
+                self.enqueue(key, self._caches["ResourceQuota"].revision)
 
     def enqueue(self, key: Key, cause: int = 0, after: float = 0.0) -> None:
         if after:
@@ -239,6 +250,8 @@ class ControllerRuntime(Generic[Key, View]):
             failed.setdefault(key, None)
             return
         failed[key] = Failure.of(error, intent)
+        if quota := OVER_QUOTA.search(error.message):
+            self._over_quota.setdefault((intent.namespace, quota[1]), set()).add(key)
         complaint = None if isinstance(intent, UpdateStatus) else intent.failed
         if complaint is not None:
             text = f"{complaint.message}{error.message}"

@@ -29,10 +29,11 @@ from steersman.v1 import simulation_pb2 as pb
 
 ADMIN = Caller("admin", frozenset((MASTERS,)))
 ROUNDING = 155  # the end of a pending pod's wait is a sum that rounds down
+FREED_QUOTA = 654, 962  # several workloads wait for the same room
 SEEDS = (
     [int(seed)]
     if (seed := os.environ.get("STEERSMAN_FORECAST"))
-    else sorted({*range(int(os.environ.get("STEERSMAN_FORECASTS", "11"))), ROUNDING})
+    else sorted({*range(int(os.environ.get("STEERSMAN_FORECASTS", "9"))), ROUNDING, *FREED_QUOTA})
 )
 SUFFIX = re.compile(r"-[bcdfghjklmnpqrstvwxz2456789]{5}\b")  # that a generated name ends with
 QUOTA = re.compile(r"exceeded quota: \w+")
