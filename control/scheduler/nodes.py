@@ -38,7 +38,8 @@ BASIC = ("cpu", "memory", "ephemeral-storage", PODS)
 HOSTNAME = "kubernetes.io/hostname"
 
 # Which pods a counter counts: an owner's uid, or namespaces (None: all) and a selector.
-Group = str | tuple[frozenset[str] | None, Selector]
+Selected = tuple[frozenset[str] | None, Selector]
+Group = str | Selected
 
 
 class NodeTable:
@@ -74,7 +75,7 @@ class NodeTable:
         self._free: list[int] = []
         self._codes: dict[str, tuple[Counts, list[str]]] = {}
         self._counters: OrderedDict[Group, Counts] = OrderedDict()
-        self._selectors: set[Group] = set()  # those of the counters that are not an owner's
+        self._selectors: set[Selected] = set()  # those of the counters that are not an owner's
         self._owned: dict[str, dict[int, int]] = {}  # by owner: on which rows how many of its pods are
         self._taint_sets: tuple[Counts, list[tuple[Taint, ...]]] | None = None
 
@@ -298,7 +299,7 @@ class NodeTable:
                 if not pod.deleting and counts(group, pod):
                     counter[row] += 1
         if len(self._counters) >= COUNTERS_MAX:
-            self._selectors.discard(self._counters.popitem(last=False)[0])
+            self._selectors -= {self._counters.popitem(last=False)[0]}
         self._counters[group] = counter
         return counter
 
@@ -323,9 +324,7 @@ def _add(numbers: dict[Any, dict[int, int]], key: object, row: int, step: int) -
             del numbers[key]
 
 
-def counts(group: Group, pod: PodInfo) -> bool:
+def counts(group: Selected, pod: PodInfo) -> bool:
     """Whether the pod belongs to the group."""
-    if isinstance(group, str):
-        return pod.owner == group
     namespaces, selector = group
     return (namespaces is None or pod.namespace in namespaces) and selector.matches(pod.labels)

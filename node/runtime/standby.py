@@ -10,7 +10,6 @@ from __future__ import annotations
 import fcntl
 import logging
 import os
-import resource
 import signal
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import steersman_servers
+from steersman.limits import allow_all_open_files
 
 if TYPE_CHECKING:
     from node.runtime.interface import Stream
@@ -92,8 +92,7 @@ def _read(data_dir: Path) -> None:
     from steersman.clock import SystemClock  # noqa: PLC0415
 
     logs.setup()
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    allow_all_open_files()
     homes = list((data_dir / "runtime" / "containers").iterdir())
     if not homes:
         return
