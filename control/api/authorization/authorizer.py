@@ -12,6 +12,7 @@ from control.identity import MASTERS, MEMBERS, Caller
 from control.store.interface import Store
 
 ALMIGHTY: Final = frozenset((MASTERS, MEMBERS))
+CLAIM_METRICS: Final = ("metrics.k8s.io", "persistentvolumeclaims")  # who may read a claim may read how full it is
 
 
 def is_superuser(caller: Caller) -> bool:
@@ -37,6 +38,8 @@ class ClusterAuthorizer:
         by_role = self.roles.refusal(caller, access)
         if by_role is None:
             return None
+        if (access.group, access.resource) == CLAIM_METRICS:
+            return self.refusal(caller, access._replace(group=""))
         return "\n".join(filter(None, (by_node, by_role)))
 
     def rules_of(self, caller: Caller, namespace: str) -> Rules:

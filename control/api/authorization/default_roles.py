@@ -224,8 +224,8 @@ CLUSTER_ROLES: Final[Mapping[str, tuple[Rule, ...]]] = {
     "system:aggregate-to-admin": _ADMIN,
     "system:aggregate-to-edit": _EDIT,
     "system:aggregate-to-view": _VIEW,
-    "system:aggregated-metrics-reader": rules(  # as metrics-server brings it, and how full claims are
-        (READ, "metrics.k8s.io", "nodes persistentvolumeclaims pods")
+    "system:aggregated-metrics-reader": rules(  # as metrics-server brings it
+        (READ, "metrics.k8s.io", "nodes pods")
     ),
     "custom-metrics-server-resources": rules(  # as prometheus-adapter brings it
         ("get list", "custom.metrics.k8s.io external.metrics.k8s.io", "*")

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from control.api.authorization import Access
+from control.api.authorization.authorizer import ClusterAuthorizer
 from control.identity import Caller
 from control.registry import REGISTRY
 from steersman import ApiError
@@ -179,3 +180,13 @@ async def test_a_binding_posted_by_itself_needs_the_right_to_create_bindings(api
     assert (await refused(api.handlers.create(asked, SOMEBODY))).reason == "Forbidden"
     allow(api, "create bindings")
     await api.handlers.create(asked, SOMEBODY)
+
+
+async def test_who_may_read_a_claim_may_read_how_full_it_is(api, people):
+    await people.role("claims", "get", "persistentvolumeclaims", "default")
+    await people.bind("claims", "Role/claims", {"kind": "User", "name": "reader"}, namespace="default")
+    authorizer = ClusterAuthorizer(api.context.store)
+    asked = Access("get", "metrics.k8s.io", "persistentvolumeclaims", "default", "data")
+    assert authorizer.refusal(people.caller("reader"), asked) is None
+    assert authorizer.refusal(people.caller("reader"), asked._replace(namespace="kube-system")) is not None
+    assert authorizer.refusal(people.caller("other"), asked) is not None
