@@ -60,13 +60,13 @@ from net.view import HostNetwork, NetworkView, PolicyView
 from net.watch import DriftWatch, open_sockets
 from steersman.annotations import ANNOUNCED_BY
 from steersman.clock import Clock
+from steersman.labels import ZONE_LABEL
 from steersman.logs import fields
 from steersman.types import Node
 from steersman.types.core import ContainerPort
 
 log = logging.getLogger(__name__)
 
-ZONE_LABEL = "topology.kubernetes.io/zone"  # a node's
 RESCAN_S = 30.0  # without a hint; reading 250 pods' links takes some 30 ms: 0.1 % of a core
 SETTLE_S = 0.2  # after a hint: one look for a burst of changes
 REST_S = 1.0  # at least, between two looks, however many hints come

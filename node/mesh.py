@@ -24,6 +24,7 @@ from node.pods.checkpoint import NetworkRecord
 from node.tokens import TokenError
 from steersman import mesh
 from steersman.clock import Clock
+from steersman.labels import ZONE_LABEL
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
 
@@ -36,7 +37,6 @@ NODE: Final = ""  # the account of the node itself
 READY: Final = "MeshReady"  # the condition by which nodes tell that their proxies take part
 LOOK_S: Final = 60.0  # for certificates that are due
 RETRY_S: Final = 1.0
-ZONE: Final = "topology.kubernetes.io/zone"
 
 Ask = Callable[[node_pb2.MeshCertificateRequest], Awaitable[node_pb2.JoinResponse]]  # raises TokenError
 
@@ -126,7 +126,7 @@ class Mesh:
             domain=facts.cluster_domain,
             authority=kept.authority,
             own=pairs[NODE],
-            zone=own.metadata.labels.get(ZONE, "") if own is not None else "",
+            zone=own.metadata.labels.get(ZONE_LABEL, "") if own is not None else "",
             modes=modes,
             secured=self._secured[1],  # type: ignore[arg-type]
             identities=identities,

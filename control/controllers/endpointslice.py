@@ -27,6 +27,7 @@ from control.controllers.ownerreferences import controller_reference
 from control.events import reference
 from control.views import Pod
 from steersman import quantity
+from steersman.labels import ZONE_LABEL
 from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Node, Service
 from steersman.types.apps import Endpoint, EndpointConditions, EndpointHints, EndpointPort, ForNode, ForZone
@@ -38,7 +39,6 @@ SERVICE_LABEL = "kubernetes.io/service-name"
 MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
 MANAGED_BY = "endpointslice-controller.k8s.io"
 HEADLESS_LABEL = "service.kubernetes.io/headless"
-ZONE_LABEL = "topology.kubernetes.io/zone"
 CONTROL_PLANE = (
     "node-role.kubernetes.io/control-plane",
     "node-role.kubernetes.io/master",

@@ -36,7 +36,7 @@ from control.views import (
 )
 from steersman import AsyncClient, Cache
 from steersman.clock import Clock, Entropy
-from steersman.types import Node
+from steersman.types import Namespace, Node
 
 log = logging.getLogger(__name__)
 
@@ -143,6 +143,7 @@ class ControllerManager:
             self._client,
             context.cache(Pod),
             context.cache(Node),
+            context.cache(Namespace),
             context.cache(PodDisruptionBudget),
             VolumeCaches(
                 context.cache(PersistentVolumeClaim),

@@ -15,6 +15,7 @@ import math
 from collections import defaultdict
 from typing import Final
 
+from steersman.labels import REGION_LABEL, ZONE_LABEL
 from steersman.types import Node
 
 EVERY_S: Final = 10.0  # --node-eviction-rate=0.1
@@ -29,7 +30,7 @@ Zone = tuple[str, str]
 def zone_of(node: Node) -> Zone:
     """Region and zone of a node, empty where it does not say."""
     labels = node.metadata.labels
-    return labels.get("topology.kubernetes.io/region", ""), labels.get("topology.kubernetes.io/zone", "")
+    return labels.get(REGION_LABEL, ""), labels.get(ZONE_LABEL, "")
 
 
 class Zones:

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import field
 
 from control.views import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from steersman.labels import ZONE_LABEL
 from steersman.localvolumes import node_of
 from steersman.networkpolicies import NOBODY, Policy, read
 from steersman.references import claim_names, config_map_names, secret_names
@@ -21,7 +22,6 @@ from steersman.types.core import NodeAddress
 from steersman.types.meta import Condition, ObjectMeta
 from steersman.types.networking import NetworkPolicy, PodPeer
 
-ZONE_LABEL = "topology.kubernetes.io/zone"
 AGENT_CONDITIONS = frozenset(
     {
         "PodReadyToStartContainers",

@@ -37,24 +37,11 @@ _VOLUMES: Final = (
     "storageos",
 )
 _POD_SPEC: Final = (
-    *(
-        f"affinity.{kind}.{term}.{field}"
-        for kind in ("podAffinity", "podAntiAffinity")
-        for term in (
-            "requiredDuringSchedulingIgnoredDuringExecution[]",
-            "preferredDuringSchedulingIgnoredDuringExecution[].podAffinityTerm",
-        )
-        for field in ("matchLabelKeys", "mismatchLabelKeys", "namespaceSelector")
-    ),
-    "overhead",
     "resourceClaims",
     "schedulingGroup",
     "securityContext.appArmorProfile",
     "securityContext.seLinuxOptions",
     "securityContext.windowsOptions",
-    "topologySpreadConstraints[].matchLabelKeys",
-    "topologySpreadConstraints[].nodeAffinityPolicy=Ignore",
-    "topologySpreadConstraints[].nodeTaintsPolicy=Honor",
     *(f"volumes[].{source}" for source in _VOLUMES),
     "volumes[].projected.sources[].clusterTrustBundle",
     "volumes[].projected.sources[].podCertificate",

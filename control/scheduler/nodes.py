@@ -13,16 +13,15 @@ from __future__ import annotations
 
 import zlib
 from collections import Counter, OrderedDict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from control.scheduler.pod import PODS, PodInfo, WeightedPodTerm
+from control.scheduler.pod import PODS, PodInfo, PodSelection, WeightedPodTerm
 from control.scheduler.volumes import VolumeLookup
 from steersman import quantity
-from steersman.selectors import Selector
 from steersman.types import Node
 from steersman.types.core import Taint
 
@@ -37,9 +36,7 @@ COUNTERS_MAX = 128  # selectors whose counts are kept: 4 bytes per node each
 BASIC = ("cpu", "memory", "ephemeral-storage", PODS)
 HOSTNAME = "kubernetes.io/hostname"
 
-# Which pods a counter counts: an owner's uid, or namespaces (None: all) and a selector.
-Selected = tuple[frozenset[str] | None, Selector]
-Group = str | Selected
+Group = str | PodSelection  # which pods a counter counts; a text is their owner's uid
 
 
 class NodeTable:
@@ -70,12 +67,13 @@ class NodeTable:
         ] = {}  # by claim: the uids of placed pods that use it, and their rows
         self.volumes = VolumeLookup()
         self.generation = 0  # raised when labels, taints or the set of nodes change: remembered answers are then stale
+        self._namespace_labels: dict[str, Mapping[str, str]] = {}
         self._pods_on: list[int] = []
         self._priorities: Counter[int] = Counter()  # of placed pods
         self._free: list[int] = []
         self._codes: dict[str, tuple[Counts, list[str]]] = {}
         self._counters: OrderedDict[Group, Counts] = OrderedDict()
-        self._selectors: set[Selected] = set()  # those of the counters that are not an owner's
+        self._selectors: set[PodSelection] = set()  # those of the counters that are not an owner's
         self._owned: dict[str, dict[int, int]] = {}  # by owner: on which rows how many of its pods are
         self._taint_sets: tuple[Counts, list[tuple[Taint, ...]]] | None = None
 
@@ -181,6 +179,25 @@ class NodeTable:
             self.used = np.pad(self.used, ((0, 1), (0, 0)))
         return index
 
+    # --- namespaces ---
+
+    def label_namespace(self, name: str, labels: Mapping[str, str]) -> None:
+        """Note the labels of a namespace, none when it is gone. Counts that depend on them are made anew."""
+        before = self._namespace_labels.pop(name, {})
+        if labels:
+            self._namespace_labels[name] = labels
+        for group in list(self._selectors):
+            if group.namespace_selector.matches(before) != group.namespace_selector.matches(labels):
+                self._selectors.remove(group)
+                del self._counters[group]
+
+    def selects(self, selection: PodSelection, pod: PodInfo) -> bool:
+        """Whether the pod belongs to the selection."""
+        return selection.selector.matches(pod.labels) and (
+            pod.namespace in selection.namespaces
+            or selection.namespace_selector.matches(self._namespace_labels.get(pod.namespace, {}))
+        )
+
     # --- pods ---
 
     def place(self, pod: PodInfo, node: str) -> None:
@@ -242,7 +259,7 @@ class NodeTable:
         if pod.owner in self._counters:
             self._counters[pod.owner][row] += sign
         for group in self._selectors:
-            if counts(group, pod):
+            if self.selects(group, pod):
                 self._counters[group][row] += sign
 
     # --- columns ---
@@ -296,7 +313,7 @@ class NodeTable:
         else:
             self._selectors.add(group)
             for row, pod in self.pods.values():
-                if not pod.deleting and counts(group, pod):
+                if not pod.deleting and self.selects(group, pod):
                     counter[row] += 1
         if len(self._counters) >= COUNTERS_MAX:
             self._selectors -= {self._counters.popitem(last=False)[0]}
@@ -322,9 +339,3 @@ def _add(numbers: dict[Any, dict[int, int]], key: object, row: int, step: int) -
         del rows[row]
         if not rows:
             del numbers[key]
-
-
-def counts(group: Selected, pod: PodInfo) -> bool:
-    """Whether the pod belongs to the group."""
-    namespaces, selector = group
-    return (namespaces is None or pod.namespace in namespaces) and selector.matches(pod.labels)

@@ -26,6 +26,7 @@ class ClusterEvent(Flag):
     NODE_LABELS = auto()
     NODE_TAINTS = auto()  # also cordon and uncordon
     NODE_ALLOCATABLE = auto()
+    NAMESPACE_LABELS = auto()
     POD_PLACED = auto()
     POD_REMOVED = auto()
     VOLUMES = auto()  # a claim, a volume, a storage class, or what a driver says of its room

@@ -10,7 +10,7 @@ import msgspec
 
 from control.views import Container, Pod
 from steersman import quantity
-from steersman.selectors import Selector, from_label_selector
+from steersman.selectors import NOTHING, Selector, from_label_selector
 from steersman.types.core import IntOrString, NodeSelector, PreferredSchedulingTerm, Toleration
 from steersman.types.meta import LabelSelector
 
@@ -35,12 +35,20 @@ NO_PORTS: frozenset[HostPort] = frozenset()  # one for nearly all pods
 
 
 @dataclass(frozen=True, slots=True)
+class PodSelection:
+    """The pods with certain labels, in the namespaces that are named and in those that `namespace_selector` selects."""
+
+    selector: Selector
+    namespaces: frozenset[str]
+    namespace_selector: Selector = NOTHING
+
+
+@dataclass(frozen=True, slots=True)
 class PodTerm:
-    """A term of pod affinity or anti-affinity; `namespaces` None means every namespace."""
+    """A term of pod affinity or anti-affinity."""
 
     topology_key: str
-    selector: Selector
-    namespaces: frozenset[str] | None
+    pods: PodSelection
 
 
 WeightedPodTerm = tuple[int, PodTerm]  # a weight, below zero to be far from such pods, and which pods
@@ -48,12 +56,14 @@ WeightedPodTerm = tuple[int, PodTerm]  # a weight, below zero to be far from suc
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """A topology spread constraint with whenUnsatisfiable DoNotSchedule."""
+    """A topology spread constraint. With `honors_affinity` and `honors_taints`, nodes that these keep the pod from don't count."""
 
     topology_key: str
     max_skew: int
     min_domains: int
-    selector: Selector
+    pods: PodSelection
+    honors_affinity: bool
+    honors_taints: bool
 
 
 class PodInfo(msgspec.Struct, frozen=True, gc=False):
@@ -92,6 +102,7 @@ class PodInfo(msgspec.Struct, frozen=True, gc=False):
     preferred_nodes: tuple[PreferredSchedulingTerm, ...]
     tolerations: tuple[Toleration, ...]
     spreads: tuple[Spread, ...]
+    preferred_spreads: tuple[Spread, ...]
     affinity: tuple[PodTerm, ...]
     anti_affinity: tuple[PodTerm, ...]
     preferred_pods: tuple[WeightedPodTerm, ...]
@@ -112,6 +123,7 @@ def pod_info(pod: Pod) -> PodInfo:
     requests = pod_requests(pod)
     cpu, memory = _score_requests(pod)
     controller = pod.metadata.controller
+    sidecars = [one for one in spec.init_containers if one.restart_policy == "Always"]
     signature = msgspec.msgpack.encode(
         (spec.node_name, sorted(spec.node_selector.items()), nodes, spec.tolerations), order="deterministic"
     )
@@ -132,12 +144,13 @@ def pod_info(pod: Pod) -> PodInfo:
         requests=requests,
         nonzero_cpu=cpu,
         nonzero_memory=memory,
-        ports=_host_ports(spec.containers) or NO_PORTS,
+        ports=_host_ports((*spec.containers, *sidecars)) or NO_PORTS,
         node_selector=spec.node_selector,
         required_nodes=nodes.required_during_scheduling_ignored_during_execution if nodes is not None else None,
         preferred_nodes=nodes.preferred_during_scheduling_ignored_during_execution if nodes is not None else (),
         tolerations=spec.tolerations,
-        spreads=_spreads(pod),
+        spreads=_spreads(pod, "DoNotSchedule"),
+        preferred_spreads=_spreads(pod, "ScheduleAnyway"),
         affinity=required_near,
         anti_affinity=_terms(far, pod.namespace),
         preferred_pods=preferred_pods,
@@ -247,11 +260,18 @@ def claims_of(pod: Pod) -> tuple[ClaimName, ...]:
     )
 
 
-def _spreads(pod: Pod) -> tuple[Spread, ...]:
+def _spreads(pod: Pod, when_unsatisfiable: str) -> tuple[Spread, ...]:
     return tuple(
-        Spread(one.topology_key, one.max_skew, one.min_domains or 1, _selector(one.label_selector))
+        Spread(
+            one.topology_key,
+            one.max_skew,
+            one.min_domains or 1,
+            PodSelection(_selector(one.label_selector), frozenset((pod.namespace,))),
+            honors_affinity=one.node_affinity_policy == "Honor",
+            honors_taints=one.node_taints_policy == "Honor",
+        )
         for one in pod.spec.topology_spread_constraints
-        if one.when_unsatisfiable == "DoNotSchedule"
+        if one.when_unsatisfiable == when_unsatisfiable
     )
 
 
@@ -269,12 +289,8 @@ def _preferred(affinity: Mapping[str, Any] | None, namespace: str, sign: int) ->
     return tuple((sign * one["weight"], _term(one["podAffinityTerm"], namespace)) for one in preferred)
 
 
-def _term(term: Mapping[str, Any], namespace: str) -> PodTerm:
-    return PodTerm(term["topologyKey"], _selector(term.get("labelSelector")), _namespaces(term, namespace))
-
-
-def _namespaces(term: Mapping[str, Any], own: str) -> frozenset[str] | None:
-    """The namespaces of a term. A namespaceSelector is read as every namespace, which is right of an empty one only."""
-    if term.get("namespaceSelector") is not None:
-        return None
-    return frozenset(term.get("namespaces") or (own,))
+def _term(term: Mapping[str, Any], own_namespace: str) -> PodTerm:
+    by_labels = term.get("namespaceSelector")
+    named = term.get("namespaces") or ((own_namespace,) if by_labels is None else ())
+    pods = PodSelection(_selector(term.get("labelSelector")), frozenset(named), _selector(by_labels))
+    return PodTerm(term["topologyKey"], pods)

@@ -45,7 +45,7 @@ from control.views import (
 from steersman import ApiError, AsyncClient, Cache
 from steersman.clock import Clock, rfc3339
 from steersman.localvolumes import SELECTED_NODE
-from steersman.types import Node
+from steersman.types import Namespace, Node
 from steersman.types.core import ObjectReference
 from steersman.types.meta import Condition
 from steersman.v1 import objects_pb2 as pb
@@ -106,6 +106,7 @@ class Scheduler:
         client: AsyncClient,
         pods: Cache[Pod],
         nodes: Cache[Node],
+        namespaces: Cache[Namespace],
         budgets: Cache[PodDisruptionBudget],
         volumes: VolumeCaches,
         recorder: Recorder,
@@ -122,6 +123,7 @@ class Scheduler:
         self._client = client.acting_as(NAME)
         self._pod_cache = pods
         self._node_cache = nodes
+        self._namespace_cache = namespaces
         self._budget_cache = budgets
         self._recorder = recorder
         self._clock = clock
@@ -137,6 +139,7 @@ class Scheduler:
         """Subscribe to the caches."""
         self.offers.start()
         self._node_cache.subscribe(self._node_changed)
+        self._namespace_cache.subscribe(self._namespace_changed)
         self._pod_cache.subscribe(self._pod_changed)
         self._volumes.claims.subscribe(self._claim_changed)
         volumes = self._volumes
@@ -162,6 +165,14 @@ class Scheduler:
         if change:
             self.nodes.set_node(new)
             self._requeue(change)
+
+    def _namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
+        if new is None:
+            assert old is not None
+            self.nodes.label_namespace(old.name, {})
+        elif old is None or old.metadata.labels != new.metadata.labels:
+            self.nodes.label_namespace(new.name, new.metadata.labels)
+            self._requeue(ClusterEvent.NAMESPACE_LABELS)
 
     def _pod_changed(self, old: Pod | None, new: Pod | None) -> None:
         pod = new or old

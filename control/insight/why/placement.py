@@ -35,7 +35,7 @@ from control.views import (
 )
 from steersman import quantity
 from steersman.answers import Finding
-from steersman.types import Node
+from steersman.types import Namespace, Node
 
 STATE: Final = "is pending"
 PROFILE: Final = Profile()
@@ -276,6 +276,8 @@ def table(view: View) -> NodeTable:
     )
     for node in view.list(Node):
         nodes.set_node(node)
+    for namespace in view.list(Namespace):
+        nodes.label_namespace(namespace.name, namespace.metadata.labels)
     for pod in _placed(view):
         nodes.place(pod_info(pod), pod.spec.node_name)
     return nodes

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from control.scheduler.nodes import Mask, NodeTable, counts
+from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import PodInfo, PodTerm
 
@@ -30,7 +30,7 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
         repelled = np.zeros(nodes.size, np.bool_)
         for row, other in nodes.with_anti_affinity.values():
             for term in other.anti_affinity:
-                if other.uid != pod.uid and counts((term.namespaces, term.selector), pod):
+                if other.uid != pod.uid and nodes.selects(term.pods, pod):
                     column, _ = nodes.codes(term.topology_key)
                     if column[row] >= 0:
                         repelled |= column == column[row]
@@ -47,7 +47,7 @@ def _attracted(pod: PodInfo, nodes: NodeTable) -> Mask:
         anyone = anyone or bool(there.any())
         mask &= there
         labelled &= nodes.codes(term.topology_key)[0] >= 0
-    if not anyone and all(counts((term.namespaces, term.selector), pod) for term in pod.affinity):
+    if not anyone and all(nodes.selects(term.pods, pod) for term in pod.affinity):
         return labelled
     return mask
 
@@ -57,7 +57,7 @@ def _domains_with(term: PodTerm, nodes: NodeTable) -> Mask:
     column, values = nodes.codes(term.topology_key)
     if not values:
         return np.zeros(nodes.size, np.bool_)
-    there = nodes.counted((term.namespaces, term.selector)) > 0
+    there = nodes.counted(term.pods) > 0
     occupied = np.zeros(len(values), np.bool_)
     occupied[column[there & (column >= 0)]] = True
     return (column >= 0) & occupied[np.maximum(column, 0)]
@@ -66,5 +66,9 @@ def _domains_with(term: PodTerm, nodes: NodeTable) -> Mask:
 FILTER = Filter(
     "InterPodAffinity",
     refuse,
-    ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS | ClusterEvent.POD_PLACED | ClusterEvent.POD_REMOVED,
+    ClusterEvent.NODE_ADDED
+    | ClusterEvent.NODE_LABELS
+    | ClusterEvent.POD_PLACED
+    | ClusterEvent.POD_REMOVED
+    | ClusterEvent.NAMESPACE_LABELS,
 )

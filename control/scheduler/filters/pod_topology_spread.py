@@ -1,6 +1,6 @@
 """PodTopologySpread: with DoNotSchedule, no domain may have more than maxSkew matching pods over the emptiest one.
 
-Domains are the label's values among the nodes that the pod's node selector and affinity admit (KEP-895, KEP-3094).
+Domains are the label's values among the nodes that the constraint's policies include (KEP-895, KEP-3094).
 With fewer than minDomains of them, the emptiest counts as empty.
 """
 
@@ -11,6 +11,7 @@ from functools import partial
 
 import numpy as np
 
+from control.scheduler.filters import taint_toleration
 from control.scheduler.filters.node_affinity import allowed
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
@@ -23,13 +24,28 @@ MISSING = f"{REASON} (missing required label)"
 def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
     if not pod.spreads:
         return ()
-    admitted = nodes.alive & allowed(pod, nodes)
-    for spread in pod.spreads:
-        admitted &= nodes.codes(spread.topology_key)[0] >= 0
+    labelled = with_labels(pod.spreads, nodes)
     refusals: list[Refusal] = []
     for spread in pod.spreads:
-        refusals.extend(_one(pod, spread, nodes, admitted))
+        refusals.extend(_one(pod, spread, nodes, labelled & included(pod, spread, nodes)))
     return refusals
+
+
+def with_labels(spreads: Sequence[Spread], nodes: NodeTable) -> Mask:
+    """The nodes that have the topology keys of all constraints."""
+    mask = nodes.alive.copy()
+    for spread in spreads:
+        mask &= nodes.codes(spread.topology_key)[0] >= 0
+    return mask
+
+
+def included(pod: PodInfo, spread: Spread, nodes: NodeTable) -> Mask:
+    """The nodes that count under the constraint's nodeAffinityPolicy and nodeTaintsPolicy."""
+    mask = allowed(pod, nodes) if spread.honors_affinity else np.ones(nodes.size, np.bool_)
+    if spread.honors_taints:
+        for refusal in taint_toleration.refuse(pod, nodes):
+            mask &= ~refusal.nodes
+    return mask
 
 
 def _one(pod: PodInfo, spread: Spread, nodes: NodeTable, admitted: Mask) -> Sequence[Refusal]:
@@ -37,11 +53,11 @@ def _one(pod: PodInfo, spread: Spread, nodes: NodeTable, admitted: Mask) -> Sequ
     missing = Refusal(MISSING, column < 0)
     if not values or not admitted.any():
         return (missing,)
-    counts = nodes.counted((frozenset((pod.namespace,)), spread.selector))
+    counts = nodes.counted(spread.pods)
     per_domain = np.bincount(column[admitted], weights=counts[admitted], minlength=len(values))
     exists = np.bincount(column[admitted], minlength=len(values)) > 0
     least = float(per_domain[exists].min()) if int(exists.sum()) >= spread.min_domains else 0.0
-    itself = 1 if spread.selector.matches(pod.labels) else 0
+    itself = 1 if nodes.selects(spread.pods, pod) else 0
     full = per_domain + itself - least > spread.max_skew
     too_many = (column >= 0) & full[np.maximum(column, 0)]
     numbers = partial(_numbers, spread, int(least))
@@ -55,5 +71,9 @@ def _numbers(spread: Spread, least: int, refused: Mask) -> str:  # noqa: ARG001 
 FILTER = Filter(
     "PodTopologySpread",
     refuse,
-    ClusterEvent.NODE_ADDED | ClusterEvent.NODE_LABELS | ClusterEvent.POD_PLACED | ClusterEvent.POD_REMOVED,
+    ClusterEvent.NODE_ADDED
+    | ClusterEvent.NODE_LABELS
+    | ClusterEvent.NODE_TAINTS
+    | ClusterEvent.POD_PLACED
+    | ClusterEvent.POD_REMOVED,
 )

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from control.scheduler.nodes import Counts, Mask, NodeTable, Scores, counts
+from control.scheduler.nodes import Counts, Mask, NodeTable, Scores
 from control.scheduler.plugin import MAX_NODE_SCORE, Score
 from control.scheduler.pod import PodInfo, PodTerm
 
@@ -19,9 +19,9 @@ def rate(pod: PodInfo, nodes: NodeTable, among: Mask) -> Scores | float:
         return 0.0
     total = np.zeros(nodes.size, np.float64)
     for weight, term in pod.preferred_pods:
-        total += weight * _by_domain(term, nodes, nodes.counted((term.namespaces, term.selector)))
+        total += weight * _by_domain(term, nodes, nodes.counted(term.pods))
     for (weight, term), places in nodes.weighted_terms.items():
-        if counts((term.namespaces, term.selector), pod):
+        if nodes.selects(term.pods, pod):
             there = np.zeros(nodes.size, np.int32)
             there[list(places)] = list(places.values())
             total += weight * _by_domain(term, nodes, there)

@@ -447,6 +447,8 @@ class TopologySpreadConstraint(View, frozen=True):
     when_unsatisfiable: str
     label_selector: dict[str, Any] | None = None
     min_domains: int | None = None
+    node_affinity_policy: str = "Honor"
+    node_taints_policy: str = "Ignore"
 
 
 class LocalObjectReference(View, frozen=True):

@@ -26,7 +26,7 @@ def make_pod(name: str = "p", cpu: str = "", memory: str = "", owner: str = "", 
     requests |= spec.pop("requests", {})
     meta: dict[str, Any] = {
         "name": name,
-        "namespace": "default",
+        "namespace": spec.pop("namespace", "default"),
         "uid": f"uid-{name}",
         "labels": spec.pop("labels", {}),
     }

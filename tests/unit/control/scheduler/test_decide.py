@@ -134,3 +134,48 @@ def test_placed_pods_pull_and_push_those_that_come(table: Any, node: Any, pod: A
     nodes.remove("uid-fond")
     nodes.remove("uid-shy")
     assert not nodes.weighted_terms
+
+
+def spread_over_racks(when, **more):
+    selector = {"matchLabels": {"app": "a"}}
+    constraint = {"topologyKey": "rack", "maxSkew": 1, "whenUnsatisfiable": when, "labelSelector": selector, **more}
+    return {"labels": {"app": "a"}, "topologySpreadConstraints": [constraint]}
+
+
+def test_schedule_anyway_prefers_the_emptier_domain_and_takes_another_when_that_is_full(table, node, pod):
+    crowd = [node(f"n{i}", labels={"rack": "1"}) for i in range(8)]
+    nodes = table(*crowd, node("lone", pods="3", labels={"rack": "2"}))
+    decided = schedule(nodes, [pod(f"p{i}", **spread_over_racks("ScheduleAnyway")) for i in range(10)], Profile())
+    assert [one.node for one in decided[:6]].count("lone") == 3
+    assert all(one.node for one in decided)
+
+
+@pytest.mark.parametrize(
+    ("policy", "selector", "placed"),
+    [
+        ({}, {}, 1),
+        ({"nodeTaintsPolicy": "Honor"}, {}, 3),
+        ({}, {"rack": "1"}, 3),
+        ({"nodeAffinityPolicy": "Ignore"}, {"rack": "1"}, 1),
+    ],
+)
+def test_policies_say_whether_a_domain_that_is_closed_to_the_pod_counts(table, node, pod, policy, selector, placed):
+    closed = node("b", labels={"rack": "2"}, taints=[{"key": "t", "effect": "NoSchedule"}])
+    nodes = table(node("a", labels={"rack": "1"}), closed)
+    pods = [pod(f"p{i}", nodeSelector=selector, **spread_over_racks("DoNotSchedule", **policy)) for i in range(3)]
+    assert sum(bool(one.node) for one in schedule(nodes, pods, Profile())) == placed
+
+
+def test_a_namespace_selector_follows_the_labels_of_namespaces(table, node, pod):
+    nodes = table(node("a"))
+    nodes.place(pod("other", namespace="shop"), "a")
+    term = {
+        "topologyKey": "kubernetes.io/hostname",
+        "labelSelector": {},
+        "namespaceSelector": {"matchLabels": {"loud": "yes"}},
+    }
+    shy = pod(affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
+    nodes.label_namespace("shop", {"loud": "yes"})
+    assert not schedule(nodes, [shy], Profile())[0].node
+    nodes.label_namespace("shop", {"loud": "no"})
+    assert schedule(nodes, [shy], Profile())[0].node == "a"

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from control.scheduler.pod import PodSelection
 from steersman.selectors import parse
 
 
@@ -41,7 +42,7 @@ def test_a_row_is_used_again_only_when_its_node_and_pods_are_gone(table: Any, no
 
 def test_counts_stay_current_and_survive_growth(table: Any, node: Any, pod: Any) -> None:
     nodes = table(*(node(f"n{i}") for i in range(10)))
-    group = (frozenset(("default",)), parse("app=web"))
+    group = PodSelection(parse("app=web"), frozenset({"default"}))
     assert nodes.counted(group).sum() == 0
     for number in range(30):
         nodes.set_node(node(f"m{number}"))

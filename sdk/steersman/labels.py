@@ -1,0 +1,6 @@
+"""Kubernetes' well-known labels that several parts read."""
+
+from typing import Final
+
+ZONE_LABEL: Final = "topology.kubernetes.io/zone"
+REGION_LABEL: Final = "topology.kubernetes.io/region"
