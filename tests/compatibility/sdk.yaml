@@ -341,6 +341,9 @@ steersman.kubeconfig.read_text: steersman.texts.read_text
 steersman.kubeconfig.server_of: (cluster)
 steersman.kubeconfig.without: '(present, name, successor='''')'
 steersman.kubeconfig.write: '(path, content)'
+steersman.labels: module
+steersman.labels.REGION_LABEL: value
+steersman.labels.ZONE_LABEL: value
 steersman.limits: module
 steersman.limits.allow_all_open_files: ()
 steersman.localvolumes: module
@@ -902,7 +905,7 @@ steersman.types.core.TCPSocketAction: 'class View (port, host='''')'
 steersman.types.core.Taint: 'class View (key, effect, value='''', time_added=None)'
 steersman.types.core.TemplateMeta: 'class View (labels=..., annotations=...)'
 steersman.types.core.Toleration: 'class View (key='''', operator=''Equal'', value='''', effect='''', toleration_seconds=None)'
-steersman.types.core.TopologySpreadConstraint: 'class View (max_skew, topology_key, when_unsatisfiable, label_selector=None, min_domains=None)'
+steersman.types.core.TopologySpreadConstraint: 'class View (max_skew, topology_key, when_unsatisfiable, label_selector=None, min_domains=None, node_affinity_policy=''Honor'', node_taints_policy=''Ignore'')'
 steersman.types.core.UNSET: value
 steersman.types.core.View: steersman.types.meta.View
 steersman.types.core.Volume: 'class View (name, empty_dir=None, config_map=None, secret=None, host_path=None, downward_api=None, projected=None, persistent_volume_claim=None, image=None, ephemeral=None, csi=None, nfs=None)'
