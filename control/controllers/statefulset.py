@@ -4,8 +4,8 @@ With OrderedReady, pod N is created when all before it are available, and delete
 all before it are well; with Parallel, nothing waits. In either case there is never a second pod of a name: the name is free when
 its pod has ended.
 
-RollingUpdate replaces pods from the highest ordinal down to `partition`, at most `maxUnavailable` at a time. What is
-not available and of an older template is replaced first: nobody misses it, and a template that never got ready does not
+RollingUpdate replaces pods from the highest ordinal down to `partition`, at most `maxUnavailable` at a time. A pod that
+is broken by an older template is replaced first: nobody misses it, and a template that never got ready does not
 hold up the one that mends it. (Kubernetes waits for such a pod until somebody deletes it.) Source of the rules:
 k8s.io/kubernetes/pkg/controller/statefulset, KEP-961, KEP-1847, KEP-3335.
 """
@@ -190,7 +190,7 @@ def _scale_down(state: _Round) -> bool:
 
 
 def _update(state: _Round, settled: bool) -> None:
-    """Replace pods of older templates; while others are waited for (not `settled`), only those that are not ready."""
+    """Replace pods of older templates; while others are waited for (not `settled`), only broken ones."""
     sts, rolling = state.sts, state.rolling
     if rolling is None:
         return
@@ -202,7 +202,7 @@ def _update(state: _Round, settled: bool) -> None:
         for ordinal, pod in reversed(present)
         if pod.active and not state.is_updated(pod) and ordinal - wanted.start >= rolling.partition
     ]
-    broken = [pod for pod in old if not pod.ready]
+    broken = [pod for pod in old if not pod.ready and not _may_recover(pod, state)]
     under_way = sum(1 for n, pod in present if n not in state.available and (pod.deleting or state.is_updated(pod)))
     chosen = broken[: max(most - under_way - state.created, 0)]
     if settled:
@@ -210,6 +210,17 @@ def _update(state: _Round, settled: bool) -> None:
         chosen += [pod for pod in old if pod.ready][: max(most - unavailable, 0)]
     for pod in chosen:
         state.plan.add(delete_pod(sts, pod), f"replace pod {pod.name}: its template is not {state.history.name}")
+
+
+def _may_recover(pod: Pod, state: _Round) -> bool:
+    """Whether a pod that is not ready is worth waiting for, as a replica that catches up is.
+
+    It runs and never crashed, and its template is the one that was rolled out last, with which others are ready.
+    """
+    current = state.sts.status.current_revision
+    alike = [one for one in state.pods.values() if one.metadata.labels.get(revisions.HASH_LABEL) == current]
+    runs = pod.status.phase == "Running" and not any(one.restart_count for one in pod.status.container_statuses)
+    return runs and any(one is pod for one in alike) and any(one.ready for one in alike)
 
 
 def _write_status(state: _Round) -> None:

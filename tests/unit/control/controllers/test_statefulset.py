@@ -334,3 +334,14 @@ def test_a_set_that_is_being_deleted_does_nothing_but_count(stateful_set: Any, m
     sts = stateful_set(2, meta={"deletionTimestamp": "2026-01-01T11:59:59Z"})
     result = reconcile(View(sts, (member(sts, 0),)), now)
     assert [type(one) for one in result.intents] == [UpdateStatus]
+
+
+def test_a_rollout_waits_for_a_running_pod_whose_template_works_for_the_others(stateful_set, member, now):
+    old = stateful_set(3)
+    proven = member(old, 0).metadata.labels["controller-revision-hash"]
+    new = stateful_set(3, image="db:2", status={"currentRevision": proven})
+    catching_up = (member(old, 0), member(old, 1, ready=False), member(old, 2))
+    assert deleted(reconcile(View(new, catching_up), now)) == []
+    cannot_start = (member(old, 0), member(old, 1, ready=False, phase="Pending"))
+    assert deleted(reconcile(View(new, cannot_start), now)) == ["db-1"]
+    assert deleted(reconcile(View(new, (member(old, 0, ready=False),)), now)) == ["db-0"]
