@@ -123,6 +123,7 @@ class WebhookClient:
                 URL(base + path, encoded=True),
                 headers=list(headers),
                 data=body or None,
+                skip_auto_headers=("Content-Type",),  # without one, API servers read JSON
                 timeout=timeout,
                 allow_redirects=False,
             ) as answer,

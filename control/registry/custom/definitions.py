@@ -343,7 +343,7 @@ def validate_client_config(config: Any, path: str, errors: ErrorList) -> None:
         port = service.get("port", 443)
         errors.format(f"{path}.service.port", port, formats.port_number(port))
         where = service.get("path")
-        if where is not None and not where.startswith("/"):
+        if where and not where.startswith("/"):
             errors.invalid(f"{path}.service.path", where, "must start with a '/'")
 
 

@@ -269,7 +269,7 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
     for name in (*names, *(() if elastic else ("completions",))):
         errors.immutable(f"spec.{name}", after.get(name), before.get(name))
     wished, given = copy({"t": after["template"]})["t"], before["template"]
-    if before.get("suspend") and "startTime" not in old.get("status", {}):  # it never ran: it may be placed elsewhere
+    if _is_suspended(old):  # its next pods may be placed and sized otherwise
         for name in ("affinity", "nodeSelector", "tolerations", "schedulingGates"):
             _as_before(wished["spec"], given["spec"], name)
         for name in ("labels", "annotations"):
@@ -278,6 +278,17 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
             for ours, theirs in zip(wished["spec"].get(kind, ()), given["spec"].get(kind, ()), strict=False):
                 _as_before(ours, theirs, "resources")
     errors.immutable("spec.template", wished, given)
+
+
+def _is_suspended(job: Document) -> bool:
+    """Whether a Job was told to pause and has done so, or never began."""
+    status = job.get("status", {})
+    paused = "startTime" not in status or "Suspended" in _true_conditions(status)
+    return bool(job["spec"].get("suspend")) and paused and not status.get("active")
+
+
+def _true_conditions(status: Mapping[str, Any]) -> set[str]:
+    return {one.get("type") for one in status.get("conditions", ()) if one.get("status") == "True"}
 
 
 def _as_before(to: Document, source: Mapping[str, Any], name: str) -> None:
@@ -291,7 +302,7 @@ def _validate_job_status(new: Document, old: Document, errors: ErrorList) -> Non
     status, before = new.get("status", {}), old.get("status", {})
     for name in ("active", "succeeded", "failed", "ready", "terminating"):
         errors.at_least(f"status.{name}", status.get(name), 0)
-    held = {c.get("type") for c in status.get("conditions", ()) if c.get("status") == "True"}
+    held = _true_conditions(status)
     if {"Complete", "Failed"} <= held:
         errors.invalid("status.conditions", sorted(held), "cannot set Complete=True and Failed=True conditions")
     if "completionTime" in status and "Complete" not in held:
@@ -306,7 +317,7 @@ def _validate_job_status(new: Document, old: Document, errors: ErrorList) -> Non
 
 
 def _job_status(document: Mapping[str, Any]) -> str:
-    held = {c.get("type") for c in document.get("status", {}).get("conditions", ()) if c.get("status") == "True"}
+    held = _true_conditions(document.get("status", {}))
     for name in ("Complete", "Failed"):
         if name in held:
             return name

@@ -104,6 +104,9 @@ async def test_a_remote_api_gets_the_request_and_the_callers_name(
         assert (asked["X-Remote-User"], asked["X-Remote-Group"]) == ("admin", "system:authenticated")
         subject = dict(pair for part in asked["peer"]["subject"] for pair in part)
         assert subject["commonName"].startswith("system:member:")
+        untyped = "/apis/far.example.com/v1beta1/untyped"
+        async with api.session.post(api.base + untyped, data=b"{}", skip_auto_headers=["Content-Type"]):
+            assert ["Content-Type" in one for one in seen if one["path"] == untyped] == [False]
     finally:
         await api.ask("DELETE", f"{SERVICES}/v1beta1.far.example.com")
         await runner.cleanup()

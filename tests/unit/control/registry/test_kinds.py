@@ -7,6 +7,7 @@ validation finds: path and reason.
 from __future__ import annotations
 
 import copy
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -505,3 +506,22 @@ def test_a_v1_autoscaler_is_made_without_a_status(client: Any) -> None:
         }
     )
     assert made["metadata"]["annotations"] == {"mine": "1"}
+
+
+@pytest.mark.parametrize(("active", "suspended", "may"), [(0, "True", True), (1, "True", False), (0, "False", False)])
+def test_a_job_that_ran_is_resized_once_it_is_suspended(client, active, suspended, may):
+    job = client.create(manifest("Job"))
+    job["spec"]["suspend"] = True
+    conditions = [{"type": "Suspended", "status": suspended}]
+    job["status"] = {"startTime": "2026-01-01T00:00:00Z", "active": active, "conditions": conditions}
+    changed = copy.deepcopy(job)
+    changed["spec"]["template"]["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "2"}}
+    with nullcontext() if may else pytest.raises(ApiError, match="immutable"):
+        prepare_update(client.resource(job), changed, job, client.context)
+
+
+def test_a_webhook_may_have_an_empty_path(client):
+    called = {"service": {"name": "hook", "namespace": "default", "path": ""}}
+    hook = {"name": "a.example.com", "clientConfig": called, "sideEffects": "None", "admissionReviewVersions": ["v1"]}
+    kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    assert client.create({**kind, "metadata": {"name": "hook"}, "webhooks": [hook]})["metadata"]["uid"]

@@ -51,3 +51,9 @@ def test_a_containers_own_profile_counts_before_the_annotation(client: Any, pod:
     container["securityContext"] = {"appArmorProfile": {"type": "RuntimeDefault"}}
     pod["metadata"]["annotations"] = {PREFIX + container["name"]: "unconfined"}
     assert client.create(pod)["spec"]["containers"][0]["securityContext"] == container["securityContext"]
+
+
+def test_search_domains_may_have_underscores(client, pod):
+    searches = [".", "_sip._tcp.abc_d.example.com"]
+    pod["spec"]["dnsConfig"] = {"searches": searches}
+    assert client.create(pod)["spec"]["dnsConfig"]["searches"] == searches
