@@ -3,19 +3,25 @@
 It takes packets on their way to the host, so a route makes all of these addresses the host's (`plan`). Node ports, load balancers and external addresses stay
 with nftables, as does all else that belongs to Services. Not every kernel has it (`is_there`).
 
-`ipvsadm` takes changes as a list of its own commands. An endpoint that leaves gets no new clients and keeps those that it has; `repair` removes it when they are gone.
+`ipvsadm` is told what differs from what the kernel has, so connections outlive a restart of the agent. An endpoint of TCP that leaves gets
+weight 0: no new clients, but it keeps those that it has; `repair` removes it when they are gone. Virtual servers outside the
+Services' range are somebody else's.
 """
 
 from __future__ import annotations
 
+import ipaddress
+import shutil
 import subprocess
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from net.conntrack import TCP
 from net.links import NetworkError
-from net.ruleset import NAMES, PROTOCOLS, Rules
-from net.service import affinity, cluster_addresses, reached_inside
+from net.ruleset import PROTOCOLS, Rules
+from net.service import affinity, cluster_addresses, is_proxied, proxied, reached_inside
 from steersman.types import EndpointSlice, Service
 
 KERNEL: Final = Path("/proc/net/ip_vs")
@@ -38,6 +44,15 @@ class Endpoints(NamedTuple):
     seconds: int
 
 
+@dataclass(frozen=True, slots=True)
+class Held:
+    """A virtual server as the kernel has it; `abandoned` are endpoints that were seen without weight and without connections."""
+
+    weights: dict[str, int]
+    seconds: int
+    abandoned: set[str] = field(default_factory=set, compare=False)
+
+
 Servers = Mapping[VirtualServer, Endpoints]
 
 
@@ -54,14 +69,16 @@ def servers_of(
     service: Service | None, slices: Collection[EndpointSlice], *, node_name: str, zone: str, dns_ip: str
 ) -> dict[VirtualServer, Endpoints]:
     """The virtual servers of a Service: one for each of its addresses and ports."""
+    if service is None or not is_proxied(service):
+        return {}
     found: dict[VirtualServer, Endpoints] = {}
-    for port in service.spec.ports if service is not None else ():
+    for port in service.spec.ports:
         protocol = PROTOCOLS.get(port.protocol)
-        targets = reached_inside(service, port, slices, node_name, zone)  # type: ignore[arg-type]
+        targets = reached_inside(service, port, proxied(slices), node_name, zone)
         if protocol is None or not targets:
             continue
-        endpoints = Endpoints(tuple(f"{one.address}:{one.port}" for one in targets), affinity(service))  # type: ignore[arg-type]
-        for address in cluster_addresses(service, dns_ip):  # type: ignore[arg-type]
+        endpoints = Endpoints(tuple(f"{one.address}:{one.port}" for one in targets), affinity(service))
+        for address in cluster_addresses(service, dns_ip):
             found[VirtualServer(protocol, address, port.port)] = endpoints
     return found
 
@@ -77,75 +94,104 @@ def parted(rules: Rules, servers: Collection[VirtualServer]) -> Rules:
     return Rules(chains, rules.sets, elements | {("virtual", key): "" for key in own}, rules.targets)
 
 
-def commands(old: Servers, new: Servers) -> Iterator[str]:
+def next_state(server: VirtualServer, held: Held | None, wanted: Endpoints | None) -> Held | None:
+    """What the kernel is to have: the endpoints that are wanted, and without weight those that may still have clients."""
+    weights = {}
+    if held is not None and server.protocol == TCP:
+        weights = {place: 0 for place in held.weights if place not in held.abandoned}
+    if wanted is None:
+        return Held(weights, 0) if weights else None
+    return Held(weights | dict.fromkeys(wanted.places, 1), wanted.seconds)
+
+
+def commands(server: VirtualServer, old: Held | None, new: Held | None) -> Iterator[str]:
     """What makes one of the other, as ipvsadm's arguments."""
-    for server in old.keys() - new.keys():
-        yield f"-D {server}"
-    for server, endpoints in new.items():
-        before = old.get(server)
-        if before == endpoints:
-            continue
-        stay = f" -p {endpoints.seconds}" if endpoints.seconds else ""
-        if before is None or before.seconds != endpoints.seconds:
-            yield f"{'-A' if before is None else '-E'} {server} -s rr{stay}"
-        held = set(before.places) if before is not None else set()
-        yield from (f"-e {server} -r {place} -m -w 0" for place in sorted(held - set(endpoints.places)))
-        yield from (f"-a {server} -r {place} -m -w 1" for place in endpoints.places if place not in held)
+    if new is None:
+        if old is not None:
+            yield f"-D {server}"
+        return
+    if old is None or old.seconds != new.seconds:
+        stay = f" -p {new.seconds}" if new.seconds else ""
+        yield f"{'-A' if old is None else '-E'} {server} -s rr{stay}"
+    before = old.weights if old is not None else {}
+    for place, weight in sorted(
+        new.weights.items(), key=lambda item: -item[1]
+    ):  # new ones first: no moment without any
+        if before.get(place) != weight:
+            yield f"{'-e' if place in before else '-a'} {server} -r {place} -m -w {weight}"
+    yield from (f"-d {server} -r {place}" for place in before if place not in new.weights)
 
 
-def abandoned(listing: str) -> Iterator[str]:
-    """The commands that remove endpoints without weight and without connections, from what `ipvsadm -Ln` tells."""
-    server = ""
+def parse(listing: str, service_cidr: str) -> dict[VirtualServer, Held]:
+    """The virtual servers in the Services' range, from what `ipvsadm -Ln` tells."""
+    ours = ipaddress.ip_network(service_cidr)
+    found: dict[VirtualServer, Held] = {}
+    held = Held({}, 0)
     for line in listing.splitlines():
         match line.split():
-            case [("TCP" | "UDP" | "SCTP") as protocol, address, *_]:
-                server = f"{FLAGS[PROTOCOLS[protocol]]} {address}"
-            case ["->", place, "Masq", "0", "0", "0"]:
-                yield f"-d {server} -r {place}"
+            case ["->", place, _, weight, active, _] if weight.isdigit():
+                held.weights[place] = int(weight)
+                if weight == active == "0":
+                    held.abandoned.add(place)
+            case [protocol, door, *flags]:
+                held = Held({}, int(flags[flags.index("persistent") + 1]) if "persistent" in flags else 0)
+                address, _, port = door.rpartition(":")
+                if protocol in PROTOCOLS and ipaddress.ip_address(address.strip("[]")) in ours:
+                    found[VirtualServer(PROTOCOLS[protocol], address, int(port))] = held
+    return found
 
 
 class Ipvs:
     """The virtual servers of all Services as they should be. `commit` and `repair` are for a thread in the host's network namespace."""
 
-    def __init__(self) -> None:
-        self._servers: dict[str, Servers] = {}
-        self._complete = False  # whether the kernel has all of them
+    def __init__(self, service_cidr: str) -> None:
+        self._service_cidr = service_cidr
+        self._by_service: dict[str, Servers] = {}
+        self._changed: set[VirtualServer] = set()
+        self._held: dict[VirtualServer, Held] | None = None  # None: the kernel must be asked
 
-    def apply(self, key: str, servers: Servers) -> list[str]:
-        """Take in those of one Service; answers what to commit."""
-        lines = list(commands(self._servers.get(key, {}), servers))
-        self._servers[key] = servers
-        if not servers:
-            del self._servers[key]
-        return lines
+    def apply(self, key: str, servers: Servers) -> None:
+        """Take in those of one Service."""
+        self._changed.update(self._by_service.pop(key, ()), servers)
+        if servers:
+            self._by_service[key] = servers
 
-    def commit(self, lines: Collection[str]) -> None:
-        """Raises NetworkError when ipvsadm refuses; the next commit writes all."""
-        if self._complete and not lines:
-            return
-        written, self._complete = self._complete, False
-        everything = (line for servers in self._servers.values() for line in commands({}, servers))
-        _restore(lines if written else ["-C", *everything])
-        self._complete = True
+    def commit(self) -> None:
+        """Raises NetworkError when ipvsadm refuses; the next commit compares all."""
+        if self._held is None:
+            self.repair()
+        elif self._changed:
+            self._write(self._held, self._changed)
 
     def repair(self) -> bool:
-        """Remove endpoints that nobody is connected to any more; write all anew if somebody took servers away. Raises NetworkError."""
-        listing = _run("ipvsadm", "-Ln").stdout
-        there = sum(
-            line.startswith(tuple(name.upper() + " " for name in NAMES.values())) for line in listing.splitlines()
-        )
-        if there != sum(map(len, self._servers.values())):
-            self._complete = False
-            self.commit(())
-            return True
-        _restore(abandoned(listing))
-        return False
+        """Compare all with the kernel's, and remove abandoned endpoints; whether somebody changed any. Raises NetworkError."""
+        held = _read(self._service_cidr)
+        drifted = self._held is not None and held != self._held
+        self._write(held, set(held).union(*self._by_service.values()))
+        return drifted
+
+    def _write(self, held: dict[VirtualServer, Held], servers: Iterable[VirtualServer]) -> None:
+        wanted = {server: endpoints for own in self._by_service.values() for server, endpoints in own.items()}
+        self._held, self._changed = None, set()
+        lines: list[str] = []
+        for server in servers:
+            old = held.pop(server, None)
+            new = next_state(server, old, wanted.get(server))
+            lines += commands(server, old, new)
+            if new is not None:
+                held[server] = new
+        _restore(lines)
+        self._held = held
 
 
-def remove() -> None:
-    """Take everything away, as another proxy mode wants it."""
-    if KERNEL.exists() and len(KERNEL.read_text().splitlines()) > 3:  # more than its heading
-        _restore(["-C"])
+def remove(service_cidr: str) -> None:
+    """Take the Services' virtual servers away, as another proxy mode wants it. Raises NetworkError."""
+    if KERNEL.exists() and shutil.which("ipvsadm"):
+        _restore(f"-D {server}" for server in _read(service_cidr))
+
+
+def _read(service_cidr: str) -> dict[VirtualServer, Held]:
+    return parse(_run("ipvsadm", "-Ln").stdout, service_cidr)
 
 
 def _restore(lines: Iterable[str]) -> None:

@@ -2,7 +2,7 @@
 
 What should be is data on the event loop (peers, attached pods, Services' rules); two threads make it so, one for links
 and routes, one for nftables. Each change computes its difference in memory and sends just that. Beside them a watch
-looks for drift: on a hint from the kernel, and every `RESCAN_S` without one, what is there is read, compared with what
+looks for drift: on a hint from the kernel, and every half minute without one, what is there is read, compared with what
 should be, and put right.
 
 Failure: a step that the kernel refuses raises NetworkError to whoever asked and is tried again by the next sync or
@@ -17,19 +17,18 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 
-from net import conntrack, iptables, metrics
+from net import conntrack, iptables, ipvs, metrics
 from net.announcements import Announcements, open_socket
 from net.dns_control import Names
 from net.dns_records import entry_of
 from net.endpointslicecache import EndpointSliceCache
 from net.healthcheck import HealthCheck, check_of
 from net.ipam import gateway
-from net.links import Attachment, Gateway, HostLinks, NetworkError
+from net.links import Attachment, Gateway, NetworkError
 from net.mesh import OWNER, arrivals
 from net.nameserver import Nameserver
-from net.netns import NamespaceThread
-from net.networkpolicies import Judge, NetworkPolicies
-from net.nft import NftError, TableSyncer
+from net.networkpolicies import NetworkPolicies
+from net.nft import NftError
 from net.plan import (
     BRIDGE,
     BRIDGE_ROLE,
@@ -55,9 +54,9 @@ from net.plan import (
 )
 from net.proxy import ServiceProxy
 from net.ruleset import NO_RULES, Change, Rules, RuleTable
+from net.running import Running
 from net.service import balancer_addresses, host_port_rules
 from net.view import HostNetwork, NetworkView, PolicyView
-from net.watch import DriftWatch, open_sockets
 from steersman.annotations import ANNOUNCED_BY
 from steersman.clock import Clock
 from steersman.labels import ZONE_LABEL
@@ -67,11 +66,6 @@ from steersman.types.core import ContainerPort
 
 log = logging.getLogger(__name__)
 
-RESCAN_S = 30.0  # without a hint; reading 250 pods' links takes some 30 ms: 0.1 % of a core
-SETTLE_S = 0.2  # after a hint: one look for a burst of changes
-REST_S = 1.0  # at least, between two looks, however many hints come
-FORGET_S = 0.5  # the kernel's whole table is walked once for all endpoints that leave together; a SYN repeats after 1 s
-REVIEW_S = 0.05  # until open connections are compared with changed policies
 PASSES = 3  # a repair may undo another (a link set anew loses its neighbours); more never helps
 
 
@@ -103,7 +97,7 @@ class PodNetwork:
         self._life = asyncio.Lock()  # start, stop
         self._syncing = asyncio.Lock()
         self._reap = asyncio.Lock()
-        self._running: _Running | None = None
+        self._running: Running | None = None
 
     # --- life -----------------------------------------------------------------------------------------------------
 
@@ -126,7 +120,7 @@ class PodNetwork:
             if self._running:
                 await self._halt()
             self._pod_cidr = pod_cidr
-            running = _Running(self.host)
+            running = Running(self.host)
             try:
                 await running.open(self.host, pod_cidr)
                 self._running = running
@@ -145,7 +139,7 @@ class PodNetwork:
                         await self._commit(())
                     if self._informed:
                         await self._proxy.commit(running.rules_thread)
-                await running.watch(self)
+                await running.watch(self.repair)
                 if self.host.dns_ip:
                     running.dns = Nameserver(self.host, self._all_names)
                     await running.dns.start(running.links_thread)
@@ -172,6 +166,7 @@ class PodNetwork:
                     with suppress(NftError):
                         await running.rules_thread.run(running.syncer.remove)
                         await running.rules_thread.run(iptables.remove)
+                        await running.rules_thread.run(ipvs.remove, self.host.service_cidr)
                     await running.links_thread.run(self._remove_all, running)
                 self._attachments.clear()
                 metrics.ATTACHED_PODS.set(0)
@@ -185,12 +180,12 @@ class PodNetwork:
         if running:
             await running.close()
 
-    def _remove_all(self, running: _Running) -> None:
+    def _remove_all(self, running: Running) -> None:
         there = running.links.read({})
         ours = [item for item in there.values() if isinstance(item, Link | Port | Route)]
         running.links.remove(sorted(ours, key=lambda item: isinstance(item, Link)))
 
-    def _the_running(self) -> _Running:
+    def _the_running(self) -> Running:
         if self._running is None:
             raise NetworkError("the pod network is not started")
         return self._running
@@ -279,7 +274,7 @@ class PodNetwork:
             log.info("reclaimed links of pods that are gone %s", fields(links=len(stale)))
         return stale
 
-    def _reclaim(self, running: _Running) -> tuple[str, ...]:
+    def _reclaim(self, running: Running) -> tuple[str, ...]:
         ports = [item for item in running.links.read({}).values() if isinstance(item, Port)]
         stale = [port for port in ports if not self._may_be_owned(port) and port.name not in self._attachments]
         running.links.remove(stale)
@@ -409,7 +404,7 @@ class PodNetwork:
 
     # --- load balancers' addresses ------------------------------------------------------------------------------------
 
-    def _addresses_of_balancers(self, running: _Running) -> set[str]:
+    def _addresses_of_balancers(self, running: Running) -> set[str]:
         """What an earlier run has taken."""
         own = {gateway(self._pod_cidr), self.host.dns_ip}
         found = (item for item in running.links.read({}).values() if isinstance(item, Address) and item.listening)
@@ -442,7 +437,7 @@ class PodNetwork:
             self._routed = dict(self._peers)
         return found
 
-    def _mend_links(self, running: _Running) -> int:
+    def _mend_links(self, running: Running) -> int:
         """In the links thread: read, compare, mend, until nothing differs."""
         found = 0
         for _ in range(PASSES):
@@ -480,7 +475,7 @@ class PodNetwork:
         taken = (Address(BRIDGE, address, listening=True) for address in tuple(self._announcements.held))
         return items | {item.key: item for item in taken}
 
-    def _apply(self, running: _Running, change: Difference) -> None:
+    def _apply(self, running: Running, change: Difference) -> None:
         running.links.remove(change.remove)
         gateway = self._gateway(running.underlay)
         for item in change.add:
@@ -499,10 +494,6 @@ class PodNetwork:
         return int(repaired)
 
 
-def _end_forbidden(judge: Judge) -> int:
-    return conntrack.end(judge.forbidden(conntrack.flows()))
-
-
 def _host_ports(pod_uid: str) -> str:
     """The key of a pod's host ports among the Services' rules."""
     return f"host ports of {pod_uid}"
@@ -514,133 +505,3 @@ def _traces(attachments: Collection[Attachment]) -> list[Item]:
         Neighbour(BRIDGE, gone.address, mac_of(gone.address, POD_ROLE)) for gone in attachments if gone.address
     ]
     return items + [Port(pod_link(gone.pod_uid)) for gone in attachments]
-
-
-class _Running:
-    """What exists between start and stop: threads, sockets, the watch."""
-
-    links: HostLinks
-    syncer: TableSyncer
-    underlay: Underlay
-
-    def __init__(self, host: HostNetwork) -> None:
-        self.links_thread = NamespaceThread("net-links", host.netns)
-        self.rules_thread = NamespaceThread("net-rules", host.netns)
-        self.dns: Nameserver | None = None
-        self.settled = False  # whether the first comparison, which sets everything up, is over
-        self._watch: DriftWatch | None = None
-        self._task: asyncio.Task[None] | None = None
-        self._look_at_links = False
-        self._look_at_rules = False
-        self._hint = asyncio.Event()
-        self._leaving: set[conntrack.Target] = set()
-        self._forgetting: asyncio.Task[None] | None = None
-        self._reviewing: asyncio.Task[None] | None = None
-        self._review_due = False
-
-    async def open(self, host: HostNetwork, pod_cidr: str) -> None:
-        """Open the sockets, each in its thread."""
-        self.links = await self.links_thread.run(HostLinks, self.links_thread)
-        self.underlay = await self.links_thread.run(self.links.underlay, host.host_ip, host.host_interface)
-        self.syncer = await self.rules_thread.run(TableSyncer, host, pod_cidr)
-
-    async def watch(self, network: PodNetwork) -> None:
-        """Look for drift from now on."""
-        sockets = await self.links_thread.run(open_sockets)
-        self._watch = DriftWatch(sockets, self.links.own_indexes, self._links_hint, self._rules_hint)
-        self._task = asyncio.create_task(self._follow(network), name="net-drift")
-
-    def _links_hint(self) -> None:
-        self._look_at_links = True
-        self._hint.set()
-
-    def _rules_hint(self) -> None:
-        self._look_at_rules = True
-        self._hint.set()
-
-    async def _follow(self, network: PodNetwork) -> None:
-        while True:
-            try:
-                async with asyncio.timeout(RESCAN_S):
-                    await self._hint.wait()
-                await asyncio.sleep(SETTLE_S)
-            except TimeoutError:
-                self._look_at_links = self._look_at_rules = True
-            links, rules = self._look_at_links, self._look_at_rules
-            self._look_at_links = self._look_at_rules = False
-            self._hint.clear()
-            try:
-                await network.repair(links=links, rules=rules)
-            except NetworkError as error:
-                log.warning("cannot put the network right, will try again: %s", error)
-            except Exception:
-                log.exception("looking for drift failed")
-            await asyncio.sleep(REST_S)
-
-    def forget_soon(self, targets: Collection[conntrack.Target]) -> None:
-        """Let go of connections, together with those of other endpoints that leave within `FORGET_S`."""
-        self._leaving.update(targets)
-        if self._leaving and self._forgetting is None:
-            self._forgetting = asyncio.create_task(self._forget_later(), name="net-conntrack")
-
-    async def _forget_later(self) -> None:
-        while self._leaving:
-            await asyncio.sleep(FORGET_S)
-            leaving, self._leaving = self._leaving, set()
-            await self.forget(leaving)
-        self._forgetting = None
-
-    def review_soon(self, policies: NetworkPolicies) -> None:
-        """End the connections that are forbidden by now, once for changes that come together."""
-        self._review_due = True
-        if self._reviewing is None or self._reviewing.done():
-            self._reviewing = asyncio.create_task(self._review(policies), name="net-policies")
-
-    async def _review(self, policies: NetworkPolicies) -> None:
-        while self._review_due:
-            await asyncio.sleep(REVIEW_S)
-            self._review_due = False
-            try:
-                ended = await self.rules_thread.run(_end_forbidden, policies.judge())
-            except OSError as error:
-                log.warning("connections that NetworkPolicies forbid may go on: %s", error)
-                continue
-            if ended:
-                log.info("ended connections that NetworkPolicies forbid %s", fields(connections=ended))
-
-    async def forget(
-        self,
-        gone: Collection[conntrack.Target],
-        opened: Collection[conntrack.Target] = (),
-        served: Collection[conntrack.Target] = (),
-    ) -> None:
-        """Let go of connections now; see `conntrack.forget`."""
-        try:
-            await self.rules_thread.run(conntrack.forget, gone, opened, served)
-        except OSError as error:
-            log.warning("clients of endpoints that left may keep sending to them: %s", error)
-
-    async def quiet(self, *, leave_dns: bool = True) -> None:
-        """Stop watching."""
-        for task in (self._task, self._forgetting, self._reviewing):
-            if task:
-                task.cancel()
-                with suppress(asyncio.CancelledError):
-                    await task
-        self._task = self._forgetting = self._reviewing = None
-        if self._watch:
-            self._watch.close()
-            self._watch = None
-        if self.dns:
-            await self.dns.stop(leave=leave_dns)
-            self.dns = None
-
-    async def close(self) -> None:
-        """End everything."""
-        await self.quiet()
-        if hasattr(self, "links"):
-            await self.links_thread.run(self.links.close)
-        if hasattr(self, "syncer"):
-            await self.rules_thread.run(self.syncer.close)
-        self.links_thread.close()
-        self.rules_thread.close()

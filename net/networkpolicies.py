@@ -88,9 +88,13 @@ class NetworkPolicies:
             for name in _changed(before.namespaces, view.namespaces)
             if _labels(before.namespaces, name) != _labels(view.namespaces, name)
         }
-        self.doubtful = self.doubtful or bool(policies or labelled) or any(key in self._parties for key in pods)
+        known = {key: self._parties[key] for key in pods if key in self._parties}
         changes = self._read(policies)
-        return changes | self._rules_for({*self._parties, *view.pods, *view.peers} if policies or labelled else pods)
+        changes |= self._rules_for({*self._parties, *view.pods, *view.peers} if policies or labelled else pods)
+        relabelled = any(party.namespace in labelled for party in self._parties.values()) if labelled else False
+        differs = bool(policies) or relabelled or any(self._parties.get(key) != was for key, was in known.items())
+        self.doubtful |= differs and bool(self._policies)  # a look reads every connection of the host
+        return changes
 
     def judge(self) -> Judge:
         """Who can say, in another thread, which connections are forbidden as things are at this moment."""

@@ -257,8 +257,9 @@ def desired(
     # The host's own connections to a ClusterIP need a route before the output hook can translate them.
     ipvs = host.proxy_mode == "ipvs"
     items.append(Route(_network(host.service_cidr), BRIDGE, source=bridge_ip, local=ipvs))
-    if ipvs:  # so that what it passes on can be masqueraded
-        items.append(Sysctl("ipv4/vs/conntrack", "1", optional=True))
+    if ipvs:  # so that what it passes on can be masqueraded, and no client stays with an endpoint that left
+        switches = ("conntrack", "expire_nodest_conn", "expire_quiescent_template")
+        items += [Sysctl(f"ipv4/vs/{name}", "1", optional=True) for name in switches]
     if host.dns_ip:
         items.append(Address(BRIDGE, host.dns_ip, listening=True))
     claimed = _Claims()

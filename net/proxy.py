@@ -48,9 +48,9 @@ class ServiceProxy:
     def __init__(self, host: HostNetwork) -> None:
         self._host = host
         self._iptables = Iptables() if host.proxy_mode == "iptables" else None
-        self._ipvs = Ipvs() if host.proxy_mode == "ipvs" else None
+        self._ipvs = Ipvs(host.service_cidr) if host.proxy_mode == "ipvs" else None
         self._userspace: Userspace | None = None
-        self._pending: list[str] = []  # for iptables or ipvsadm
+        self._pending: list[str] = []  # for iptables
         self.mesh: Mapping[str, str] = {}  # the Services that are in it, and how
         self._pod_cidr = ""
 
@@ -64,7 +64,7 @@ class ServiceProxy:
         else:
             self._iptables.doubt()
         if self._ipvs is None:
-            await thread.run(ipvs.remove)
+            await thread.run(ipvs.remove, self._host.service_cidr)
 
     def stop(self) -> None:
         """What the kernel does goes on; what the agent does itself ends."""
@@ -96,7 +96,7 @@ class ServiceProxy:
             if self._ipvs is not None:
                 there = {"node_name": self._host.node_name, "zone": zone, "dns_ip": self._host.dns_ip}
                 servers = ipvs.servers_of(service, slices, **there) if key not in self.mesh else {}
-                self._pending += self._ipvs.apply(key, servers)
+                self._ipvs.apply(key, servers)
                 found[key] = ipvs.parted(found[key], servers.keys())
         if self._iptables is not None:
             parts = {key: iptables.parted(rules) for key, rules in found.items()}
@@ -106,9 +106,11 @@ class ServiceProxy:
 
     async def commit(self, thread: NamespaceThread) -> None:
         """Raises NetworkError when iptables or ipvsadm refuses; the next commit writes all."""
-        if (table := self._iptables or self._ipvs) is not None:
+        if self._ipvs is not None:
+            await thread.run(self._ipvs.commit)
+        elif self._iptables is not None:
             lines, self._pending = self._pending, []
-            await thread.run(table.commit, lines)
+            await thread.run(self._iptables.commit, lines)
 
     async def repair(self, thread: NamespaceThread) -> bool:
         """Put right what somebody else changed; whether anything was."""

@@ -42,8 +42,8 @@ from steersman.types.core import ContainerPort, ServicePort
 EVERY_ADDRESS = "0.0.0.0"
 SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field counts more
 
-# Labels of Services that another proxy than this one serves, or none.
-OTHERS = ("service.kubernetes.io/service-proxy-name", "service.kubernetes.io/headless")
+HEADLESS = "service.kubernetes.io/headless"  # label of Services and slices that no proxy serves
+OTHERS = ("service.kubernetes.io/service-proxy-name", HEADLESS)  # labels of Services that this proxy leaves alone
 
 NO_HINTS = EndpointHints()
 
@@ -77,9 +77,7 @@ def rules_of(
         through: where packets for a port's endpoints are sent instead.
         meshed: how it is in the mesh, "" if it is not; its clients in the cluster then come to this node's proxy.
     """
-    if service is None or service.spec.type == "ExternalName" or service.headless:
-        return NO_RULES
-    if any(label in service.metadata.labels for label in OTHERS):
+    if service is None or not is_proxied(service):
         return NO_RULES
     spec = service.spec
     cluster_ips = cluster_addresses(service, dns_ip)
@@ -87,7 +85,7 @@ def rules_of(
     external_ips = [ip for ip in spec.external_ips if is_ipv4(ip)]
     balancers = [one for one in balancer_addresses(service) if one not in external_ips]
     builder = Builder(service, affinity(service), ipaddress.IPv4Network(pod_cidr), source_ranges(service), syntax)
-    pieces = [piece for piece in slices if piece.address_type == "IPv4"]
+    pieces = proxied(slices)
     for port in spec.ports:
         protocol = PROTOCOLS.get(port.protocol)
         if protocol is None or not (0 < port.port < 65536 and 0 <= port.node_port < 65536):
@@ -104,6 +102,17 @@ def rules_of(
                 local = through(port, targets_of(port, pieces, node_name, here=True))
             builder.external_port(port, protocol, external_ips, balancers, everywhere, local, cluster_cidr)
     return builder.rules()
+
+
+def is_proxied(service: Service) -> bool:
+    """Whether a Service has addresses for this proxy to serve."""
+    addressed = service.spec.type != "ExternalName" and not service.headless
+    return addressed and not any(label in service.metadata.labels for label in OTHERS)
+
+
+def proxied(slices: Iterable[EndpointSlice]) -> list[EndpointSlice]:
+    """The slices whose endpoints a Service's addresses lead to."""
+    return [piece for piece in slices if piece.address_type == "IPv4" and HEADLESS not in piece.metadata.labels]
 
 
 def cluster_addresses(service: Service, dns_ip: str) -> list[str]:

@@ -12,6 +12,7 @@ import pytest
 from net import ipvs
 from net.proxy import MODES as ALL
 from tests.integration.net.packets import answering, tcp, udp
+from tests.patience import PATIENCE_S
 
 MODES = [mode for mode in ALL if mode != "ipvs" or ipvs.is_there()]
 SERVICE = "10.96.0.7"
@@ -35,6 +36,15 @@ async def world(bare_world: Any, request: Any) -> AsyncIterator[Any]:
 async def answers(world: Any, netns: str, address: str, port: int, how: Any = tcp, times: int = 24) -> set[str]:
     """Who answers when a client asks again and again."""
     return {(await world.in_netns(netns, how, address, port))[0] for _ in range(times)}
+
+
+async def restart(world, host, mode, *pods):
+    await host.network.stop()
+    host.network = host.make_network(proxy_mode=mode)
+    await host.network.sync(world.view)
+    await host.network.start(host.pod_cidr)
+    for one in pods:
+        await host.network.attach(one.uid, f"/run/netns/{one.netns}", one.address)
 
 
 async def test_pods_hosts_and_clients_outside_reach_every_endpoint(world):
@@ -72,6 +82,31 @@ async def test_a_client_stays_with_its_endpoint_where_it_is_asked_for(world):
         for pod in pods:
             await stack.enter_async_context(answering(world, pod.netns, 8080, pod.name))
         assert len(await answers(world, client.netns, SERVICE, 80)) == 1
+        for only in (*pods, *pods):  # each leaves, and comes back
+            world.endpoints("web", [only], 8080)
+            await world.sync()
+            assert await answers(world, client.netns, SERVICE, 80, times=2) == {only.name}
+
+
+@pytest.mark.parametrize("world", [mode for mode in MODES if mode != "userspace"], indirect=True)
+async def test_a_connection_outlives_the_agent_and_its_endpoints_readiness(world):
+    host = world.hosts[0]
+    pod, client = await world.pod(host), await world.pod(host)
+    world.service("web", SERVICE, 80, [pod], 8080)
+    await world.sync()
+    with (
+        await world.in_netns(pod.netns, socket.create_server, ("0.0.0.0", 8080)) as server,
+        await world.in_netns(client.netns, socket.create_connection, (SERVICE, 80), PATIENCE_S) as near,
+        server.accept()[0] as far,
+    ):
+        await restart(world, host, host.network.host.proxy_mode, pod, client)
+        world.endpoints("web", [], 8080)
+        await world.sync()
+        await host.network.repair()
+        far.settimeout(PATIENCE_S)
+        for sender, receiver in ((near, far), (far, near)):
+            sender.sendall(b"x")
+            assert receiver.recv(1) == b"x"
 
 
 async def test_an_agent_may_start_again_in_another_mode(world):
@@ -81,11 +116,6 @@ async def test_an_agent_may_start_again_in_another_mode(world):
     await world.sync()
     async with answering(world, pod.netns, 8080, pod.name):
         for mode in (*MODES, MODES[0]):
-            await host.network.stop()
-            host.network = host.make_network(proxy_mode=mode)
-            await host.network.sync(world.view)
-            await host.network.start(host.pod_cidr)
-            for one in (pod, client):
-                await host.network.attach(one.uid, f"/run/netns/{one.netns}", one.address)
+            await restart(world, host, mode, pod, client)
             assert await answers(world, client.netns, SERVICE, 80, times=3) == {pod.name}, mode
             assert await host.network.repair() == 0

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from net.ipvs import Endpoints, VirtualServer, abandoned, commands, parted, servers_of
+from net.ipvs import Endpoints, Held, VirtualServer, commands, next_state, parse, parted, servers_of
 from tests.unit.net.test_service import make_service, make_slice, rules
 
 WEB = VirtualServer(6, "10.96.0.7", 80)
@@ -26,19 +26,17 @@ def test_the_table_lets_them_in_and_keeps_the_rest():
     assert found.chains.keys() == {chain.removeprefix("goto ")}
 
 
+def told(held, wanted, server=WEB):
+    return [line.replace(f" {server}", "") for line in commands(server, held, next_state(server, held, wanted))]
+
+
 def test_commands_are_of_what_differs():
-    one, two = Endpoints(("a:1", "b:1"), 0), Endpoints(("b:1", "c:1"), 60)
-    assert list(commands({}, {WEB: one})) == [
-        "-A -t 10.96.0.7:80 -s rr",
-        "-a -t 10.96.0.7:80 -r a:1 -m -w 1",
-        "-a -t 10.96.0.7:80 -r b:1 -m -w 1",
-    ]
-    assert list(commands({WEB: one}, {WEB: two})) == [
-        "-E -t 10.96.0.7:80 -s rr -p 60",
-        "-e -t 10.96.0.7:80 -r a:1 -m -w 0",  # who is connected stays so
-        "-a -t 10.96.0.7:80 -r c:1 -m -w 1",
-    ]
-    assert list(commands({WEB: one}, {})) == ["-D -t 10.96.0.7:80"]
+    assert told(None, Endpoints(("a:1",), 0)) == ["-A -s rr", "-a -r a:1 -m -w 1"]
+    held = Held({"a:1": 1, "b:1": 0}, 0)
+    assert told(held, Endpoints(("a:1",), 0)) == []
+    assert told(held, Endpoints(("b:1",), 60)) == ["-E -s rr -p 60", "-e -r b:1 -m -w 1", "-e -r a:1 -m -w 0"]
+    assert told(held, None) == ["-e -r a:1 -m -w 0"], "who is connected stays so"
+    assert told(held, None, WEB._replace(protocol=17)) == ["-D"]
 
 
 def test_endpoints_go_with_their_last_connection():
@@ -51,5 +49,10 @@ TCP  10.96.0.7:80 rr
   -> 10.244.1.7:8080              Masq    1      0          0
 UDP  10.96.0.10:53 rr persistent 10800
   -> 10.244.1.8:53                Masq    0      0          0
+TCP  192.0.2.1:443 wlc
+  -> 192.0.2.7:443                Route   1      0          0
 """
-    assert list(abandoned(listing)) == ["-d -t 10.96.0.7:80 -r 10.244.1.5:8080", "-d -u 10.96.0.10:53 -r 10.244.1.8:53"]
+    held = parse(listing, "10.96.0.0/16")
+    assert held.pop(VirtualServer(17, "10.96.0.10", 53)) == Held({"10.244.1.8:53": 0}, 10800)
+    assert told(held.pop(WEB), Endpoints(("10.244.1.7:8080",), 0)) == ["-d -r 10.244.1.5:8080"]
+    assert not held, "the last one is somebody else's"

@@ -103,3 +103,19 @@ def test_open_connections_are_judged_for_the_pods_that_are_here():
         for client in ("10.244.2.1", "10.244.2.2")
     ]
     assert policies.judge().forbidden([friend, foe, elsewhere, itself, *by_mesh]) == [foe, by_mesh[1]]
+
+
+def test_open_connections_are_looked_at_only_when_one_may_be_forbidden_now():
+    policies, policy = NetworkPolicies(), make_policy()
+    policies.attach("uid-web", "10.244.1.5")
+
+    def looks(told, **labels):
+        policies.doubtful = False
+        policies.update(view(told, [make_pod("web", **labels)]))
+        return policies.doubtful
+
+    assert not looks([]), "a new namespace"
+    assert not looks([], app="a"), "no policy"
+    assert looks([policy], app="a")
+    assert not looks([policy], app="a"), "the same pod with another status"
+    assert looks([policy], app="b")

@@ -378,3 +378,9 @@ def test_services_of_another_proxy_are_left_alone():
         }
     )
     assert rules(labelled, make_slice(["10.244.1.5"])) == NO_RULES
+
+
+def test_a_slice_that_is_labelled_headless_gets_no_packets():
+    piece = make_slice(["10.244.2.9"])
+    piece.metadata.labels["service.kubernetes.io/headless"] = ""
+    assert rules(make_service(), piece) == NO_RULES

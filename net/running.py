@@ -1,0 +1,165 @@
+"""What a pod network has between start and stop: its threads and sockets, the watch for drift, and delayed work on open connections."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+
+from net import conntrack
+from net.links import HostLinks, NetworkError
+from net.nameserver import Nameserver
+from net.netns import NamespaceThread
+from net.networkpolicies import Judge, NetworkPolicies
+from net.nft import TableSyncer
+from net.plan import (
+    Underlay,
+)
+from net.view import HostNetwork
+from net.watch import DriftWatch, open_sockets
+from steersman.logs import fields
+
+log = logging.getLogger(__name__)
+
+RESCAN_S = 30.0  # without a hint; reading 250 pods' links takes some 30 ms: 0.1 % of a core
+SETTLE_S = 0.2  # after a hint: one look for a burst of changes
+REST_S = 1.0  # at least, between two looks, however many hints come
+FORGET_S = 0.5  # the kernel's whole table is walked once for all endpoints that leave together; a SYN repeats after 1 s
+REVIEW_S = 0.05  # until open connections are compared with changed policies
+
+Repair = Callable[..., Awaitable[int]]  # takes `links` and `rules`: what to look at
+
+
+class Running:
+    """Made by `PodNetwork.start`; `close` ends all of it."""
+
+    links: HostLinks
+    syncer: TableSyncer
+    underlay: Underlay
+
+    def __init__(self, host: HostNetwork) -> None:
+        self.links_thread = NamespaceThread("net-links", host.netns)
+        self.rules_thread = NamespaceThread("net-rules", host.netns)
+        self.dns: Nameserver | None = None
+        self.settled = False  # whether the first comparison, which sets everything up, is over
+        self._watch: DriftWatch | None = None
+        self._task: asyncio.Task[None] | None = None
+        self._look_at_links = False
+        self._look_at_rules = False
+        self._hint = asyncio.Event()
+        self._leaving: set[conntrack.Target] = set()
+        self._forgetting: asyncio.Task[None] | None = None
+        self._reviewing: asyncio.Task[None] | None = None
+        self._review_due = False
+
+    async def open(self, host: HostNetwork, pod_cidr: str) -> None:
+        """Open the sockets, each in its thread."""
+        self.links = await self.links_thread.run(HostLinks, self.links_thread)
+        self.underlay = await self.links_thread.run(self.links.underlay, host.host_ip, host.host_interface)
+        self.syncer = await self.rules_thread.run(TableSyncer, host, pod_cidr)
+
+    async def watch(self, repair: Repair) -> None:
+        """Look for drift from now on."""
+        sockets = await self.links_thread.run(open_sockets)
+        self._watch = DriftWatch(sockets, self.links.own_indexes, self._links_hint, self._rules_hint)
+        self._task = asyncio.create_task(self._follow(repair), name="net-drift")
+
+    def _links_hint(self) -> None:
+        self._look_at_links = True
+        self._hint.set()
+
+    def _rules_hint(self) -> None:
+        self._look_at_rules = True
+        self._hint.set()
+
+    async def _follow(self, repair: Repair) -> None:
+        while True:
+            try:
+                async with asyncio.timeout(RESCAN_S):
+                    await self._hint.wait()
+                await asyncio.sleep(SETTLE_S)
+            except TimeoutError:
+                self._look_at_links = self._look_at_rules = True
+            links, rules = self._look_at_links, self._look_at_rules
+            self._look_at_links = self._look_at_rules = False
+            self._hint.clear()
+            try:
+                await repair(links=links, rules=rules)
+            except NetworkError as error:
+                log.warning("cannot put the network right, will try again: %s", error)
+            except Exception:
+                log.exception("looking for drift failed")
+            await asyncio.sleep(REST_S)
+
+    def forget_soon(self, targets: Collection[conntrack.Target]) -> None:
+        """Let go of connections, together with those of other endpoints that leave within `FORGET_S`."""
+        self._leaving.update(targets)
+        if self._leaving and self._forgetting is None:
+            self._forgetting = asyncio.create_task(self._forget_later(), name="net-conntrack")
+
+    async def _forget_later(self) -> None:
+        while self._leaving:
+            await asyncio.sleep(FORGET_S)
+            leaving, self._leaving = self._leaving, set()
+            await self.forget(leaving)
+        self._forgetting = None
+
+    def review_soon(self, policies: NetworkPolicies) -> None:
+        """End the connections that are forbidden by now, once for changes that come together."""
+        self._review_due = True
+        if self._reviewing is None or self._reviewing.done():
+            self._reviewing = asyncio.create_task(self._review(policies), name="net-policies")
+
+    async def _review(self, policies: NetworkPolicies) -> None:
+        while self._review_due:
+            await asyncio.sleep(REVIEW_S)
+            self._review_due = False
+            try:
+                ended = await self.rules_thread.run(_end_forbidden, policies.judge())
+            except OSError as error:
+                log.warning("connections that NetworkPolicies forbid may go on: %s", error)
+                continue
+            if ended:
+                log.info("ended connections that NetworkPolicies forbid %s", fields(connections=ended))
+
+    async def forget(
+        self,
+        gone: Collection[conntrack.Target],
+        opened: Collection[conntrack.Target] = (),
+        served: Collection[conntrack.Target] = (),
+    ) -> None:
+        """Let go of connections now; see `conntrack.forget`."""
+        try:
+            await self.rules_thread.run(conntrack.forget, gone, opened, served)
+        except OSError as error:
+            log.warning("clients of endpoints that left may keep sending to them: %s", error)
+
+    async def quiet(self, *, leave_dns: bool = True) -> None:
+        """Stop watching."""
+        for task in (self._task, self._forgetting, self._reviewing):
+            if task:
+                task.cancel()
+                with suppress(asyncio.CancelledError):
+                    await task
+        self._task = self._forgetting = self._reviewing = None
+        if self._watch:
+            self._watch.close()
+            self._watch = None
+        if self.dns:
+            await self.dns.stop(leave=leave_dns)
+            self.dns = None
+
+    async def close(self) -> None:
+        """End everything."""
+        await self.quiet()
+        if hasattr(self, "links"):
+            await self.links_thread.run(self.links.close)
+        if hasattr(self, "syncer"):
+            await self.rules_thread.run(self.syncer.close)
+        self.links_thread.close()
+        self.rules_thread.close()
+
+
+def _end_forbidden(judge: Judge) -> int:
+    return conntrack.end(judge.forbidden(conntrack.flows()))
