@@ -175,18 +175,34 @@ class Definitions:
     def _place(self, schema: Mapping[str, Any]) -> Document:
         """One place of a custom kind's schema and all below; in OpenAPI v2 without what that cannot say."""
         converted: Document = {}
-        for key, value in schema.items():
-            if not self._v3 and (key in NOT_IN_V2 or (key in BELOW and _is_open(schema))):
-                continue
-            if key == "type" and not self._v3 and schema.get("nullable"):
-                continue
+        for key, value in (schema if self._v3 else _in_v2(schema)).items():
             if key == "properties":
                 converted[key] = {name: self._place(place) for name, place in value.items()}
             elif key in ("items", "additionalProperties") and isinstance(value, dict):
                 converted[key] = self._place(value)
             else:
                 converted[key] = value
-        return self._with_envelope(converted) if schema.get("x-kubernetes-embedded-resource") else converted
+        embedded = schema.get("x-kubernetes-embedded-resource") and (self._v3 or not _is_open(schema))
+        return self._with_envelope(converted) if embedded else converted
+
+
+def _in_v2(schema: Mapping[str, Any]) -> Document:
+    """One place without what OpenAPI v2 cannot say, and without what would make kubectl refuse an object that is right.
+
+    Source: apiextensions-apiserver's ToStructuralOpenAPIV2.
+    """
+    kept = {key: value for key, value in schema.items() if key not in NOT_IN_V2}
+    if _is_open(schema):
+        kept = {key: value for key, value in kept.items() if key not in BELOW}
+        if schema.get("nullable") or schema.get("type") in ("object", "array"):
+            kept.pop("type", None)
+    if "required" in kept:  # to kubectl a null is a field that is missing
+        places, others = schema.get("properties", {}), schema.get("additionalProperties")
+        other = others if isinstance(others, dict) else {}
+        kept["required"] = [name for name in kept["required"] if not places.get(name, other).get("nullable")]
+        if not kept["required"]:
+            del kept["required"]
+    return kept
 
 
 def _is_open(schema: Mapping[str, Any]) -> bool:

@@ -54,3 +54,28 @@ def test_clients_of_openapi_v2_are_not_told_fields_beside_which_any_are_allowed(
     below = described({"type": "object", "properties": {"spec": OPEN}}, v3=False)["properties"]["spec"]
     assert "properties" not in below
     assert "a" in described(OPEN, v3=True)["properties"]
+
+
+@pytest.mark.parametrize(
+    "place",
+    [
+        OPEN,  # kubectl refuses a null in what it knows to be an object
+        {**OPEN, "x-kubernetes-embedded-resource": True},
+        {
+            "type": "array",
+            "x-kubernetes-preserve-unknown-fields": True,
+            "items": OPEN,
+        },  # and all, for a list of nothing
+        {"type": "array", "nullable": True, "items": OPEN},
+    ],
+)
+def test_nor_the_type_of_such_a_place(place: dict[str, Any]) -> None:
+    told = described({"type": "object", "properties": {"spec": place}}, v3=False)["properties"]["spec"]
+    assert not told.keys() & {"type", "properties", "items"}
+
+
+def test_nor_that_a_field_is_required_which_may_be_null() -> None:
+    places = {"a": {"type": "string"}, "b": {"type": "string", "nullable": True}}
+    schema = {"type": "object", "properties": places, "required": ["a", "b"]}
+    assert described(schema, v3=False)["required"] == ["a"]
+    assert described(schema, v3=True)["required"] == ["a", "b"]
