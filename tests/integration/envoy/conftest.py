@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from base64 import b64encode
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 
 import aiohttp
@@ -19,7 +19,7 @@ from node.envoy.proxy import Proxy
 from node.envoy.secrets import Pair
 from steersman.clock import SystemClock
 from steersman.types import EndpointSlice, ObjectMeta, Secret, Service
-from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
+from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
@@ -60,6 +60,10 @@ class Node:
     def serve(self, *served: Ingress) -> None:
         """These Ingresses and no others."""
         tables, ports = ingresses.join([ingresses.translate(one) for one in served])
+        self.tell(tables, ports)
+
+    def tell(self, tables: Mapping[str, Iterable[rules.Rule]], ports: Iterable[Port]) -> None:
+        """These routes and ports, and no others."""
         hosts = self.assignments.objects[ProxyHost.KIND] = {}
         for table, members in tables.items():
             for domain, routes in rules.table(members).items():
