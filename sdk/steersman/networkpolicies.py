@@ -42,6 +42,7 @@ class Group:
 
 
 NOBODY: Final = Group(NOTHING)
+EVERYBODY: Final = Group(EVERYTHING)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +85,11 @@ class Policy:
     @property
     def groups(self) -> frozenset[Group]:
         """The pods whose addresses one must know to apply it."""
-        peers = (peer for rules in self.rules.values() for rule in rules for peer in rule.peers or ())
+        peers = [peer for rules in self.rules.values() for rule in rules for peer in rule.peers or ()]
+        for rule in self.rules.get(EGRESS, ()):
+            to_any_pod = rule.peers is None or any(isinstance(peer, Block) for peer in rule.peers)
+            if to_any_pod and any(port.name for port in rule.ports or ()):
+                peers.append(EVERYBODY)  # each pod says itself which number a name stands for
         return frozenset(peer for peer in peers if isinstance(peer, Group))
 
     @property

@@ -402,6 +402,7 @@ steersman.networkpolicies.Block.holds: (address)
 steersman.networkpolicies.DIRECTIONS: value
 steersman.networkpolicies.Decision: 'class (allowed, direction='''', policy='''', rule=None)'
 steersman.networkpolicies.EGRESS: value
+steersman.networkpolicies.EVERYBODY: value
 steersman.networkpolicies.EVERYTHING: value
 steersman.networkpolicies.Group: 'class (pods, namespace='''', namespaces=...)'
 steersman.networkpolicies.Group.holds: '(namespace, labels, labels_of)'

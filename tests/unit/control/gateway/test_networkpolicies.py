@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -130,3 +131,14 @@ def test_a_pod_that_matters_to_no_policy_is_told_to_nobody() -> None:
     assert document is not None
     assert msgspec.json.decode(document.told)["address"] == "10.244.2.6"
     assert msgspec.json.decode(document.told)["metadata"]["labels"] == {"app": "db"}
+
+
+@pytest.mark.parametrize("to", [[], [{"ipBlock": {"cidr": "10.0.0.0/8"}}]])
+@pytest.mark.parametrize(("port", "told"), [("http", True), (80, False)])
+def test_who_may_reach_a_named_port_of_anybody_is_told_of_all_pods(to: list[Any], port: Any, told: bool) -> None:
+    world = World()
+    world.policies.put("a/p", {"spec": {"podSelector": {}, "egress": [{"to": to, "ports": [{"port": port}]}]}})
+    world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))
+    world.pods.put("b/db", pod("node-2", "db", "10.244.2.5"))
+    world.settle()
+    assert (("PodPeer", "b/db") in world.known["node-1"]) is told
