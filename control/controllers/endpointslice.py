@@ -8,7 +8,8 @@ port numbers share slices. Source of the rules: KEP-752, KEP-1672.
 
 Changes are as few as can be: an endpoint stays in the slice where it is, new ones go where there is room (first into
 slices that change anyway), a slice is written only when its content differs, and only empty ones are deleted. One
-slice stays for a Service without endpoints, so that its consumers know that there are none.
+slice without ports stays for a Service without endpoints, so that its consumers know that there are none. A slice whose
+ports nobody has any more is given others, where those need one.
 """
 
 from __future__ import annotations
@@ -78,14 +79,16 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
     labels = _labels(service)
     wanted = _wanted(view)
     present: dict[Group, list[EndpointSlice]] = {group: [] for group in wanted}
+    spare: list[EndpointSlice] = []
     for one in sorted(view.slices, key=lambda s: s.name):
-        group = (one.address_type, one.ports)
-        if group in present and not one.deleting:
-            present[group].append(one)
-        elif not one.deleting:
-            plan.add(_delete(one), f"delete slice {one.name}: no endpoint has its ports")
+        if not one.deleting:
+            present.get((one.address_type, one.ports), spare).append(one)
     for group, endpoints in wanted.items():
-        _place(service, group, endpoints, present[group], labels, plan)
+        slices = present[group] or [one for one in spare if one.address_type == group[0]][:1]
+        spare = [one for one in spare if one not in slices]
+        _place(service, group, endpoints, slices, labels, plan)
+    for one in spare:
+        plan.add(_delete(one), f"delete slice {one.name}: no endpoint has its ports")
     return plan.result()
 
 
@@ -107,8 +110,7 @@ def _wanted(view: View) -> dict[Group, dict[str, Endpoint]]:
         groups = _hinted(groups, view.cpus)
     for family in families:
         if not any(group[0] == family for group in groups):
-            kept = next((one.ports for one in view.slices if one.address_type == family), None)
-            groups[family, kept if kept is not None else _ports(service, None)] = {}
+            groups[family, ()] = {}
     return groups
 
 
@@ -135,7 +137,7 @@ def _address(pod: Pod, family: str) -> str:
     return next((ip for ip in addresses if (":" in ip) == (family == "IPv6")), "")
 
 
-def _ports(service: Service, pod: Pod | None) -> tuple[EndpointPort, ...]:
+def _ports(service: Service, pod: Pod) -> tuple[EndpointPort, ...]:
     """The ports as this pod serves them; a named one that it does not have is left out."""
     if service.headless and not service.spec.ports:
         return ()
@@ -149,13 +151,11 @@ def _ports(service: Service, pod: Pod | None) -> tuple[EndpointPort, ...]:
     return tuple(found)
 
 
-def target_port(port: ServicePort, pod: Pod | None) -> int | None:
+def target_port(port: ServicePort, pod: Pod) -> int | None:
     """The number that a Service's port means in a pod; None when the pod has no port of that name and protocol."""
     target = port.target_port
     if isinstance(target, int):
         return target or port.port
-    if pod is None:
-        return None
     sidecars = (c for c in pod.spec.init_containers if c.restart_policy == "Always")
     for container in (*pod.spec.containers, *sidecars):
         for candidate in container.ports:
@@ -232,6 +232,8 @@ def _place(
         patch: dict[str, Any] = {}
         if name in changed:
             patch["endpoints"] = [endpoint.to_dict() | _explicit(endpoint) for endpoint in content]
+        if one.ports != group[1]:
+            patch["ports"] = _port_documents(group)
         if one.metadata.labels != labels:
             gone = {key: None for key in one.metadata.labels if key not in labels}
             patch["metadata"] = {"labels": {**gone, **labels}}
@@ -275,7 +277,6 @@ def _labels(service: Service) -> dict[str, str]:
 
 
 def _create(service: Service, group: Group, endpoints: Iterable[Endpoint], labels: dict[str, str]) -> Create:
-    family, ports = group
     about = reference(service)
     document = {
         "apiVersion": EndpointSlice.API_VERSION,
@@ -286,16 +287,20 @@ def _create(service: Service, group: Group, endpoints: Iterable[Endpoint], label
             "labels": labels,
             "ownerReferences": [controller_reference(service)],
         },
-        "addressType": family,
+        "addressType": group[0],
         "endpoints": [endpoint.to_dict() | _explicit(endpoint) for endpoint in endpoints],
-        "ports": [
-            {"name": port.name, "port": port.port, "protocol": port.protocol}
-            | ({"appProtocol": port.app_protocol} if port.app_protocol else {})
-            for port in ports
-        ],
+        "ports": _port_documents(group),
     }
     failed = RecordEvent(about, WARNING, "FailedToCreateEndpointSlices", "Error creating an EndpointSlice: ")
     return Create(document, service.namespace, failed=failed)
+
+
+def _port_documents(group: Group) -> list[dict[str, Any]]:
+    return [
+        {"name": port.name, "port": port.port, "protocol": port.protocol}
+        | ({"appProtocol": port.app_protocol} if port.app_protocol else {})
+        for port in group[1]
+    ]
 
 
 def _delete(one: EndpointSlice) -> Delete:

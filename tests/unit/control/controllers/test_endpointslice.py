@@ -69,6 +69,15 @@ def test_finished_pods_and_pods_without_address_are_no_endpoints(backend: Any, p
     assert create.document["endpoints"] == []
 
 
+def test_the_slice_without_endpoints_has_no_ports_until_the_first_one_comes(backend: Any, now: Any) -> None:
+    numbered = service(ports=[{"port": 80}])
+    (create,) = only(reconcile(View(numbered, (), ()), now), Create)
+    assert create.document["ports"] == []
+    (patch,) = only(reconcile(View(numbered, (backend(1),), (stored(create, "web-0"),)), now), Patch)
+    assert [port["port"] for port in patch.patch["ports"]] == [80]
+    assert len(patch.patch["endpoints"]) == 1
+
+
 def test_named_ports_may_differ_between_pods(backend: Any, now: Any) -> None:
     creates = only(reconcile(View(service(), (backend(1), backend(2, port=9090)), ()), now), Create)
     assert sorted(c.document["ports"][0]["port"] for c in creates) == [8080, 9090]
