@@ -73,7 +73,7 @@ def _operate(document: Any, operation: Any) -> tuple[Any, int]:
         case "replace":  # also what is not there: an object's empty fields are left out
             return (_value(operation) if not path else _set(document, path, _value(operation))), 0
         case "test":
-            if not _same(_find_member(document, path), operation.get("value")):
+            if not _same(_find_member(document, path), _value(operation)):
                 raise PatchError(f"test failed: the value at {operation['path']} is another one")
             return document, 0
     source = _pointer(operation, "from")
@@ -87,9 +87,8 @@ def _operate(document: Any, operation: Any) -> tuple[Any, int]:
 
 
 def _value(operation: dict[str, Any]) -> Any:
-    if "value" not in operation:
-        raise PatchError(f"{operation['op']} needs a value")
-    return operation["value"]
+    """Null where there is none, as Kubernetes has it: Go's clients leave out an empty one."""
+    return operation.get("value")
 
 
 def _pointer(operation: dict[str, Any], name: str) -> list[str]:

@@ -64,6 +64,7 @@ PATCHES = [
         [{"op": "test", "path": "/b", "value": None}, {"op": "replace", "path": "/b", "value": 2}],
         {"a": 1, "b": 2},
     ),
+    ({"a": 1}, [{"op": "add", "path": "/a"}, {"op": "replace", "path": "/b"}], {"a": None, "b": None}),
 ]
 
 
@@ -77,7 +78,6 @@ def test_json_patch_as_the_rfc_shows(document: Any, operations: Any, result: Any
     [
         ([{"op": "nope"}], "op 'nope' is unknown"),
         ([{"op": "add", "path": "a", "value": 1}], "JSON pointer"),
-        ([{"op": "add", "path": "/a"}], "needs a value"),
         ([{"op": "replace", "path": "/x/y", "value": 1}], "there is no 'x'"),
         ([{"op": "replace", "path": "/a/b", "value": 1}], "plain value"),
         ([{"op": "test", "path": "/x", "value": 1}], "test failed"),
