@@ -10,6 +10,7 @@ Everything here waits for disks, and what a hostPath leads to may never answer: 
 from __future__ import annotations
 
 import os
+import stat
 import shutil
 import threading
 from collections import defaultdict
@@ -87,7 +88,7 @@ class Volumes:
         if _in_memory(volume) and not path.is_mount():
             kernel.mount_tmpfs(path, _tmpfs_options(volume))
         if volume.empty_dir is not None:
-            _open_to_all(path, group_of(pod))
+            _open_to_all(path, group_of(pod), sticky=_in_memory(volume))
         elif volume.image is None:  # its files are there when the first container starts that mounts it
             self._fill(pod, volume, around)
 
@@ -95,7 +96,7 @@ class Volumes:
         files = payload(pod, volume, around)
         if files is None:
             raise ConfigError(
-                "its source is not served by this agent (emptyDir, configMap, secret, downwardAPI, projected and hostPath are)"
+                "its source is not served: use a claim, or emptyDir, configMap, secret, downwardAPI, projected, image, hostPath, nfs or csi"
             )
         directory = self.path(pod, volume)
         current = str((directory / DATA).readlink()) if (directory / DATA).is_symlink() else ""
@@ -251,11 +252,12 @@ def _in_memory(volume: Volume) -> bool:
 def _tmpfs_options(volume: Volume) -> str:
     if volume.empty_dir is not None:
         limit = volume.empty_dir.size_limit
-        return f"mode=0777,size={quantity.units(limit)}" if limit else "mode=0777"
+        return f"size={quantity.units(limit)}" if limit else ""
     return "mode=0755"
 
 
-def _open_to_all(path: Path, group: int | None) -> None:
+def _open_to_all(path: Path, group: int | None, *, sticky: bool) -> None:
+    """As the kubelet leaves an emptyDir. One in memory is sticky, without which some programs do not take it for /tmp."""
     if group is not None:
         os.chown(path, -1, group)
-    path.chmod(0o777 if group is None else 0o2777)
+    path.chmod(0o777 | (stat.S_ISGID if group is not None else 0) | (stat.S_ISVTX if sticky else 0))
