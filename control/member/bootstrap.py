@@ -21,6 +21,7 @@ from control.api.authorization import reconcile as roles
 from control.api.cluster.members import Members
 from control.api.flowcontrol import upkeep
 from control.api.pythonpolicies import definition as policies
+from control.api.writes import builtin_definitions
 from control.ingress.gateway.definitions import definitions, gateway_class
 from control.ingress.ingressclass import CLASS, CONTROLLER
 from control.raft.interface import RaftStatus
@@ -34,7 +35,7 @@ from steersman.manifests import Document
 log = logging.getLogger("control.bootstrap")
 
 NAMESPACES: Final = ("default", "kube-system", "kube-public", "kube-node-lease")
-ACTOR: Final = "bootstrap"
+ACTOR: Final = builtin_definitions.MANAGER
 SERVICE_RANGE: Final = "kubernetes"  # the ServiceCIDR that tells --service-cidr
 LOOK_EVERY_S: Final = 1.0  # how often the leader looks which members can be reached, and what was deleted
 _API_LABEL: Final = "kubernetes.io/service-name"

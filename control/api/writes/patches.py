@@ -12,6 +12,7 @@ from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
 from control.api.reads.objects import check_namespace, unknown_subresource
+from control.api.writes import builtin_definitions
 from control.api.writes.allocation import Allocator
 from control.api.writes.engine import Keys, Plan
 from control.api.writes.parameters import UNNAMED, named_in
@@ -71,6 +72,7 @@ class _Applying(Change):
             live: Document = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {}}
         else:
             live = await conversion.document_of(resource, current)
+            force = force or builtin_definitions.is_built_in(resource, live)
         document, entries = await self._managed_fields.applied(resource, live, config, subresource, force=force)
         document = codec.copy(document)
         resource.normalize_and_default(document, registry.IGNORE)

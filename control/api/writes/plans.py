@@ -24,6 +24,7 @@ from control.api.audit import annotate
 from control.api.context import ApiContext, DynamicAdmission, cause_of, mode_of
 from control.api.messages import describe, object_of, object_of_kv, uid_of, without_revision
 from control.api.reads.objects import unknown_subresource
+from control.api.writes import builtin_definitions
 from control.api.writes.allocation import HOLDERS, NOTHING, Allocation, Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.managed_fields import ManagedFields
@@ -151,6 +152,8 @@ class Change(Write):
         """
         context = self._context
         facts = context.time()
+        if not subresource and await builtin_definitions.is_replaceable(context.store, resource, old):
+            old = builtin_definitions.without_stored_versions(old, document)
         if entries is None:
             entries = await self._managed_fields.updated(resource, old, document, subresource, facts.timestamp)
         view = context.admission_view(context.namespace_of(resource, old))
@@ -411,11 +414,23 @@ class Create(Change):
         try:
             return await self.created(resource, document, warnings)
         except ApiError as error:
-            if error.reason != "AlreadyExists" or not self._generated:
+            if error.reason != "AlreadyExists":
                 raise
+            if not self._generated:
+                return await self._in_place_of(resource, document["metadata"]["name"], error)
         # The random suffix was taken: another one. Twice in a row happens once in 10^14 names of one prefix.
         resource, document, warnings = self._decode()
         return await self.created(resource, document, warnings)
+
+    async def _in_place_of(self, resource: Resource, name: str, taken: ApiError) -> Plan:
+        """Replace the object that has the name, if it is one that gives way. Raises ApiError."""
+        current = await self._present(resource, self._placed, name)
+        old = registry.decode_stored(current.value)
+        if not await builtin_definitions.is_replaceable(self._context.store, resource, old):
+            raise taken
+        _, document, warnings = self._decode()
+        document["metadata"]["resourceVersion"] = old["metadata"]["resourceVersion"]
+        return await self.changed(resource, current, old, document, warnings)
 
     async def _done_before(self, resource: Resource) -> KeyValue | None:
         """The object that an earlier try of this very request created under a generated name."""

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from control.ingress.gateway.definitions import definitions
 from tests.integration.served import Answer, Rest
 
 GROUP = "/apis/gateway.networking.k8s.io/v1"
+DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 
 def conditions(answer: Answer, *path: Any) -> dict[str, str]:
@@ -41,3 +43,37 @@ async def test_a_gateway_and_its_route_are_accepted(api: Rest) -> None:
     await api.until(f"{namespace}/gateways/edge", lambda answer: conditions(answer).get("Accepted") == "True")
     again = await api.get(f"{namespace}/httproutes/web")
     assert again.json["metadata"]["resourceVersion"] == route.json["metadata"]["resourceVersion"], "written once"
+
+
+def brought(plural: str, version: str) -> dict[str, Any]:
+    """A definition as another release of the Gateway API has it."""
+    definition = next(one for one in definitions() if one["spec"]["names"]["plural"] == plural)
+    definition["metadata"]["annotations"]["gateway.networking.k8s.io/bundle-version"] = "v1.2.1"
+    definition["spec"]["versions"] = [{**definition["spec"]["versions"][0], "name": version}]
+    return definition
+
+
+async def apply(api: Rest, definition: dict[str, Any], manager: str) -> Answer:
+    path = f"{DEFINITIONS}/{definition['metadata']['name']}?fieldManager={manager}"
+    return await api.ask("PATCH", path, definition, Content_Type="application/apply-patch+yaml")
+
+
+async def test_an_unused_definition_is_created_anew_in_any_version_once(api: Rest) -> None:
+    await api.until(f"{GROUP}/referencegrants", lambda answer: answer.status == 200)
+    made = await api.made(DEFINITIONS, brought("referencegrants", "v1beta1"))
+    assert made["status"]["storedVersions"] == ["v1beta1"]
+    await api.until(f"{GROUP}/referencegrants", lambda answer: answer.status == 404)
+    assert (await api.get(f"{GROUP}beta1/referencegrants")).status == 200
+    assert (await api.ask("POST", DEFINITIONS, brought("referencegrants", "v1"))).status == 409
+
+
+async def test_a_definition_in_use_is_applied_without_a_conflict_and_keeps_its_objects(api: Rest) -> None:
+    routes = f"{GROUP}/namespaces/default/grpcroutes"
+    await api.until(routes, lambda answer: answer.status == 200)
+    kind = {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "GRPCRoute"}
+    await api.made(routes, {**kind, "metadata": {"name": "shop"}, "spec": {}})
+    assert (await api.ask("POST", DEFINITIONS, brought("grpcroutes", "v1"))).status == 409
+    assert b"storedVersions" in (await apply(api, brought("grpcroutes", "v1alpha2"), "first")).body
+    assert (await apply(api, brought("grpcroutes", "v1"), "first")).status == 200
+    assert (await api.get(f"{routes}/shop")).status == 200
+    assert (await apply(api, brought("grpcroutes", "v2"), "second")).status == 409, "it is somebody's now"
