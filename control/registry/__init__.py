@@ -76,6 +76,7 @@ from control.registry.kinds import (
     replicationcontrollers,
     reviews,
     scheduling,
+    serviceaccounts,
     statefulsets,
     storage,
     storagemigration,
@@ -98,6 +99,7 @@ REGISTRY = Registry(
     (
         *core.RESOURCES,
         *endpoints.RESOURCES,
+        *serviceaccounts.RESOURCES,
         *events.RESOURCES,
         *persistentvolumes.RESOURCES,
         *quotas.RESOURCES,

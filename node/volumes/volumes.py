@@ -10,8 +10,8 @@ Everything here waits for disks, and what a hostPath leads to may never answer: 
 from __future__ import annotations
 
 import os
-import stat
 import shutil
+import stat
 import threading
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,4 @@
-"""The core group's Endpoints (deprecated for EndpointSlice) and ServiceAccount.
+"""The core group's Endpoints (deprecated for EndpointSlice).
 
 Source: Kubernetes' core validation; an address must be one that packets can be sent to from another host.
 """
@@ -93,26 +93,4 @@ ENDPOINTS = Resource(
     deprecation="v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
 )
 
-
-def _validate_account(document: Document, errors: ErrorList) -> None:
-    for kind in ("secrets", "imagePullSecrets"):
-        for index, reference in enumerate(document.get(kind, ())):
-            name = reference.get("name", "")
-            if name:
-                errors.format(f"{at(kind, index)}.name", name, formats.dns_subdomain(name))
-
-
-SERVICE_ACCOUNTS = Resource(
-    group="",
-    version="v1",
-    kind="ServiceAccount",
-    plural="serviceaccounts",
-    singular="serviceaccount",
-    short_names=("sa",),
-    subresources=("token",),
-    validate=_validate_account,
-    columns=(NAME, AGE),
-    row=lambda document, now: [document["metadata"]["name"], created(document, now)],
-)
-
-RESOURCES = (ENDPOINTS, SERVICE_ACCOUNTS)
+RESOURCES = (ENDPOINTS,)

@@ -61,6 +61,7 @@ POD_DISRUPTION_BUDGETS = Resource(
     plural="poddisruptionbudgets",
     singular="poddisruptionbudget",
     short_names=("pdb",),
+    name_format=formats.path_segment,
     subresources=("status",),
     default=_default,
     validate=_validate,

@@ -11,7 +11,7 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from control.registry import formats
-from control.registry.fielderrors import ErrorList
+from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.apps import (
     HISTORY,
     TEMPLATE_COLUMNS,
@@ -21,7 +21,7 @@ from control.registry.kinds.apps import (
     validate_count,
     validate_pod_owner,
 )
-from control.registry.kinds.claims import default_claim_spec
+from control.registry.kinds.claims import default_claim_spec, validate_claim_spec
 from control.registry.kinds.core import AGE, NAME
 from control.registry.kinds.pods.defaults import default_template
 from control.registry.kinds.pods.warnings import of_template
@@ -93,6 +93,14 @@ def _validate_stateful_set(document: Document, errors: ErrorList) -> None:
     if spec.get("serviceName"):
         errors.format("spec.serviceName", spec["serviceName"], formats.dns_label(spec["serviceName"]))
     validate_pod_owner(spec, "statefulset", errors)
+    if not document["metadata"].get(
+        "resourceVersion"
+    ):  # they cannot be mended later, and must not hold up other changes
+        for index, claim in enumerate(spec.get("volumeClaimTemplates", ())):
+            where = at("spec.volumeClaimTemplates", index)
+            if not claim.get("metadata", {}).get("name"):
+                errors.required(f"{where}.metadata.name")
+            validate_claim_spec(claim["spec"], f"{where}.spec", errors)
 
 
 def _validate_unavailable(rolling: Mapping[str, Any], errors: ErrorList) -> None:

@@ -45,10 +45,15 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
             errors.forbidden(WHERE, f'existing ephemeral containers "{name}" may not be removed')
         elif kept[name] != container:
             errors.forbidden(WHERE, f'existing ephemeral containers "{name}" may not be changed')
+    validate_ephemeral_containers(spec, errors)
+
+
+def validate_ephemeral_containers(spec: Mapping[str, Any], errors: ErrorList) -> None:
+    """Check those of a pod's spec."""
     pod = containers.Pod.of(spec)
-    pod.names.update(one["name"] for kind in ("containers", "initContainers") for one in spec.get(kind, ()))
-    others = frozenset(one["name"] for one in spec.get("containers", ()))
-    for index, container in enumerate(wished):
+    pod.names.update(one.get("name", "") for kind in ("containers", "initContainers") for one in spec.get(kind, ()))
+    others = frozenset(one.get("name", "") for one in spec.get("containers", ()))
+    for index, container in enumerate(spec.get("ephemeralContainers", ())):
         where = at(WHERE, index)
         containers.validate_container(container, where, pod, errors)
         containers.validate_image(container, where, errors)

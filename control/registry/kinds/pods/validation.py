@@ -13,6 +13,7 @@ from control.registry import formats
 from control.registry.codec import copy
 from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.containers import RESTART_POLICIES, validate_containers
+from control.registry.kinds.pods.ephemeral import validate_ephemeral_containers
 from control.registry.kinds.pods.lifecycle import APPARMOR
 from control.registry.kinds.pods.placement import validate_placement
 from control.registry.kinds.pods.resources import validate_resources
@@ -53,6 +54,7 @@ def validate_new_pod(document: Mapping[str, Any], errors: ErrorList) -> None:
     spec = document["spec"]
     if spec.get("ephemeralContainers"):
         errors.forbidden("spec.ephemeralContainers", "cannot be set on create")
+        validate_ephemeral_containers(spec, errors)
     if spec.get("nodeName") and spec.get("schedulingGates"):
         errors.forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared")
 

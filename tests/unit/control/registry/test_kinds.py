@@ -189,7 +189,6 @@ INVALID: list[tuple[str, str, Any, set[tuple[str, str]]]] = [
     ("Endpoints", "subsets.0.addresses.0.ip", "here", {("subsets[0].addresses[0].ip", "Invalid")}),
     ("Endpoints", "subsets.0.ports", [{"port": 1}, {"port": 2, "name": "b"}], {("subsets[0].ports[0].name", "Required")}),
     ("Endpoints", "subsets.0.ports.0.protocol", "X", {("subsets[0].ports[0].protocol", "NotSupported")}),
-    ("ServiceAccount", "secrets.0.name", "A_B", {("secrets[0].name", "Invalid")}),
     ("PersistentVolume", "spec.capacity", None, {("spec.capacity", "Required")}),
     ("PersistentVolume", "spec.capacity", {"cpu": "1"}, {("spec.capacity", "NotSupported")}),
     ("PersistentVolume", "spec.accessModes", ["Any"], {("spec.accessModes", "NotSupported")}),
@@ -224,6 +223,8 @@ INVALID: list[tuple[str, str, Any, set[tuple[str, str]]]] = [
     ("StatefulSet", "spec.updateStrategy", {"type": "OnDelete", "rollingUpdate": {"partition": 1}},
      {("spec.updateStrategy.rollingUpdate", "Invalid")}),
     ("StatefulSet", "spec.updateStrategy", {"type": "Any"}, {("spec.updateStrategy", "Invalid")}),
+    ("StatefulSet", "spec.volumeClaimTemplates", [{"spec": {"resources": {"requests": {"storage": "1Gi"}}}}],
+     {("spec.volumeClaimTemplates[0].metadata.name", "Required"), ("spec.volumeClaimTemplates[0].spec.accessModes", "Required")}),
     ("StatefulSet", "spec.ordinals", {"start": -1}, {("spec.ordinals.start", "Invalid")}),
     ("StatefulSet", "spec.template.spec.activeDeadlineSeconds", 5, {("spec.template.spec.activeDeadlineSeconds", "Forbidden")}),
     ("DaemonSet", "spec.updateStrategy", {"rollingUpdate": {"maxUnavailable": 0}},
@@ -525,3 +526,16 @@ def test_a_webhook_may_have_an_empty_path(client):
     hook = {"name": "a.example.com", "clientConfig": called, "sideEffects": "None", "admissionReviewVersions": ["v1"]}
     kind = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
     assert client.create({**kind, "metadata": {"name": "hook"}, "webhooks": [hook]})["metadata"]["uid"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "place", "value"),
+    [
+        ("PodDisruptionBudget", "metadata.name", "maxUnavailable"),
+        ("ServiceAccount", "imagePullSecrets", [{"name": "My_Key"}]),
+    ],
+)
+def test_some_names_are_free(client, kind, place, value):
+    document = manifest(kind)
+    put(document, place, value)
+    assert client.create(document)["metadata"]["uid"]

@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from steersman import ApiError
+
 PREFIX = "container.apparmor.security.beta.kubernetes.io/"
 
 
@@ -57,3 +59,9 @@ def test_search_domains_may_have_underscores(client, pod):
     searches = [".", "_sip._tcp.abc_d.example.com"]
     pod["spec"]["dnsConfig"] = {"searches": searches}
     assert client.create(pod)["spec"]["dnsConfig"]["searches"] == searches
+
+
+def test_ephemeral_containers_come_later_and_are_checked_all_the_same(client, pod):
+    pod["spec"]["ephemeralContainers"] = [{"name": "debug", "image": "busybox", "ports": [{"containerPort": 80}]}]
+    with pytest.raises(ApiError, match=r"cannot be set on create.*ephemeralContainers\[0\].ports"):
+        client.create(pod)
