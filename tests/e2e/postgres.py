@@ -57,12 +57,14 @@ def main() -> int:
             lab.wait_ready("default", "writer")
             eventually(lambda: len(lab.log("default", "writer")) > 20, "rows are written")
 
-            before, cut = len(lab.log("default", "writer")), time.monotonic()
+            cut = time.monotonic()
             lab.command("kill", first.spec.node_name)
+            before = len(lab.log("default", "writer"))  # one more may have been acknowledged, and not said yet
             eventually(lambda: len(lab.log("default", "writer")) > before + 1, "the replica has taken over")
             print(f"writing went on {time.monotonic() - cut:.0f} s after the power of {first.name} was cut", flush=True)
             last = int(lab.log("default", "writer")[-1])
-            kept = lab.in_pod("default", "writer", f"{ASK} 'select count(*) from rows where n <= {last}'")
+            count = f"{ASK} 'select count(*) from rows where n <= {last}'"
+            kept = eventually(lambda: lab.in_pod("default", "writer", count), "the rows are counted")
             assert int(kept) == last, f"{last} rows were acknowledged, {kept} are there"
             lab.command("start", first.spec.node_name)
             lab.settle()
