@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import json
+import ssl
 import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
@@ -24,15 +25,16 @@ from bench.harness import CLOCK, Figure, at_most, cpu_s
 from control.ingress import ingresses, rules
 from control.ingress.views import Ingress
 from node.assignments import Assignments
+from node.envoy.configuration import FORWARDED
 from node.envoy.process import find
 from node.envoy.proxy import Proxy
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 
-BACKEND, FLOOR, HTTP, HTTPS = 18_701, 18_702, 18_703, 18_704
+BACKEND, FLOOR, HTTP, HTTPS, ALIKE = range(18_701, 18_706)
 CONNECTIONS = 16
-ROUNDS = 5
-ROUND_S = 2.0
+ROUNDS = 25  # short ones, in turn: the machine changes its mind within seconds
+ROUND_S = 0.4
 HOSTS = 1_000
 CHANGES = 20
 SHARE = 0.95
@@ -69,8 +71,8 @@ async def _load(port: int, pid: int) -> tuple[float, float]:
     return count / seconds, count / cpu
 
 
-def _static(port: int, route: dict[str, Any], folder: Path) -> dict[str, Any]:
-    """The shortest configuration that serves a port, with an access log and the headers that tell backends of the client."""
+def _static(port: int, route: dict[str, Any], folder: Path, headers: Mapping[str, str] = {}) -> dict[str, Any]:
+    """The shortest configuration that serves a port, with an access log, X-Forwarded-For and these headers."""
     types = "type.googleapis.com/envoy.extensions"
     log = {
         "name": "log",
@@ -82,7 +84,11 @@ def _static(port: int, route: dict[str, Any], folder: Path) -> dict[str, Any]:
         "use_remote_address": True,
         "access_log": [log] if "route" in route else [],
         "route_config": {
-            "virtual_hosts": [{"name": "all", "domains": ["*"], "routes": [{"match": {"prefix": "/"}, **route}]}]
+            "request_headers_to_add": [
+                {"header": {"key": key, "value": value}, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD"}
+                for key, value in headers.items()
+            ],
+            "virtual_hosts": [{"name": "all", "domains": ["*"], "routes": [{"match": {"prefix": "/"}, **route}]}],
         },
         "http_filters": [{"name": "router", "typed_config": {"@type": f"{types}.filters.http.router.v3.Router"}}],
     }
@@ -105,11 +111,13 @@ def _start(configuration: dict[str, Any]) -> subprocess.Popen[bytes]:
     return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
-def _ingress(number: int, path: str = "/") -> Ingress:
+def _ingress(number: int, path: str = "/") -> ingresses.Served:
+    """Translated by itself, as the leader does it when it changes."""
     backend = {"service": {"name": "web", "port": {"number": 80}}}
     paths = [{"path": path, "pathType": "Prefix", "backend": backend}]
     spec = {"rules": [{"host": f"h{number}.example", "http": {"paths": paths}}]}
-    return msgspec.convert({"metadata": {"name": f"i{number}", "namespace": "default"}, "spec": spec}, Ingress)
+    metadata = {"name": f"i{number}", "namespace": "default"}
+    return ingresses.translate(msgspec.convert({"metadata": metadata, "spec": spec}, Ingress))
 
 
 class Node:
@@ -124,9 +132,9 @@ class Node:
         objects["EndpointSlice"]["default/web"] = EndpointSlice.from_dict(endpoints)
         self.proxy = Proxy(folder, "bench", self.assignments, CLOCK, lambda _reason, message: print(message))
 
-    def serve(self, served: Sequence[Ingress]) -> None:
-        """Translate all, and tell what differs."""
-        tables, ports = ingresses.join([ingresses.translate(one) for one in served])
+    def serve(self, served: Sequence[ingresses.Served]) -> None:
+        """Join all, and tell what differs."""
+        tables, ports = ingresses.join(served)
         hosts = self.assignments.objects[ProxyHost.KIND]
         for table, members in tables.items():
             for domain, routes in rules.table(members).items():
@@ -140,26 +148,29 @@ class Node:
         self.proxy.outdated()
 
 
-async def _ask(path: str) -> bytes:
+async def _ask(path: str, tls: ssl.SSLContext | None = None) -> bytes:
     """The status line of an answer."""
-    reader, writer = await asyncio.open_connection("127.0.0.1", HTTP)
+    reader, writer = await asyncio.open_connection("127.0.0.1", HTTPS if tls else HTTP, ssl=tls)
     writer.write(f"GET {path} HTTP/1.1\r\nhost: h7.example\r\nconnection: close\r\n\r\n".encode())
     line = await reader.readline()
     writer.close()
     return line
 
 
-async def _arrival(node: Node, served: list[Ingress]) -> list[float]:
-    """Milliseconds from a changed Ingress to the first answer by it."""
-    taken = []
+async def _arrival(node: Node, served: list[ingresses.Served]) -> list[float]:
+    """Milliseconds from a changed Ingress to the first answer by it, without TLS and with it."""
+    anybody = ssl.create_default_context()
+    anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
+    taken: dict[ssl.SSLContext | None, list[float]] = {None: [], anybody: []}
     for number in range(CHANGES):
-        served[7] = _ingress(7, f"/new{number}")
         began = CLOCK.monotonic()
+        served[7] = _ingress(7, f"/new{number}")
         node.serve(served)
-        while b"200" not in await _ask(f"/new{number}"):
-            await asyncio.sleep(0.001)
-        taken.append(1000 * (CLOCK.monotonic() - began))
-    return taken
+        for tls, times in taken.items():
+            while b"200" not in await _ask(f"/new{number}", tls):
+                await asyncio.sleep(0.002)
+            times.append(1000 * (CLOCK.monotonic() - began))
+    return [median(times) for times in taken.values()]
 
 
 async def _until_open(port: int) -> None:
@@ -173,32 +184,34 @@ async def _until_open(port: int) -> None:
             return
 
 
-async def _measure(folder: Path, floor: int) -> list[Figure]:
+async def _measure(folder: Path, floor: int, alike: int) -> list[Figure]:
     node = Node(folder / "envoy")
     running = asyncio.create_task(node.proxy.run())
     try:
         served = [_ingress(number) for number in range(HOSTS)]
         node.serve(served)
-        for port in (BACKEND, FLOOR, HTTP):
+        for port in (BACKEND, FLOOR, ALIKE, HTTP):
             await _until_open(port)
         while b"200" not in await _ask("/"):
             await asyncio.sleep(0.02)
-        ours, beside = [], []
-        for _ in range(ROUNDS):
-            beside.append(await _load(FLOOR, floor))
-            ours.append(await _load(HTTP, node.proxy.process.pid))
-        arrivals = await _arrival(node, served)
+        proxies = (HTTP, node.proxy.process.pid), (FLOOR, floor), (ALIKE, alike)
+        rounds = [[await _load(*proxy) for proxy in proxies] for _ in range(ROUNDS)]
+        plain, secure = await _arrival(node, served)
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
         await node.proxy.process.stop()
-    (rate, each), (floor_rate, floor_each) = (tuple(map(median, zip(*found, strict=True))) for found in (ours, beside))
+    (rate, each), (floor_rate, floor_each), (_, alike_each) = (
+        tuple(map(median, zip(*found, strict=True))) for found in zip(*rounds, strict=True)
+    )
     reach = f"≥ {SHARE} ×"
     what = f"requests for a second of Envoy's processor time, {HOSTS:,} Ingresses"
     return [
         Figure(what, each, "", "static configuration", floor_each, reach, each >= SHARE * floor_each),
+        Figure("the same", each, "", "one that sets ingress-nginx's headers, too", alike_each),
         Figure("the same, requests a second", rate, "/s", "static configuration", floor_rate),
-        at_most(f"a changed Ingress among {HOSTS:,} to the first answer by it", median(arrivals), "ms", ARRIVAL_MS),
+        at_most(f"a changed Ingress among {HOSTS:,} to the first answer by it", plain, "ms", ARRIVAL_MS),
+        Figure("the same at the port for TLS, whose table comes second", secure, "ms"),
     ]
 
 
@@ -206,12 +219,14 @@ def run() -> list[Figure]:
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         answer = {"direct_response": {"status": 200, "body": {"inline_string": "welcome"}}}
+        forward = {"route": {"cluster": "backend"}}
         processes = [
             _start(_static(BACKEND, answer, folder)),
-            _start(_static(FLOOR, {"route": {"cluster": "backend"}}, folder)),
+            _start(_static(FLOOR, forward, folder)),
+            _start(_static(ALIKE, forward, folder, FORWARDED)),
         ]
         for process in processes:
             stack.callback(process.wait)
             stack.callback(process.terminate)
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-            return runner.run(_measure(folder, processes[1].pid))
+            return runner.run(_measure(folder, processes[1].pid, processes[2].pid))

@@ -89,7 +89,7 @@ class Memory:
 
 @dataclass(frozen=True, slots=True)
 class _Host:
-    """A host as Envoy has it, and all that its routes lead to."""
+    """An encoded table with one host, and all that its routes lead to."""
 
     body: bytes
     backends: tuple[Backend, ...]
@@ -238,7 +238,7 @@ class Configuration:
 
     def _table(self, name: str, hosts: Mapping[str, _Host]) -> Resource | None:
         members = tuple(hosts.values())
-        made = self._memory.get(("table", name), members, lambda: resource(_joined(name, members)))
+        made = self._memory.get(("table", name), members, lambda: _joined(name, members))
         if made is not None:
             self.trials.offer(name, made.version, hosts)
         return made
@@ -291,15 +291,14 @@ def _tables(ports: Iterable[Port]) -> dict[str, None]:
 
 def _host(host: ProxyHost) -> _Host:
     backends = dict.fromkeys(backend for route in host.routes for backend in routes.backends_of(route))
-    return _Host(routes.virtual_host(host).SerializeToString(), tuple(backends))
+    alone = route_pb2.RouteConfiguration(virtual_hosts=[routes.virtual_host(host)])
+    return _Host(alone.SerializeToString(deterministic=True), tuple(backends))
 
 
-def _joined(name: str, hosts: Iterable[_Host]) -> route_pb2.RouteConfiguration:
+def _joined(name: str, hosts: Iterable[_Host]) -> Resource:
     option = core_pb2.HeaderValueOption
     made = route_pb2.RouteConfiguration(name=name, ignore_port_in_host_matching=True)
     for key, value in FORWARDED.items() if not name.startswith("mesh-") else ():
         header = core_pb2.HeaderValue(key=key, value=value)
         made.request_headers_to_add.append(option(header=header, append_action=option.OVERWRITE_IF_EXISTS_OR_ADD))
-    for host in hosts:
-        made.virtual_hosts.add().ParseFromString(host.body)
-    return made
+    return resource(made, b"".join(host.body for host in hosts))

@@ -24,7 +24,9 @@ ALL: Final = "*"
 ABSENT: Final = ""  # the version of a resource that Envoy was told is not there
 FOUNDATIONS: Final = (CLUSTERS, ENDPOINTS, SECRETS)  # what listeners and routes stand on
 BUILT: Final = (LISTENERS, ROUTES)
+TABLES_MAX: Final = 64 << 10  # bytes of routes after which a response ends: Envoy reads all of it before it uses any
 
+Change = tuple[str, Resource | None]  # a name, and what it is from now on
 Answered = Callable[
     [str, Mapping[str, str], str], None
 ]  # type, versions by name, why Envoy refuses them; "": it took them
@@ -111,7 +113,7 @@ class Conversation:
         one = self._subscriptions.get(kind)
         return one is not None and (bool(one.nonce) or any(True for _ in self._changes(kind, one, removing=removing)))
 
-    def _changes(self, kind: str, one: _Subscription, *, removing: bool) -> Iterator[tuple[str, Resource | None]]:
+    def _changes(self, kind: str, one: _Subscription, *, removing: bool) -> Iterator[Change]:
         removing = removing and kind != SECRETS
         there = self.snapshot.get(kind, {})
         for name in there if one.everything else one.names:
@@ -131,16 +133,18 @@ class Conversation:
         changes = list(self._changes(kind, one, removing=removing))
         if not changes:
             return None
+        if kind == ROUTES:
+            changes = _next_tables(changes, one.held)
         self._count += 1
         one.nonce = str(self._count)
         response = pb.DeltaDiscoveryResponse(type_url=kind, nonce=one.nonce)
         for name, resource in changes:
+            one.held.pop(name, None)  # what was sent last stands last
             if resource is not None:
                 response.resources.add(name=name, version=resource.version, resource=resource.body)
                 one.held[name] = one.sent[name] = resource.version
             else:
                 response.removed_resources.append(name)
-                one.held.pop(name, None)
                 if not one.everything:
                     one.held[name] = ABSENT
         log.debug(
@@ -150,3 +154,16 @@ class Conversation:
             len(response.removed_resources),
         )
         return response
+
+
+def _next_tables(changes: list[Change], held: Iterable[str]) -> list[Change]:
+    """As many as make one response; those first that were sent longest ago."""
+    turn = {name: number for number, name in enumerate(held)}
+    chosen: list[Change] = []
+    size = 0
+    for name, table in sorted(changes, key=lambda change: (turn.get(change[0], -1), change[0])):
+        chosen.append((name, table))
+        size += len(table.body.value) if table is not None else 0
+        if size > TABLES_MAX:
+            break
+    return chosen

@@ -60,8 +60,10 @@ def struct(values: Mapping[str, object]) -> Struct:
     return made
 
 
-def resource(message: Message) -> Resource:
+def resource(message: Message, more: bytes = b"") -> Resource:
+    """`more`: encoded messages of the same type, which protobuf merges into it."""
     body = packed(message)
+    body.value += more
     return Resource(hashlib.blake2b(body.value, digest_size=8).hexdigest(), body)
 
 

@@ -61,12 +61,7 @@ def _routes(route: Route) -> Iterator[route_pb2.Route]:
         match = request_match(route.match)
         match.headers.add(name="content-length", range_match=length)
         yield route_pb2.Route(name=route.name, match=match, direct_response=_answer(413))
-    made = route_pb2.Route(
-        name=route.name,
-        match=request_match(route.match),
-        stat_prefix=route.name.replace(".", "_"),
-        typed_per_filter_config=_filters(route),
-    )
+    made = route_pb2.Route(name=route.name, match=request_match(route.match), typed_per_filter_config=_filters(route))
     change_headers(made, route.request_headers, route.response_headers)
     if route.redirect is not None:
         made.redirect.CopyFrom(_redirect(route.redirect, route.match.path))
@@ -76,6 +71,9 @@ def _routes(route: Route) -> Iterator[route_pb2.Route]:
         made.direct_response.CopyFrom(_answer(500))
     else:
         made.route.CopyFrom(_action(route))
+        made.stat_prefix = route.name.replace(
+            ".", "_"
+        )  # counts what backends answer, and is half of what a route costs
     yield made
 
 

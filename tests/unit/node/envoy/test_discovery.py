@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from node.envoy.api import discovery_pb2 as pb
 from node.envoy.api import endpoint_pb2
-from node.envoy.discovery import Conversation
+from node.envoy.discovery import TABLES_MAX, Conversation
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS, Resource, packed
 
 BODY = packed(endpoint_pb2.ClusterLoadAssignment())
@@ -77,6 +77,19 @@ def test_what_differs_is_told_and_clusters_go_last():
     assert told[0] == ("Cluster", ["c"], [])
     assert told[-1] == ("Cluster", [], ["a"])
     assert not envoy.conversation.waits
+
+
+def test_large_tables_go_one_by_one_and_in_turn():
+    body = packed(endpoint_pb2.ClusterLoadAssignment(cluster_name="x" * TABLES_MAX))
+    conversation = Conversation({})
+    conversation.hear(pb.DeltaDiscoveryRequest(type_url=ROUTES, resource_names_subscribe=["b", "a"]))
+    told = []
+    for version in "1234":  # both change again before Envoy has answered
+        conversation.snapshot = {ROUTES: dict.fromkeys("ba", Resource(version, body))}
+        response = conversation.say()
+        told.append([one.name for one in response.resources])
+        conversation.hear(pb.DeltaDiscoveryRequest(type_url=ROUTES, response_nonce=response.nonce))
+    assert told == [["a"], ["b"], ["a"], ["b"]]
 
 
 def test_an_envoy_that_has_everything_is_told_nothing():

@@ -87,6 +87,7 @@ def test_a_redirect_keeps_what_it_does_not_name():
     [route] = made(redirect=Redirect(scheme="https", code=308))
     assert route.redirect.scheme_redirect == "https"
     assert not route.redirect.HasField("path_redirect")
+    assert not route.stat_prefix, "no backend answers, so there is nothing to count"
 
 
 def test_a_body_that_is_too_large_is_refused_first():
