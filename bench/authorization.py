@@ -13,7 +13,7 @@ from statistics import median
 from bench.harness import CLOCK, Figure
 from control.api.authorization import Access, ClusterAuthorizer, default_roles
 from control.identity import AUTHENTICATED, Caller
-from control.registry import REGISTRY, encode
+from control.registry import REGISTRY, Document, encode
 from control.store.interface import Put, Txn
 from control.store.local import LocalStore
 
@@ -24,14 +24,14 @@ REACH_US = 5.0
 GROUP = "rbac.authorization.k8s.io"
 
 
-def _put(document: default_roles.Document) -> Put:
+def _put(document: Document) -> Put:
     resource = REGISTRY.find(api_version=document["apiVersion"], kind=document["kind"])
     metadata = document["metadata"]
     value, splice = encode({**document, "metadata": {**metadata, "uid": "u"}})
     return Put(resource.key(metadata.get("namespace", ""), metadata["name"]), value, splice)
 
 
-def _binding(number: int) -> default_roles.Document:
+def _binding(number: int) -> Document:
     return {
         "apiVersion": f"{GROUP}/v1",
         "kind": "RoleBinding",

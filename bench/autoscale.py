@@ -67,7 +67,7 @@ async def _round(client: AsyncClient) -> tuple[float, float]:
     await client.patch(Deployment, NAME, {"spec": {"replicas": 2}}, "default", subresource="scale")
     by_hand = await _second(client, began)
     await client.patch(Deployment, NAME, {"spec": {"replicas": 1}}, "default", subresource="scale")
-    while len(pods := (await client.list(Pod, "default")).items) > 1:
+    while len(pods := list((await client.list(Pod, "default")).items)) > 1:
         await asyncio.sleep(0.05)
     await client.apply([autoscaler])
     while not any("resource" in one for one in await _measured(client)):

@@ -126,7 +126,7 @@ async def bystander(client: AsyncClient, topology: Topology) -> str:
     async with asyncio.timeout(LIMIT_S):
         while not (pod := await client.get(Pod, "bystander", "default")).ready:
             await asyncio.sleep(0.2)
-    return pod.status.container_statuses[0].container_id
+    return pod.status.container_statuses[0].container_id or ""
 
 
 async def called_lost(client: AsyncClient) -> int:

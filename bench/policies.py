@@ -11,10 +11,10 @@ from typing import Any
 
 from bench.harness import Figure
 from bench.network import NETNS, Bench, ip
-from net import HostNetwork, NetworkView, PodNetwork
 from net.netns import NamespaceThread
+from net.network import PodNetwork
 from net.nft import Nftables
-from net.view import PolicyView
+from net.view import HostNetwork, NetworkView, PolicyView
 from steersman.clock import Clock
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer

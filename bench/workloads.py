@@ -85,7 +85,9 @@ async def measure_stateful_sets(name: str) -> list[Figure]:
         await _cleared(client, "Deployment")
         for _ in range(ROUNDS):
             for kind, times in taken.items():
-                more = {"podManagementPolicy": "Parallel", "claims": True} if kind == "StatefulSet" else {}
+                more: dict[str, Any] = (
+                    {"podManagementPolicy": "Parallel", "claims": True} if kind == "StatefulSet" else {}
+                )
                 times.append((await _started(client, _workload(kind, replicas=PODS, **more), PODS))[0])
                 await _cleared(client, kind)
         _, follows = await _started(client, _workload("StatefulSet", replicas=ORDERED), ORDERED)

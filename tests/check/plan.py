@@ -13,7 +13,17 @@ from tests.check.runs import MOST_UNSTEADY, Failure, Run, pytest, together
 from tests.patience import GAUGE
 
 FOLDER = Path("build") / "check"  # of logs
-CHECKED = ("sdk/steersman", "control", "node", "net", "lab", "monitoring", "steersman_servers.py", "tests/check")
+CHECKED = (
+    "sdk/steersman",
+    "control",
+    "node",
+    "net",
+    "lab",
+    "monitoring",
+    "bench",
+    "steersman_servers.py",
+    "tests/check",
+)
 LINTERS = {
     "formatting": ("ruff", "format", "--check", "--quiet", "."),
     "lint": ("ruff", "check", "--quiet", "."),
