@@ -57,7 +57,7 @@ async def measure() -> list[Figure]:
         return NetworkView(policies=PolicyView(policies, pods, dict(peers), namespaces))
 
     try:
-        ip("link", "add", "eth0", "type", "dummy", netns=host)
+        ip("link", "add", "eth0", "type", "veth", "peer", "name", "outside", netns=host)
         ip("addr", "add", "172.29.78.1/24", "dev", "eth0", netns=host)
         ip("link", "set", "eth0", "up", netns=host)
         await network.sync(view())
