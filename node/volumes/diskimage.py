@@ -7,19 +7,29 @@ or because a container still holds a mount, gets no second one: two would not kn
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import struct
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from node import mounts as kernel
 from node.commands import run
 
+CONTROL: Final = Path("/dev/loop-control")
 MEBIBYTE: Final = 1 << 20
 BLOCK: Final = 4096
-LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C05, 0x4C08  # linux/loop.h
+LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO, LOOP_CONFIGURE, LOOP_CTL_GET_FREE = (
+    0x4C05,
+    0x4C08,
+    0x4C0A,
+    0x4C82,
+)  # linux/loop.h
+LOOP_CONFIG: Final = struct.Struct("=I56xI240x")  # loop_config: the image's descriptor, …, flags, …
+AUTOCLEAR, DIRECT_IO = 4, 16  # such flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
 CLEAN, RECOVER = 1, 4  # of ext4's superblock: it was unmounted, and without errors; its journal has to be replayed
 CAP_SYS_RESOURCE: Final = 24
@@ -29,7 +39,7 @@ LOST: Final = "lost+found"  # databases take a directory that holds anything for
 def missing() -> str:
     """Why this host can have no images; "" when it can."""
     try:
-        os.close(os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC))
+        os.close(os.open(CONTROL, os.O_RDWR | os.O_CLOEXEC))
     except OSError as error:
         return f"there are no loop devices ({error.strerror})"
     return ""
@@ -71,19 +81,44 @@ def mount(image: Path, place: Path, size: int) -> None:
             place
         )  # an error made it read only, or it can't grow: once nobody has it mounted, both can be mended
     place.mkdir(exist_ok=True)
-    if not _device(image):
-        held, clean = _formatted(image)
-        grows = held < _with_overhead(size)
-        if grows or not clean:
-            run("e2fsck", "-p", *(["-f"] if grows else []), str(image), ends=(0, 1))
-        if grows:
-            os.truncate(image, _with_overhead(size))
-            run("resize2fs", str(image))
-    run("mount", "-t", "ext4", "-o", "loop,discard", str(image), str(place))
-    _write_through(f"/dev/loop{os.minor(place.stat().st_dev)}")
+    if _device(image):  # it may go at any moment, and be another image's then: `mount` knows how to take it
+        run("mount", "-t", "ext4", "-o", "loop,discard", str(image), str(place))
+    else:
+        _check_and_grow(image, size)
+        with _new_device(image) as device:
+            kernel.mount(device, place, "ext4", data="discard")
     if (place / LOST).exists():  # the last step of what is done once
         place.chmod(0o777)
         (place / LOST).rmdir()
+
+
+def _check_and_grow(image: Path, size: int) -> None:
+    """Of an image that nobody uses."""
+    held, clean = _formatted(image)
+    grows = held < _with_overhead(size)
+    if grows or not clean:
+        run("e2fsck", "-p", *(["-f"] if grows else []), str(image), ends=(0, 1))
+    if grows:
+        os.truncate(image, _with_overhead(size))
+        run("resize2fs", str(image))
+
+
+@contextmanager
+def _new_device(image: Path) -> Iterator[str]:
+    """A loop device that goes when nobody has it any more. It writes through from the start: to tell it later takes longer than all else."""
+    with image.open("r+b", buffering=0) as file, CONTROL.open("r+b", buffering=0) as control:
+        config = LOOP_CONFIG.pack(file.fileno(), AUTOCLEAR | DIRECT_IO)
+        while True:
+            device = Path(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}")
+            with device.open("r+b", buffering=0) as held:
+                try:
+                    fcntl.ioctl(held, LOOP_CONFIGURE, config)
+                except OSError as error:
+                    if error.errno != errno.EBUSY:  # somebody else took it first
+                        raise
+                else:
+                    yield str(device)
+                    return
 
 
 def _holds(disk: os.statvfs_result, size: int) -> bool:
