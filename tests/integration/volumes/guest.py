@@ -1,0 +1,92 @@
+"""Volumes that need more of a kernel than all have, project quotas and NFS. `scripts/check-kernel` runs them in a guest, whose NFS server they start."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from node import mounts
+from node.commands import run
+from node.volumes import provisioned
+from node.volumes.nfs import NfsPlugin
+from node.volumes.plugin import Use
+from tests.integration.volumes.test_sizes import MIB, Disk
+
+MKFS = {"ext4": ("-O", "quota,project"), "xfs": ()}
+
+
+@pytest.fixture(params=MKFS)
+def disk(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Disk]:
+    """One with project quotas."""
+    image, place = tmp_path / "disk", tmp_path / "volumes"
+    image.touch()
+    os.truncate(image, 400 * MIB)
+    run(f"mkfs.{request.param}", "-q", *MKFS[request.param], str(image))
+    place.mkdir()
+    run("mount", "-o", "loop,prjquota", str(image), str(place))
+    yield Disk(tmp_path)
+    mounts.unmount(place)
+    image.unlink()
+
+
+def fits(path: Path) -> int:
+    """How many MiB a container's root can write, of 64. The host's own may pass every quota."""
+    write = ["dd", "if=/dev/zero", f"of={path}", "bs=1M", "count=64", "conv=fsync"]
+    subprocess.run(["setpriv", "--bounding-set=-sys_resource", *write], capture_output=True, check=False)
+    return path.stat().st_size // MIB
+
+
+def test_a_claim_is_a_directory_that_is_full_alone_and_grows(disk: Disk) -> None:
+    use = disk.use("16Mi")
+    place = disk.plugin.set_up(use)
+    assert not place.is_mount()
+    assert 14 <= fits(place / "rows") <= 16
+    full = disk.plugin.measure(use, place)
+    assert (full.enforced, full.capacity) == (True, 16 * MIB)
+    assert full.available <= 2 * MIB
+    assert fits(place.with_name("neighbour")) == 64
+
+    disk.plugin.refresh(disk.use("32Mi"))
+    assert 30 <= fits(place / "rows") <= 32
+
+
+def test_a_copy_has_a_quota_of_its_own_and_outlives_the_original(disk: Disk) -> None:
+    use = disk.use("16Mi")
+    place = disk.plugin.set_up(use)
+    (place / "row").write_text("kept")
+    provisioned.copy(disk.copy_of(place, "pvc-2", "32Mi"), disk.notes)
+    copy = place.with_name("pvc-2")
+    assert (copy / "row").read_text() == "kept"
+    assert 30 <= fits(copy / "rows") <= 32
+    assert 14 <= fits(place / "rows") <= 16
+
+    provisioned.delete(use.volume, disk.notes)
+    assert not place.exists()
+    assert (copy / "row").read_text() == "kept"
+
+
+def test_pods_share_a_directory_of_an_nfs_server(tmp_path: Path) -> None:
+    exported = tmp_path / "exported"
+    exported.mkdir()
+    run("mount", "-t", "nfsd", "nfsd", "/proc/fs/nfsd")
+    run("exportfs", "-i", "-o", "rw,fsid=0,no_root_squash", f"127.0.0.1:{exported}")
+    subprocess.run(["rpc.mountd", "-N", "2", "-N", "3"], check=True)
+    run("rpc.nfsd", "-N", "3", "--grace-time", "10", "--host", "127.0.0.1", "2")
+    plugin, pod = NfsPlugin(tmp_path / "mounts"), Disk(tmp_path).user
+    source = {"server": "127.0.0.1", "path": "/"}
+
+    (plugin.set_up(Use(pod, "data", source)) / "row").write_text("kept")
+    reader = plugin.set_up(Use(pod, "shown", {**source, "readOnly": True}))
+    assert (reader / "row").read_text() == "kept"
+    with pytest.raises(OSError, match="Read-only"):
+        (reader / "other").touch()
+    with pytest.raises(OSError, match="No such file"):
+        plugin.set_up(Use(pod, "wrong", {**source, "path": "/nowhere"}))
+
+    plugin.tear_down(pod.uid)
+    assert not mounts.mounts_below(tmp_path)
+    assert (exported / "row").read_text() == "kept"
