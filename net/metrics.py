@@ -38,7 +38,7 @@ DNS_SECONDS = Histogram(
 )
 
 
-class Told(Collector):
+class RelayedMetrics(Collector):
     """Another process' metrics, as text."""
 
     def __init__(self) -> None:
@@ -48,5 +48,5 @@ class Told(Collector):
         return text_string_to_metric_families(self.text)
 
 
-DNS_TOLD = Told()
+DNS_TOLD = RelayedMetrics()
 REGISTRY.register(DNS_TOLD)

@@ -44,9 +44,9 @@ class NamespaceThread:
     def __init__(self, name: str, path: str = "") -> None:
         self._path = path
         self._home = -1
-        self._executor = ThreadPoolExecutor(max_workers=1, thread_name_prefix=name, initializer=self._settle)
+        self._executor = ThreadPoolExecutor(max_workers=1, thread_name_prefix=name, initializer=self._enter)
 
-    def _settle(self) -> None:
+    def _enter(self) -> None:
         if self._path:
             fd = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)
             try:

@@ -13,7 +13,7 @@ it runs, is a few elements.
         ip saddr @pods-default/app=frontend-… meta l4proto 6 th dport { 80 } accept
 
 Only packets that this host passes on are looked at, after a Service's address was translated: the host reaches its own pods, and they
-reach it. Connections that are open are asked about again when what allowed them may have changed (`Judge`).
+reach it. Connections that are open are asked about again when what allowed them may have changed (`PolicySnapshot`).
 Source: the NetworkPolicy API; what it means stands in `steersman.networkpolicies`.
 """
 
@@ -96,11 +96,11 @@ class NetworkPolicies:
         self.doubtful |= differs and bool(self._policies)  # a look reads every connection of the host
         return changes
 
-    def judge(self) -> Judge:
+    def snapshot(self) -> PolicySnapshot:
         """Who can say, in another thread, which connections are forbidden as things are at this moment."""
         by_address = {party.address: party for party in self._parties.values()}
         labels = {name: namespace.metadata.labels for name, namespace in self._view.namespaces.items()}
-        return Judge(tuple(self._policies.values()), by_address, frozenset(self._local), labels)
+        return PolicySnapshot(tuple(self._policies.values()), by_address, frozenset(self._local), labels)
 
     # --- what follows from what was told ---
 
@@ -186,7 +186,7 @@ class NetworkPolicies:
 
 
 @dataclass(frozen=True, slots=True)
-class Judge:
+class PolicySnapshot:
     """What is known of policies and pods at one moment."""
 
     policies: tuple[Policy, ...]

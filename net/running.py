@@ -11,7 +11,7 @@ from net import conntrack
 from net.links import HostLinks, NetworkError
 from net.nameserver import Nameserver
 from net.netns import NamespaceThread
-from net.networkpolicies import Judge, NetworkPolicies
+from net.networkpolicies import NetworkPolicies, PolicySnapshot
 from net.nft import TableSyncer
 from net.plan import (
     Underlay,
@@ -116,7 +116,7 @@ class Running:
             await asyncio.sleep(REVIEW_S)
             self._review_due = False
             try:
-                ended = await self.rules_thread.run(_end_forbidden, policies.judge())
+                ended = await self.rules_thread.run(_end_forbidden, policies.snapshot())
             except OSError as error:
                 log.warning("connections that NetworkPolicies forbid may go on: %s", error)
                 continue
@@ -161,5 +161,5 @@ class Running:
         self.rules_thread.close()
 
 
-def _end_forbidden(judge: Judge) -> int:
-    return conntrack.end(judge.forbidden(conntrack.flows()))
+def _end_forbidden(policies: PolicySnapshot) -> int:
+    return conntrack.end(policies.forbidden(conntrack.flows()))

@@ -42,7 +42,7 @@ from node.metrics import NodeMetrics
 from node.metrics.claims import ClaimUsage
 from node.metrics.host import Host
 from node.metrics.kubelet import KubeletSeries
-from node.metrics.pages import Pages, Told
+from node.metrics.pages import Pages, PageSources
 from node.metrics.sampler import INTERVAL_S, Sampler
 from node.metrics.usage import Reader, Size
 from node.networking import MakeNetwork, Networking
@@ -161,7 +161,7 @@ class Agent:
         self.pages = Pages(
             self.metrics,
             Reader(runtime, host, config.cgroup_parent, logs_root, config.data_dir / "pods", size, clock),
-            Told(
+            PageSources(
                 config.name,
                 lambda: self.problem,
                 lambda: list(self.assignments.documents.values()),
@@ -376,7 +376,7 @@ class Agent:
 
     async def welcomed(self, welcome: node_pb2.Welcome) -> None:
         """A session is up: the network's ranges are known, everything is reported anew."""
-        await self.network.told(
+        await self.network.set_ranges(
             NetworkRecord(
                 welcome.pod_cidr, welcome.cluster_cidr, welcome.service_cidr, welcome.dns_ip, welcome.cluster_domain
             )

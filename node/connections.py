@@ -75,14 +75,14 @@ async def _socket_in(netns: str, family: int) -> socket.socket:
             result: socket.socket | OSError = socket.socket(family, socket.SOCK_STREAM)
         except OSError as error:
             result = error
-        loop.call_soon_threadsafe(_settle, made, result)
+        loop.call_soon_threadsafe(_set_outcome, made, result)
 
     # A thread of its own: a pool's thread would stay in the pod's namespace.
     threading.Thread(target=work, name="dial").start()
     return await made
 
 
-def _settle(made: asyncio.Future[socket.socket], result: socket.socket | OSError) -> None:
+def _set_outcome(made: asyncio.Future[socket.socket], result: socket.socket | OSError) -> None:
     if made.done():
         if isinstance(result, socket.socket):
             result.close()

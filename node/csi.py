@@ -22,7 +22,7 @@ from node.isolation import InThread, Sleep
 from node.persistentvolumes import CSIDriver, PersistentVolumeClaim
 from node.reporter import Reporter
 from node.volumes.csi.driver import DriverError, Drivers, recounted
-from node.volumes.csi.plugin import Around, CSIPlugin
+from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
 from node.volumes.plugin import NotReadyYetError
@@ -78,9 +78,9 @@ class CSI:
         self._loop: asyncio.AbstractEventLoop | None = None
         self.tokens: tokens.ServiceAccountTokens | None = None
         self.plugin = CSIPlugin(
-            kubelet, self._drivers, self._records, Around(node, self._token, self._announce, self._grown)
+            kubelet, self._drivers, self._records, AgentAccess(node, self._token, self._announce, self._grown)
         )
-        reporter.on_node_told = self.node_told
+        reporter.on_node_told = self.status_stored
 
     async def run(self) -> None:
         """Register drivers until cancelled."""
@@ -136,7 +136,7 @@ class CSI:
             ]
             self._reporter.drivers_changed(node_pb2.CSIDrivers(drivers=found))
 
-    def node_told(self, status_json: bytes) -> None:
+    def status_stored(self, status_json: bytes) -> None:
         """The control plane has this status of the node."""
         status: dict[str, Any] = msgspec.json.decode(status_json)
         with self._heard:

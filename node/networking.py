@@ -82,7 +82,7 @@ class Networking:
         if facts is not None:
             await self._start(facts)
 
-    async def told(self, facts: NetworkRecord) -> None:
+    async def set_ranges(self, facts: NetworkRecord) -> None:
         """The control plane says what the ranges are."""
         if facts != self.facts or self.problem:
             self._checkpoint.save_network(facts)

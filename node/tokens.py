@@ -28,7 +28,7 @@ REFRESH_AT_LATEST_S: Final = 24 * 3600.0
 RETRY_S: Final = 10.0  # after a refresh that failed
 
 Ask = Callable[[node_pb2.AccountTokenRequest], Awaitable[node_pb2.AccountTokenResponse]]  # raises TokenError
-Wish = tuple[str, int]  # audience, seconds
+TokenSpec = tuple[str, int]  # audience, seconds
 
 
 class TokenError(Exception):
@@ -47,17 +47,19 @@ class _Times(msgspec.Struct, frozen=True):
     iat: float = 0.0
 
 
-def wishes(pod: Pod) -> dict[Wish, str]:
+def projected_tokens(pod: Pod) -> dict[TokenSpec, str]:
     """What tokens a pod's volumes show, and where below the pod's volumes each lies. Pure."""
-    found: dict[Wish, str] = {}
+    found: dict[TokenSpec, str] = {}
     for volume in pod.spec.volumes:
         for source in (volume.projected or {}).get("sources") or ():
             if "serviceAccountToken" in source:
-                found[wish(source["serviceAccountToken"])] = f"{volume.name}/{source['serviceAccountToken']['path']}"
+                found[token_spec(source["serviceAccountToken"])] = (
+                    f"{volume.name}/{source['serviceAccountToken']['path']}"
+                )
     return found
 
 
-def wish(source: Mapping[str, Any]) -> Wish:
+def token_spec(source: Mapping[str, Any]) -> TokenSpec:
     """What a `serviceAccountToken` source asks for."""
     return source.get("audience", ""), int(source.get("expirationSeconds") or DEFAULT_LIFE_S)
 
@@ -83,9 +85,9 @@ class ServiceAccountTokens:
         self._ask = ask
         self._root = pods_root
         self._clock = clock
-        self._held: dict[str, dict[Wish, _Held]] = {}
+        self._held: dict[str, dict[TokenSpec, _Held]] = {}
 
-    def of(self, uid: str) -> dict[Wish, str]:
+    def of(self, uid: str) -> dict[TokenSpec, str]:
         """The tokens of a pod."""
         return {wanted: held.token for wanted, held in self._held.get(uid, {}).items()}
 
@@ -97,12 +99,12 @@ class ServiceAccountTokens:
                 control plane for anything, and shall run on while that is away.
         """
         held = self._held.setdefault(pod.uid, {})
-        for wanted, where in wishes(pod).items():
+        for wanted, where in projected_tokens(pod).items():
             if wanted not in held and (found := self._left_by_another(pod, where)) is not None:
                 held[wanted] = found
             await self.get(pod, wanted)
 
-    async def get(self, pod: Pod, wanted: Wish) -> str:
+    async def get(self, pod: Pod, wanted: TokenSpec) -> str:
         """One token of a pod, fetched if it is missing or due. Raises TokenError, as `obtain`."""
         held = self._held.setdefault(pod.uid, {})
         present = held.get(wanted)
@@ -123,7 +125,7 @@ class ServiceAccountTokens:
         """The pod is gone."""
         self._held.pop(uid, None)
 
-    async def _fetch(self, pod: Pod, wanted: Wish) -> _Held:
+    async def _fetch(self, pod: Pod, wanted: TokenSpec) -> _Held:
         audience, seconds = wanted
         response = await self._ask(
             node_pb2.AccountTokenRequest(

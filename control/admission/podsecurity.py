@@ -44,7 +44,7 @@ def admit(request: Request, view: View) -> ApiError | None:
         for part in path:
             template = (template or {}).get(part)
         if template:
-            _judge(request, view, template, enforce=False)
+            _check_pod(request, view, template, enforce=False)
     return None
 
 
@@ -58,7 +58,7 @@ def _pod(request: Request, view: View) -> ApiError | None:
         "deletionTimestamp" in request.subject["metadata"] or not _matters(request.subject, request.old or {})
     ):
         return None
-    return _judge(request, view, request.subject, enforce=True)
+    return _check_pod(request, view, request.subject, enforce=True)
 
 
 def _matters(new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
@@ -85,7 +85,7 @@ def _seen(pod: Mapping[str, Any]) -> tuple[Any, ...]:
     return spec, annotations
 
 
-def _judge(request: Request, view: View, pod: Mapping[str, Any], *, enforce: bool) -> ApiError | None:
+def _check_pod(request: Request, view: View, pod: Mapping[str, Any], *, enforce: bool) -> ApiError | None:
     config = view.config.pod_security
     labels = (view.namespace or {}).get("metadata", {}).get("labels") or {}
     policy, _ = policy_of(labels, config.defaults)

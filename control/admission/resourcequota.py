@@ -139,10 +139,10 @@ def _selected(named: str, operator: str, values: Iterable[str]) -> bool:
 def _crosses_namespaces(affinity: Mapping[str, Any]) -> bool:
     for kind in ("podAffinity", "podAntiAffinity"):
         terms = affinity.get(kind, {})
-        wished = [
+        requested = [
             one.get("podAffinityTerm", {}) for one in terms.get("preferredDuringSchedulingIgnoredDuringExecution", ())
         ]
-        for term in (*terms.get("requiredDuringSchedulingIgnoredDuringExecution", ()), *wished):
+        for term in (*terms.get("requiredDuringSchedulingIgnoredDuringExecution", ()), *requested):
             if term.get("namespaces") or term.get("namespaceSelector") is not None:
                 return True
     return False

@@ -22,6 +22,7 @@ from control.api.reads.reasons import ReasonReader
 from control.api.reads.watches import WatchReader
 from control.api.writes import undoing
 from control.api.writes.allocation import Allocator
+from control.api.writes.atomic import AtomicWrites
 from control.api.writes.binding import Binding
 from control.api.writes.deletion import Deletion
 from control.api.writes.engine import Engine, Outcome, Write
@@ -29,7 +30,6 @@ from control.api.writes.eviction import Eviction
 from control.api.writes.parameters import DEFAULT_NAMESPACE, MAX_INT64, posted_to, revision_of
 from control.api.writes.patches import Patch, ServerSideApply
 from control.api.writes.plans import Apply, Create, Update
-from control.api.writes.together import Together
 from control.identity import Caller
 from control.registry import Registry, Resource
 from control.registry.kinds.core import BINDINGS
@@ -136,7 +136,7 @@ class Handlers:
     async def create_together(self, requests: Sequence[pb.CreateRequest], caller: Caller) -> None:
         """Carry out creations or bindings of different objects, all of them or none. Raises ApiError, the first refusal."""
         writes = [self._create(request, caller, self._named(request)) for request in requests]
-        await self._engine.execute(Together(writes))
+        await self._engine.execute(AtomicWrites(writes))
 
     async def update(self, request: pb.UpdateRequest, caller: Caller) -> pb.WriteResponse:
         """Replace an object, its status or its scale."""

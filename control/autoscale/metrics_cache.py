@@ -95,7 +95,7 @@ class ClaimUsage:
 
 
 @dataclass(slots=True)
-class _Told:
+class _NodeReport:
     """One node's last message."""
 
     taken: float  # monotonic
@@ -115,7 +115,7 @@ class MetricsCache:
     def __init__(self, clock: Clock, labels: Callable[[str, str], Labels | None]) -> None:
         self._clock = clock
         self._labels = labels
-        self._nodes: dict[str, _Told] = {}
+        self._nodes: dict[str, _NodeReport] = {}
         self.history = UsageHistory()
 
     # --- for the gateway ---
@@ -125,7 +125,9 @@ class MetricsCache:
         age = samples.age_ms / 1e3
         at = self._clock.now() - dt.timedelta(seconds=age)
         interval = samples.interval_ms / 1e3
-        told = _Told(self._clock.monotonic() - age, max(STALE_AT_LEAST_S, STALE_INTERVALS * interval), None, [], [])
+        told = _NodeReport(
+            self._clock.monotonic() - age, max(STALE_AT_LEAST_S, STALE_INTERVALS * interval), None, [], []
+        )
         usage = _usage(samples.node)
         if usage is not None:
             told.node = NodeUsage(node, at, dt.timedelta(milliseconds=samples.node.window_ms), usage)
@@ -186,13 +188,13 @@ class MetricsCache:
             family.add_metric((name,), now - told.taken)
         yield family
 
-    def _fresh(self) -> list[_Told]:
+    def _fresh(self) -> list[_NodeReport]:
         """What counts, the oldest first: of a pod that moved the newest word is the last."""
         for name in [name for name, told in self._nodes.items() if not self._is_fresh(told)]:
             del self._nodes[name]
         return sorted(self._nodes.values(), key=lambda told: told.taken)
 
-    def _is_fresh(self, told: _Told) -> bool:
+    def _is_fresh(self, told: _NodeReport) -> bool:
         return self._clock.monotonic() - told.taken <= told.stale_after
 
     def _matches(self, pod: PodUsage, selector: Selector) -> bool:

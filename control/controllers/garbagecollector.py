@@ -92,11 +92,11 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
             _foreground(view, plan)
         return plan.result()
     if view.obj.metadata.owner_references:
-        _judge_owners(view, plan)
+        _check_owners(view, plan)
     return plan.result()
 
 
-def _judge_owners(view: View, plan: Plan) -> None:
+def _check_owners(view: View, plan: Plan) -> None:
     obj, references = view.obj, view.obj.metadata.owner_references
     states = {ref.uid: view.owners.get(ref.uid, Owner.PRESENT) for ref in references}
     if Owner.INVALID in states.values():

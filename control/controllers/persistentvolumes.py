@@ -101,12 +101,12 @@ def _claim(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
         if not view.used and CLAIM_FINALIZER in claim.metadata.finalizers:
             plan.add(_let_go(claim, CLAIM_FINALIZER), f"no pod uses {claim.key}")
     elif claim.spec.volume_name:
-        _settle(claim, view.volume, plan)
+        _sync_claim(claim, view.volume, plan)
     else:
         _find(view, claim, plan)
 
 
-def _settle(claim: PersistentVolumeClaim, volume: PersistentVolume | None, plan: Plan) -> None:
+def _sync_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None, plan: Plan) -> None:
     """Make the claim say what its volume is."""
     if volume is None:
         if claim.status.phase == "Bound":

@@ -26,13 +26,13 @@ KEY: Final = "ca.crt"
 class View:
     """Attributes:
     has_account: whether the account is there.
-    told: the data of the ConfigMap; None: it is not there.
+    config_map: the data of the ConfigMap; None: it is not there.
     root_ca: what it should tell.
     """
 
     namespace: str
     has_account: bool
-    told: dict[str, str] | None
+    config_map: dict[str, str] | None
     root_ca: str
 
 
@@ -47,7 +47,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
             "metadata": {"name": ACCOUNT, **where},
         }
         plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no service account {ACCOUNT}")
-    if view.told is None:
+    if view.config_map is None:
         document = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
@@ -55,8 +55,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
             "data": {KEY: view.root_ca},
         }
         plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no {ROOT_CA}")
-    elif view.told != {KEY: view.root_ca}:
-        others = dict.fromkeys(view.told.keys() - {KEY})
+    elif view.config_map != {KEY: view.root_ca}:
+        others = dict.fromkeys(view.config_map.keys() - {KEY})
         patch = {"data": {**others, KEY: view.root_ca}}
         plan.add(
             Patch(ConfigMap, ROOT_CA, patch, view.namespace),
@@ -110,11 +110,11 @@ class ServiceAccountController(Controller[str, View]):
         namespace = self._namespaces.get("", key)
         if namespace is None or namespace.deleting:
             return None
-        told: dict[str, str] | None = None
+        config_map: dict[str, str] | None = None
         if self._config_maps.get(key, ROOT_CA) is not None:
             try:
-                told = dict((await self._client.get(ConfigMap, ROOT_CA, key)).data)
+                config_map = dict((await self._client.get(ConfigMap, ROOT_CA, key)).data)
             except ApiError as error:
                 if error.reason != "NotFound":
                     raise
-        return View(key, self._accounts.get(key, ACCOUNT) is not None, told, self._root_ca)
+        return View(key, self._accounts.get(key, ACCOUNT) is not None, config_map, self._root_ca)

@@ -41,7 +41,7 @@ class Document(KubeObject, frozen=True):
     essence: int = 0
 
     @property
-    def told(self) -> bytes:
+    def for_nodes(self) -> bytes:
         """The document as nodes are sent it."""
         return self.raw
 
@@ -211,7 +211,7 @@ class NodeDocument(Document, frozen=True):
     short: bytes = b""
 
     @property
-    def told(self) -> bytes:
+    def for_nodes(self) -> bytes:
         """Its names, zone, range, addresses and part in the mesh alone: every node is sent every other, and images make most of one."""
         return self.short
 

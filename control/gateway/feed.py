@@ -42,12 +42,12 @@ from control.gateway.documents import (
     VolumeAttachmentDocument,
     VolumeDocument,
 )
+from control.gateway.earliest_timer import EarliestTimer
 from control.gateway.follower import Changed, Follower, Sleep, folder_of
 from control.gateway.networkpolicies import KINDS as OF_POLICIES
 from control.gateway.networkpolicies import PolicyScope
 from control.gateway.published import PodPeerDocument, ProxyHostDocument, ProxyPortsDocument, Published
-from control.gateway.shared import Mark, Part, SharedState, deleted, told
-from control.gateway.soonest import Soonest
+from control.gateway.shared import Mark, Part, SharedState, deleted, watch_event
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
 from steersman.cache import Cache, Index
@@ -137,7 +137,7 @@ class Feeds:
         self.shared = SharedState(RANK)
         self._gathered: dict[Mark, None] = {}  # changes that all nodes will be told of together
         self._told_at = 0.0  # by the event loop's clock
-        self._telling = Soonest(self._tell_all)
+        self._telling = EarliestTimer(self._tell_all)
         for name, cache in self._caches.items():
             if name not in OF_POLICIES:
                 cache.subscribe(self._subscriber(name))
@@ -446,7 +446,7 @@ class Feed:
         if held == state:
             return None
         self._sent[mark] = state
-        return told(current, pb.WatchEvent.ADDED if held is None else pb.WatchEvent.MODIFIED)
+        return watch_event(current, pb.WatchEvent.ADDED if held is None else pb.WatchEvent.MODIFIED)
 
     def _concerns(self, kind: str, key: str, current: Document) -> bool:
         if isinstance(current, PodDocument):

@@ -14,12 +14,12 @@ from typing import Any, Final
 from control.events import EventRecorder, reference
 from control.gateway import proxyservice
 from control.gateway.documents import NodeDocument
+from control.gateway.earliest_timer import EarliestTimer
 from control.gateway.feed import Feeds
 from control.gateway.follower import Sleep
 from control.gateway.gatewayobjects import GatewayObjects, Lookup
 from control.gateway.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.gateway.shared import Mark
-from control.gateway.soonest import Soonest
 from control.ingress import ingresses, rules
 from control.ingress.gateway.statuses import Status
 from control.ingress.gateway.translation import Outcome, Translator, World
@@ -54,7 +54,7 @@ class Proxies:
         self._sleep = sleep
         self._events = EventRecorder(client, ACTOR, clock)
         self._changed = asyncio.Event()
-        self._nodes_changed = Soonest(self._changed.set)
+        self._nodes_changed = EarliestTimer(self._changed.set)
         self._ingresses: Cache[Ingress] = Cache(client, Ingress)
         self._classes: Cache[IngressClass] = Cache(client, IngressClass)
         self._gateways = GatewayObjects(client, self._changed.set, sleep)

@@ -124,7 +124,7 @@ def _event(mark: Mark, uid: str, current: Document | None, *, known: bool) -> by
     if current is None:
         event = deleted(kind, key, uid)
     else:
-        event = told(current, pb.WatchEvent.MODIFIED if known else pb.WatchEvent.ADDED)
+        event = watch_event(current, pb.WatchEvent.MODIFIED if known else pb.WatchEvent.ADDED)
     return node_pb2.Changes(events=[event]).SerializeToString()
 
 
@@ -141,7 +141,7 @@ def _parts(events: Iterator[bytes]) -> Iterator[Part]:
         yield Part(b"".join(gathered))
 
 
-def told(document: Document, how: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
+def watch_event(document: Document, how: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
     """The event by which a node learns of an object's present state."""
     return pb.WatchEvent(
         kind=how,
@@ -152,7 +152,7 @@ def told(document: Document, how: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent
             name=document.name,
             uid=document.uid,
             revision=document.metadata.revision,
-            json=document.told,
+            json=document.for_nodes,
         ),
     )
 

@@ -88,7 +88,7 @@ def recent(view: View, most: int, namespace: str = "") -> list[Finding]:
     while begun and len(changes) < most:
         _, (_, revisions) = begun.popitem()
         writes = [one for one in map(view.written, revisions) if one is not None]
-        deeds = [deed for one in writes if (deed := told(view, one, namespace)) is not None]
+        deeds = [deed for one in writes if (deed := finding_of(view, one, namespace)) is not None]
         if deeds:
             changes.append(
                 Finding(
@@ -102,7 +102,7 @@ def recent(view: View, most: int, namespace: str = "") -> list[Finding]:
     return changes
 
 
-def told(view: View, write: Written, namespace: str = "") -> Finding | None:
+def finding_of(view: View, write: Written, namespace: str = "") -> Finding | None:
     """What a write did, if it is of a namespace (empty: of any) and the caller may know."""
     for key in write.keys:
         place = view.place_of(key)

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from control.insight.changes import Change, consequences, told
+from control.insight.changes import Change, consequences, finding_of
 from control.insight.why.explanation import label
 from control.insight.why.source import Written
 from control.insight.why.story import deed, writer
@@ -64,7 +64,7 @@ def trace(view: View, of: Change) -> Trace:
     ends = [span.end for span in (*pods, *decisions)]
     done = all(ends)
     last = dt.datetime.fromisoformat(max(ends)) if ends and done else view.now if ends else of.time
-    begun = told(view, of.writes[0])
+    begun = finding_of(view, of.writes[0])
     span = Span(
         name=begun.text if begun is not None else f"{writer(of.actor)} made a change",
         kind="change",

@@ -159,9 +159,9 @@ def _change(
     if now is None:
         return Inverse(Step(object=about, action="none", conflicts=("it has been deleted since",)))
     conflicts: list[str] = []
-    wished = [_wishes(one) for one in (before, after, now)]
-    restored = _back("", wished[0], wished[1], wished[2], conflicts)
-    fields = tuple(one.path for one in changes(wished[2], restored))
+    requested = [_user_fields(one) for one in (before, after, now)]
+    restored = _back("", requested[0], requested[1], requested[2], conflicts)
+    fields = tuple(one.path for one in changes(requested[2], restored))
     if conflicts:
         told = tuple(f"{path}: {_who(path, later)}" for path in conflicts)
         return Inverse(Step(object=about, action="change", fields=fields, conflicts=told))
@@ -175,7 +175,7 @@ def _change(
     return Inverse(Step(object=about, action="change", fields=fields), document)
 
 
-def _wishes(document: Document) -> Document:
+def _user_fields(document: Document) -> Document:
     """What people say of an object: without its status and what the system notes."""
     metadata = {key: value for key, value in document["metadata"].items() if key in OURS}
     if LAST_APPLIED in (metadata.get("annotations") or {}):  # a manifest in itself

@@ -117,7 +117,7 @@ class Replay:
 
     async def _run(self, clock: ManualClock, stop_at: int) -> None:
         cluster = SimulatedCluster(
-            clock=clock, settings=self.header.settings, transport=lambda local: _Scribe(local, self._note)
+            clock=clock, settings=self.header.settings, transport=lambda local: _RecordingTransport(local, self._note)
         )
         since = self.header.since
         start = snapshot.Header(since, since, self._began, len(self._base), 0)
@@ -217,7 +217,7 @@ def _txn(records: Sequence[snapshot.Record]) -> Txn:
     return Txn(ops, Cause(observed, actor))
 
 
-class _Scribe:
+class _RecordingTransport:
     """`steersman.transport.Transport`: reads are answered; writes are noted, and answered as if they were done."""
 
     def __init__(self, local: LocalTransport, note: Any) -> None:

@@ -196,7 +196,7 @@ NODES: Final = (
 WORKLOADS: Final = (
     graph("CPU", {"{{pod}}": f"sum by (pod) (namespace_pod:container_cpu_usage_seconds:rate1m{{{IN}}})"}, CORES, stacked=True),
     graph("Memory", {"{{pod}}": f"sum by (pod) (namespace_pod:container_memory_working_set_bytes:sum{{{IN}}})"}, BYTES, stacked=True),
-    graph("Deployments: pods available of those wished", {"{{namespace}}/{{deployment}}": f"kube_deployment_status_replicas_available{{{IN}}} / (kube_deployment_spec_replicas{{{IN}}} > 0)"}, SHARE),
+    graph("Deployments: pods available of those requested", {"{{namespace}}/{{deployment}}": f"kube_deployment_status_replicas_available{{{IN}}} / (kube_deployment_spec_replicas{{{IN}}} > 0)"}, SHARE),
     graph("Pods not ready", {"{{namespace}}/{{pod}}": f'kube_pod_status_ready{{condition="false", {IN}}} == 1'}),
     graph("Containers started again", {"{{pod}} {{container}}": f"kube_pod_container_status_restarts_total{{{IN}}} > 0"}),
     graph("What containers wait for", {"{{reason}}": f"sum by (reason) (kube_pod_container_status_waiting_reason{{{IN}}})"}, stacked=True),

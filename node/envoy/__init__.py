@@ -2,7 +2,7 @@
 
 resources       messages as Envoy's resources           listeners, routes, clusters, endpoints, secrets: each from its part of what was told
 configuration   all of them, made anew where something changed
-discovery       the conversation in which Envoy learns of changes, in an order that loses no request
+discovery       the stream in which Envoy learns of changes, in an order that loses no request
 process         Envoy itself, which outlives the agent
 proxy           the agent's part that joins these
 """

@@ -1,6 +1,6 @@
 """All that Envoy is told, made anew only where something changed.
 
-Told objects are never edited: a new one takes an old one's place. So what was made from an object is kept with it, and made again when another
+Inputs objects are never edited: a new one takes an old one's place. So what was made from an object is kept with it, and made again when another
 stands there. With 1,000 hosts a change costs one host, and one pass over the others to join them.
 """
 
@@ -33,7 +33,7 @@ FORWARDED: Final = {  # what backends are told beside X-Forwarded-For and -Proto
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class Inputs:
     """What the control plane said, by kind and key.
 
     Attributes:
@@ -52,7 +52,7 @@ class Told:
     traces: Tracing | None = None
 
 
-class Memory:
+class Memo:
     """What was made, with what it was made from."""
 
     def __init__(self) -> None:
@@ -107,9 +107,9 @@ class Configuration:
         self._own = own
         self._folder = folder
         self._listen = listen
-        self._memory = Memory()
+        self._memo = Memo()
 
-    def snapshot(self, told: Told) -> Snapshot:
+    def snapshot(self, told: Inputs) -> Snapshot:
         """Everything as it should be now."""
         ports, tables = told.ports.ports, self._hosts(told)
         meshed = mesh.ports(told.member, told.services, tables) if told.member is not None else ()
@@ -132,29 +132,29 @@ class Configuration:
         }
         if told.member is not None:
             self._join(told.member, meshed, told.traces, found)
-        self._memory.forget()
+        self._memo.forget()
         return found
 
-    def _hosts(self, told: Told) -> dict[str, dict[str, _Host]]:
+    def _hosts(self, told: Inputs) -> dict[str, dict[str, _Host]]:
         """By table and key."""
         tables: dict[str, dict[str, _Host]] = {}
         for key in told.ports.hosts:
             host = told.hosts.get(key)
             if host is not None:  # else it is on its way
-                made = self._memory.get(("host", key), (host,), lambda host=host: _host(host))  # type: ignore[misc]
+                made = self._memo.get(("host", key), (host,), lambda host=host: _host(host))  # type: ignore[misc]
                 if made is not None:
                     tables.setdefault(host.namespace, {})[key] = made
         return tables
 
     def _usual_tables(
-        self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], told: Told
+        self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], told: Inputs
     ) -> dict[str, dict[str, _Host]]:
         """The routes of the mesh's ports that nobody attached any to."""
         found = {}
         for port in meshed:
             if port.table and port.table not in tables:
                 service = told.services[port.service]
-                made = self._memory.get(
+                made = self._memo.get(
                     ("usual", port.table),
                     (service,),
                     lambda port=port, service=service: _host(mesh.usual_routes(port, service)),  # type: ignore[misc]
@@ -171,14 +171,14 @@ class Configuration:
     ) -> None:
         """Add what the mesh needs besides."""
         here = member.bridge, member.authority
-        outbound = self._memory.get(
+        outbound = self._memo.get(
             (mesh.OUT, here, meshed, traces), (), lambda: resource(mesh.outbound(member, meshed, traces))
         )
-        inbound = self._memory.get((mesh.IN, here), (), lambda: resource(mesh.inbound(member)))
+        inbound = self._memo.get((mesh.IN, here), (), lambda: resource(mesh.inbound(member)))
         found[LISTENERS] |= _made([(mesh.OUT, outbound), (mesh.IN, inbound)])
-        found[CLUSTERS] |= _made([(mesh.IN, self._memory.get("passing on", (), lambda: resource(mesh.passing_on())))])
+        found[CLUSTERS] |= _made([(mesh.IN, self._memo.get("passing on", (), lambda: resource(mesh.passing_on())))])
         for name, pair in mesh.identities(member):
-            made = self._memory.get(
+            made = self._memo.get(
                 ("identity", name, pair),
                 (),
                 lambda name=name, pair=pair: resource(secrets.certificate(name, pair)),  # type: ignore[misc]
@@ -186,9 +186,9 @@ class Configuration:
             found[SECRETS] |= _made([(name, made)])
 
     def _passwords(self) -> Resource | None:
-        return self._memory.get("passwords", (), lambda: resource(clusters.passwords(self._folder / basicauth.SOCKET)))
+        return self._memo.get("passwords", (), lambda: resource(clusters.passwords(self._folder / basicauth.SOCKET)))
 
-    def _clusters(self, named: Mapping[str, Backend], told: Told) -> Iterator[tuple[str, Resource | None]]:
+    def _clusters(self, named: Mapping[str, Backend], told: Inputs) -> Iterator[tuple[str, Resource | None]]:
         for name, backend in named.items():
             service, member = told.services.get(backend.service), told.member
             if member is not None and (backend.tls is not None or backend.service not in member.modes):
@@ -203,9 +203,9 @@ class Configuration:
                     mesh.join(made, service, member) if member is not None and service is not None else made
                 )
 
-            yield name, self._memory.get(("cluster", name), (service, authority), make)
+            yield name, self._memo.get(("cluster", name), (service, authority), make)
 
-    def _endpoints(self, backends: Iterable[Backend], told: Told) -> Iterator[tuple[str, Resource | None]]:
+    def _endpoints(self, backends: Iterable[Backend], told: Inputs) -> Iterator[tuple[str, Resource | None]]:
         member = told.member
         for name, one in {clusters.endpoints_name(one): one for one in backends if one.service}.items():
             service, pieces = told.services.get(one.service), tuple(told.slices(one.service))
@@ -227,10 +227,10 @@ class Configuration:
                 )
                 return resource(clusters.assignment(name, found, secured))
 
-            yield name, self._memory.get(("endpoints", name), (service, secured, *pieces), make)
+            yield name, self._memo.get(("endpoints", name), (service, secured, *pieces), make)
 
     def _listener(self, port: Port, traces: Tracing | None) -> Resource | None:
-        return self._memory.get(
+        return self._memo.get(
             ("listener", port, traces),
             (),
             lambda: resource(listeners.listener(port, self._folder / ACCESS_LOG, self._listen, traces)),
@@ -238,7 +238,7 @@ class Configuration:
 
     def _table(self, name: str, hosts: Mapping[str, _Host]) -> Resource | None:
         members = tuple(hosts.values())
-        made = self._memory.get(("table", name), members, lambda: _joined(name, members))
+        made = self._memo.get(("table", name), members, lambda: _joined(name, members))
         if made is not None:
             self.trials.offer(name, made.version, hosts)
         return made
@@ -246,11 +246,11 @@ class Configuration:
     # --- certificates ---
 
     def _secrets(
-        self, ports: Iterable[Port], backends: Iterable[Backend], told: Told
+        self, ports: Iterable[Port], backends: Iterable[Backend], told: Inputs
     ) -> Iterator[tuple[str, Resource | None]]:
         yield (
             listeners.OWN_CERTIFICATE,
-            self._memory.get("own", (), lambda: resource(secrets.certificate(listeners.OWN_CERTIFICATE, self._own))),
+            self._memo.get("own", (), lambda: resource(secrets.certificate(listeners.OWN_CERTIFICATE, self._own))),
         )
         contexts = {one.tls for one in backends if one.tls is not None}
         names = {name for port in ports for chain in port.chains for name in chain.certificates}
@@ -264,9 +264,9 @@ class Configuration:
         def make() -> Resource:
             return resource(secrets.certificate(f"certificate/{key}", secrets.pair_of(secret) or self._own))
 
-        return self._memory.get(("certificate", key), (secret,), make)
+        return self._memo.get(("certificate", key), (secret,), make)
 
-    def _authorities(self, tls: BackendTLS, told: Told) -> Resource | None:
+    def _authorities(self, tls: BackendTLS, told: Inputs) -> Resource | None:
         name = clusters.authorities_name(tls)
         kinds: Mapping[str, Mapping[str, Any]] = {"Secret": told.secrets, "ConfigMap": told.config_maps}
         holders: list[Secret | ConfigMap | None] = []
@@ -277,7 +277,7 @@ class Configuration:
         def make() -> Resource:
             return resource(secrets.authorities(name, tls, holders, self._own))
 
-        return self._memory.get(("authorities", name), tuple(holders), make)
+        return self._memo.get(("authorities", name), tuple(holders), make)
 
 
 def _made(found: Iterable[tuple[str, Resource | None]]) -> dict[str, Resource]:

@@ -27,7 +27,7 @@ COUNTED: Final[dict[str, object]] = {
 }
 
 
-def told(route: str, limit: int) -> Iterator[tuple[str, str]]:
+def route_metadata(route: str, limit: int) -> Iterator[tuple[str, str]]:
     """What the agent is told of a route, with each of its requests."""
     yield ROUTE, route
     yield LIMIT, str(limit)

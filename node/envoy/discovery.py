@@ -43,8 +43,8 @@ class _Subscription:
     nonce: str = ""
 
 
-class Conversation:
-    """One stream. `hear` takes a request, `say` answers the next response; both are pure but for their state."""
+class DeltaStream:
+    """One stream. `receive` takes a request, `next_response` answers the next response; both are pure but for their state."""
 
     def __init__(self, snapshot: Snapshot, answered: Answered = lambda _kind, _sent, _reason: None) -> None:
         self.snapshot = snapshot
@@ -52,7 +52,7 @@ class Conversation:
         self._subscriptions: dict[str, _Subscription] = {}
         self._count = 0
 
-    def hear(self, request: pb.DeltaDiscoveryRequest) -> None:
+    def receive(self, request: pb.DeltaDiscoveryRequest) -> None:
         """Take in what Envoy wants, holds and thinks of the last response."""
         known = self._subscriptions.get(request.type_url)
         one = known or self._subscriptions.setdefault(request.type_url, _Subscription())
@@ -78,7 +78,7 @@ class Conversation:
         for name in names if one is not None else ():
             one.held.pop(name, None)  # type: ignore[union-attr]
 
-    def say(self, *, patient: bool = True) -> pb.DeltaDiscoveryResponse | None:
+    def next_response(self, *, patient: bool = True) -> pb.DeltaDiscoveryResponse | None:
         """The next response; None: there is nothing to say, or Envoy must answer first.
 
         `patient`: listeners and routes wait until Envoy has what they stand on.

@@ -140,7 +140,9 @@ def limits(asked: Sequence[RateLimit]) -> Packed:
 
 def connection_limit(route: Route) -> Packed:
     """How many requests of one client's address may be under way: the agent counts."""
-    told = [{"key": key, "value": value} for key, value in connections.told(route.name, route.max_connections)]
+    told = [
+        {"key": key, "value": value} for key, value in connections.route_metadata(route.name, route.max_connections)
+    ]
     return extension(
         "envoy.extensions.filters.http.ext_proc.v3.ExtProcPerRoute", {"overrides": {"grpc_initial_metadata": told}}
     )

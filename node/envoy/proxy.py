@@ -79,7 +79,7 @@ class Proxy:
     async def run(self) -> None:
         """Serve while there is something to serve."""
         while True:
-            told = self._told()
+            told = self._ports()
             if told is not None and (told.ports or self.member() is not None):
                 await self._serve()
             elif told is not None:
@@ -87,7 +87,7 @@ class Proxy:
             await self._outdated.wait()
             self._outdated.clear()
 
-    def _told(self) -> ProxyPorts | None:
+    def _ports(self) -> ProxyPorts | None:
         ports: ProxyPorts | None = self._assignments.objects[ProxyPorts.KIND].get(PORTS)
         if ports is None and self.member() is not None:
             return ProxyPorts()
@@ -104,7 +104,7 @@ class Proxy:
         await serving.start()
         look = asyncio.create_task(self._look_after(), name="envoy")
         try:
-            while (told := self._told()) is None or told.ports or self.member() is not None:
+            while (told := self._ports()) is None or told.ports or self.member() is not None:
                 self._outdated.clear()
                 serving.publish()
                 await self._outdated.wait()
@@ -123,7 +123,7 @@ class Proxy:
                 await self.process.turn_log()
                 self._problem = ""
             except (EnvoyMissingError, OSError) as error:
-                self._told_problem("ProxyMissing", str(error))
+                self._report_problem("ProxyMissing", str(error))
             await self._sleep(LOOK_S)
 
     def _joined(self, joined: bool) -> None:
@@ -136,9 +136,9 @@ class Proxy:
             self.on_mesh()
 
     def _refused(self, names: str, reason: str) -> None:
-        self._told_problem("ProxyRefused", f"Envoy refuses {names}, which stays as it was: {reason}")
+        self._report_problem("ProxyRefused", f"Envoy refuses {names}, which stays as it was: {reason}")
 
-    def _told_problem(self, reason: str, message: str) -> None:
+    def _report_problem(self, reason: str, message: str) -> None:
         if message != self._problem:
             self._problem = message
             log.warning("%s", message)

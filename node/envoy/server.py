@@ -13,7 +13,7 @@ import grpc.aio
 from node.envoy.api import discovery_pb2 as pb
 from node.envoy.api import discovery_pb2_grpc, external_processor_pb2_grpc
 from node.envoy.connections import ConnectionCounter
-from node.envoy.discovery import Answered, Conversation
+from node.envoy.discovery import Answered, DeltaStream
 from node.envoy.resources import Snapshot
 
 log = logging.getLogger(__name__)
@@ -28,7 +28,7 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
     def __init__(self, answered: Answered) -> None:
         self._answered = answered
         self._snapshot: Snapshot = {}
-        self._conversations: dict[Conversation, asyncio.Event] = {}
+        self._streams: dict[DeltaStream, asyncio.Event] = {}
         self._server: grpc.aio.Server | None = None
 
     async def start(self, socket: Path, snapshot: Snapshot) -> None:
@@ -53,45 +53,43 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
     @property
     def settled(self) -> bool:
         """Whether an Envoy is there that has everything."""
-        return bool(self._conversations) and not any(one.waits for one in self._conversations)
+        return bool(self._streams) and not any(one.waits for one in self._streams)
 
     def publish(self, snapshot: Snapshot) -> None:
         """Everything is as in `snapshot` from now on."""
         self._snapshot = snapshot
-        for conversation, wake in self._conversations.items():
-            conversation.snapshot = snapshot
+        for stream, wake in self._streams.items():
+            stream.snapshot = snapshot
             wake.set()
 
     def offer_again(self, kind: str, names: Iterable[str]) -> None:
         """Offer once more what was refused."""
-        for conversation, wake in self._conversations.items():
-            conversation.offer_again(kind, names)
+        for stream, wake in self._streams.items():
+            stream.offer_again(kind, names)
             wake.set()
 
     async def DeltaAggregatedResources(  # type: ignore[override] # noqa: N802 - gRPC's name; it writes by itself
         self, requests: AsyncIterator[pb.DeltaDiscoveryRequest], context: Any
     ) -> None:
-        conversation, wake = Conversation(self._snapshot, self._answered), asyncio.Event()
-        self._conversations[conversation] = wake
-        listening = asyncio.create_task(_listen(requests, conversation, wake))
+        stream, wake = DeltaStream(self._snapshot, self._answered), asyncio.Event()
+        self._streams[stream] = wake
+        listening = asyncio.create_task(_listen(requests, stream, wake))
         listening.add_done_callback(lambda _: wake.set())
         try:
             patient = True
             while not listening.done():
                 wake.clear()
-                while response := conversation.say(patient=patient):
+                while response := stream.next_response(patient=patient):
                     await context.write(response)
-                patient = await _woken(wake, PATIENCE_S if conversation.waits else None)
+                patient = await _woken(wake, PATIENCE_S if stream.waits else None)
         finally:
             listening.cancel()
-            del self._conversations[conversation]
+            del self._streams[stream]
 
 
-async def _listen(
-    requests: AsyncIterator[pb.DeltaDiscoveryRequest], conversation: Conversation, wake: asyncio.Event
-) -> None:
+async def _listen(requests: AsyncIterator[pb.DeltaDiscoveryRequest], stream: DeltaStream, wake: asyncio.Event) -> None:
     async for request in requests:
-        conversation.hear(request)
+        stream.receive(request)
         wake.set()
 
 

@@ -12,7 +12,7 @@ from net.view import NetworkView
 from node.assignments import Assignments
 from node.envoy import mesh, tracing
 from node.envoy.basicauth import BasicAuthServer
-from node.envoy.configuration import Configuration, Told
+from node.envoy.configuration import Configuration, Inputs
 from node.envoy.mesh import Member
 from node.envoy.resources import LISTENERS, ROUTES, Snapshot
 from node.envoy.secrets import Pair, self_signed
@@ -93,7 +93,7 @@ class Serving:
             self._listening = set()
             self._joined(False)
         return self._configuration.snapshot(
-            Told(
+            Inputs(
                 ports=objects[ProxyPorts.KIND].get(PORTS) or ProxyPorts(),
                 hosts=objects[ProxyHost.KIND],
                 services=objects["Service"],

@@ -17,7 +17,7 @@ from node.assignments import Assignments
 from node.events import EventRecorder
 from node.isolation import InThread, Sleep
 from node.metrics.exposition import Page, labels
-from node.volumes.plugin import Fullness
+from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
 from steersman import quantity
 from steersman.clock import Clock, rfc3339
@@ -48,7 +48,7 @@ FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
 class _Measured:
     """One claim; `due` is the monotonic time of the next look."""
 
-    fullness: Fullness
+    fullness: VolumeUsage
     at: str
     due: float
 
@@ -107,7 +107,7 @@ class ClaimUsage:
         now = self._clock.monotonic()
         return _Measured(fullness, rfc3339(self._clock.now()), now + SHARE * (now - began))
 
-    def _tell(self, pod: Pod, key: str, found: Fullness) -> None:
+    def _tell(self, pod: Pod, key: str, found: VolumeUsage) -> None:
         """Events when a volume that is only watched holds too much, and when one can't grow in use."""
         claim = self._assignments.claims[key]
         volume = self._assignments.volumes.get(claim.spec.volume_name)

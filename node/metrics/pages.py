@@ -57,7 +57,7 @@ async def _nothing() -> bytes:
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class PageSources:
     """Where pages have what they tell, other than readings.
 
     Attributes:
@@ -83,7 +83,7 @@ class Told:
 class Pages:
     """The pages of one agent. Rendering runs in a thread: it takes milliseconds that pods' life cycles should not wait for."""
 
-    def __init__(self, metrics: NodeMetrics, reader: Reader, told: Told) -> None:
+    def __init__(self, metrics: NodeMetrics, reader: Reader, told: PageSources) -> None:
         self._metrics = metrics
         self._reader = reader
         self._told = told

@@ -454,14 +454,14 @@ class ContainerWorker:
             signal=0,
             container_id=container_id,
         )
-        self._settle(terminated, ran)
+        self._record_exit(terminated, ran)
 
     def _failed_to_start(self, error: rt.RuntimeFailure) -> None:
         """An instance that the runtime could not start counts as one that ended (the kubelet's StartError)."""
         self.event("Failed", f"Error: {error.message}", warning=True)
         now = rfc3339(self._host.clock.now())
         self.local.container_id = self._key().stem
-        self._settle(
+        self._record_exit(
             Terminated(
                 128,
                 "StartError",
@@ -473,7 +473,7 @@ class ContainerWorker:
             0.0,
         )
 
-    def _settle(self, terminated: Terminated, ran: float) -> None:
+    def _record_exit(self, terminated: Terminated, ran: float) -> None:
         local = self.local
         local.state = terminated
         renewing, local.renewing = local.renewing and not self.pod.stopping, False

@@ -34,7 +34,7 @@ from node.pods.resize import Resize, amounts, bounds, with_amounts
 from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from node.pods.status import default_waiting_state, is_sidecar, pod_status
 from node.runtime import interface as rt
-from node.tokens import ServiceAccountTokens, TokenError, wishes
+from node.tokens import ServiceAccountTokens, TokenError, projected_tokens
 from node.volumes.interface import VolumeError, VolumeWaits, mounted
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Pod
@@ -237,7 +237,7 @@ class PodWorker:
                     watches.append(self._spawn(self._watch_storage()))
                 with suppress(Stopping):
                     await self._set_up()
-                    if self.host.tokens is not None and wishes(self.pod):
+                    if self.host.tokens is not None and projected_tokens(self.pod):
                         watches.append(self._spawn(self._renew_tokens(self.host.tokens)))
                     await self._init_containers()
                     await self._containers()
@@ -318,7 +318,7 @@ class PodWorker:
             except VolumeError as error:
                 self._failed("FailedMount", str(error))
             except TokenError as error:
-                volume = next(iter(wishes(self.pod).values())).partition("/")[0]
+                volume = next(iter(projected_tokens(self.pod).values())).partition("/")[0]
                 message = f'MountVolume.SetUp failed for volume "{volume}" : failed to fetch token: {error}'
                 self._failed("FailedMount", message)
             except rt.RuntimeFailure as error:

@@ -48,7 +48,7 @@ class Stdin:
         loop = asyncio.get_running_loop()
         ready: asyncio.Future[None] = loop.create_future()
         fd = self._fd
-        loop.add_writer(fd, _settle, ready)
+        loop.add_writer(fd, _set_ready, ready)
         try:
             await asyncio.wait(
                 {ready} if self.reader is None else {ready, self.reader}, return_when=asyncio.FIRST_COMPLETED
@@ -80,6 +80,6 @@ class Stdin:
             await self._client.tasks.ResizePty(request, metadata=self._client.metadata, timeout=CALL_S)
 
 
-def _settle(ready: asyncio.Future[None]) -> None:
+def _set_ready(ready: asyncio.Future[None]) -> None:
     if not ready.done():
         ready.set_result(None)

@@ -65,9 +65,9 @@ class Namespaces:
                 result = self._create(spec)
             except OSError as error:
                 failure = RuntimeFailure(CREATE_SANDBOX_ERROR, f"namespaces of pod {spec.pod_uid}: {error}")
-                loop.call_soon_threadsafe(_settle, done, None, failure)
+                loop.call_soon_threadsafe(_set_outcome, done, None, failure)
             else:
-                loop.call_soon_threadsafe(_settle, done, result, None)
+                loop.call_soon_threadsafe(_set_outcome, done, result, None)
 
         # A thread of its own: what it unshared must never be seen by other work, as a pool's thread would let it.
         threading.Thread(target=work, name="namespaces").start()
@@ -148,7 +148,7 @@ class Namespaces:
         return sorted(path.name for path in self._directory.iterdir())
 
 
-def _settle(done: asyncio.Future[Sandbox], result: Sandbox | None, failure: RuntimeFailure | None) -> None:
+def _set_outcome(done: asyncio.Future[Sandbox], result: Sandbox | None, failure: RuntimeFailure | None) -> None:
     if done.cancelled():
         return
     if failure is not None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from node.environment import ConfigError
 from node.volumes import provisioned, shared
 from node.volumes.interface import make_directory
-from node.volumes.plugin import Fullness, Use, VolumePlugin
+from node.volumes.plugin import Use, VolumePlugin, VolumeUsage
 from steersman.localvolumes import is_local
 from steersman.types.core import HostPathVolumeSource
 
@@ -50,7 +50,7 @@ class HostPathPlugin(VolumePlugin):
         check(source)
         return Path(source.path)
 
-    def measure(self, use: Use, place: Path) -> Fullness | None:
+    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
         if use.volume is not None and is_local(use.volume):
             return provisioned.measure(use.volume, place)
         return super().measure(use, place)

@@ -8,7 +8,7 @@ from node.commands import run
 from node.environment import ConfigError
 from node.volumes import provisioned
 from node.volumes.ownership import give_to_pod
-from node.volumes.plugin import Fullness, Use, VolumePlugin, of_file_system
+from node.volumes.plugin import Use, VolumePlugin, VolumeUsage, of_file_system
 from node.volumes.podmounts import PodMounts
 from steersman.localvolumes import is_local
 
@@ -50,7 +50,7 @@ class LocalPlugin(VolumePlugin):
         if use.volume is not None and is_local(use.volume):
             provisioned.grow(use.volume)
 
-    def measure(self, use: Use, place: Path) -> Fullness | None:
+    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
         if use.is_block or use.volume is None:
             return None
         return provisioned.measure(use.volume, place) if is_local(use.volume) else of_file_system(place)

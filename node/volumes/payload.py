@@ -9,7 +9,7 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from node.environment import ConfigError, Surroundings, field_value, resource_value
-from node.tokens import wish
+from node.tokens import token_spec
 from node.volumes.interface import group_of
 from steersman.types.core import (
     ConfigMapVolumeSource,
@@ -102,7 +102,7 @@ def _projected(pod: Pod, source: dict[str, Any], around: Surroundings) -> Payloa
 
 
 def _token(pod: Pod, source: dict[str, Any], mode: int, around: Surroundings) -> Payload:
-    token = around.tokens.get(wish(source))
+    token = around.tokens.get(token_spec(source))
     if token is None:
         raise ConfigError("failed to fetch token: there is none yet")
     user = _user(pod)

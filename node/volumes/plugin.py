@@ -53,7 +53,7 @@ class Use:
 
 
 @dataclass(frozen=True, slots=True)
-class Fullness:
+class VolumeUsage:
     """Of one volume, in bytes and inodes. `enforced`: whether more than its capacity can't be written."""
 
     capacity: int
@@ -83,15 +83,15 @@ class VolumePlugin(ABC):
     def tear_down(self, pod_uid: str) -> None:  # noqa: B027 - likewise
         """Take away what was made for a pod, whichever agent made it. The data stays."""
 
-    def measure(self, use: Use, place: Path) -> Fullness | None:
+    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
         """How full a volume is; `place` is what `set_up` answered. None: it can't be told."""
         return None if use.is_block else of_file_system(place)
 
 
-def of_file_system(place: Path) -> Fullness:
+def of_file_system(place: Path) -> VolumeUsage:
     """How full the file system is that a directory lies on. Raises OSError."""
     disk = os.statvfs(place)
     total, left = disk.f_blocks * disk.f_frsize, disk.f_bfree * disk.f_frsize
-    return Fullness(
+    return VolumeUsage(
         total, total - left, disk.f_bavail * disk.f_frsize, disk.f_files, disk.f_files - disk.f_ffree, disk.f_ffree
     )

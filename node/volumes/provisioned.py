@@ -4,7 +4,7 @@
     PARENT/pvc-….img    the sparse image that is mounted there, or that is the device of a block volume
 
 A directory is held to its size by the disk's project quotas; where there are none, by being a file system of its own, in an image. Where that can't
-be either, and for directories that were made before images, the size is only watched (`Fullness.enforced`).
+be either, and for directories that were made before images, the size is only watched (`VolumeUsage.enforced`).
 
 A volume begins with the first pod that uses it, a copy of another one (`copies`) when it is told of, and ends when the control plane says that it goes.
 Nothing else deletes one: not a pod's end, not the agent's, and not that a volume is no longer told of. The agent notes beside its own records what it made: when that is missing, it lies on a disk that
@@ -28,7 +28,7 @@ from node.isolation import InThread, Sleep
 from node.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, quota, shared
 from node.volumes.interface import make_directory
-from node.volumes.plugin import Fullness, of_file_system
+from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
 from steersman import quantity
 from steersman.localvolumes import COPY_OF, PROTECTION, SIZE, WATCHED, is_local, name_on_node
@@ -163,7 +163,7 @@ def _grow(volume: PersistentVolume) -> None:
         quota.limit(path, size_of(volume))
 
 
-def measure(volume: PersistentVolume, place: Path) -> Fullness:
+def measure(volume: PersistentVolume, place: Path) -> VolumeUsage:
     """How full a directory is; where nothing holds it to its size, what is there is counted. Raises OSError."""
     path, whole = _path(volume), of_file_system(place)
     if path.is_mount() or quota.project_of(path):

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from node.environment import ConfigError, Surroundings
 from node.volumes import claims
-from node.volumes.plugin import Fullness, Use, VolumePlugin
+from node.volumes.plugin import Use, VolumePlugin, VolumeUsage
 from steersman.types.core import Pod, Volume
 
 
@@ -76,7 +76,7 @@ class ServedVolumes:
                 before.plugin.refresh(use)
                 held.volumes[volume.name] = Served(before.plugin, use, before.place)
 
-    def measure(self, pod_uid: str, name: str) -> Fullness | None:
+    def measure(self, pod_uid: str, name: str) -> VolumeUsage | None:
         """How full a volume is; None: it isn't set up, or can't be measured. Raises OSError."""
         found = self.find(pod_uid, name)
         return found.plugin.measure(found.use, found.place) if found is not None else None

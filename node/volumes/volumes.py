@@ -24,7 +24,7 @@ from node.runtime.interface import Device, Mount
 from node.volumes import claims, hostpath
 from node.volumes.interface import VolumeError, VolumeWaits, group_of, make_directory
 from node.volumes.payload import payload
-from node.volumes.plugin import Fullness, NotReadyYetError, VolumePlugin
+from node.volumes.plugin import NotReadyYetError, VolumePlugin, VolumeUsage
 from node.volumes.projection import DATA, write_payload
 from node.volumes.served import Served, ServedVolumes
 from node.volumes.subpath import held, opened
@@ -116,7 +116,7 @@ class Volumes:
                 try:
                     if claims.is_served(volume):
                         self._served.refresh(pod, volume, around)
-                    if not _is_told(volume) or volume.image or not self.path(pod, volume).exists():
+                    if not _comes_from_api(volume) or volume.image or not self.path(pod, volume).exists():
                         continue  # what is not set up yet will be with what there is by then
                     if self._fill(pod, volume, around):
                         changed.append(volume.name)
@@ -151,7 +151,7 @@ class Volumes:
                 Mount(
                     str(source),
                     wanted.mount_path,
-                    read_only=wanted.read_only or _is_told(volume) or _is_read_only(volume),
+                    read_only=wanted.read_only or _comes_from_api(volume) or _is_read_only(volume),
                     recursive_read_only=wanted.read_only and wanted.recursive_read_only != "Disabled",
                     propagation=wanted.mount_propagation,
                     flags=("nosuid", "nodev", "noexec") if volume.image is not None else (),
@@ -173,7 +173,7 @@ class Volumes:
     def _is_block(self, pod: Pod, volume: Volume) -> bool:
         return claims.is_served(volume) and self._find(pod, volume).use.is_block
 
-    def measure(self, pod: Pod, volume: Volume) -> Fullness | None:
+    def measure(self, pod: Pod, volume: Volume) -> VolumeUsage | None:
         """How full a plug-in's volume is; None: it isn't set up, or can't be measured. Raises OSError."""
         return self._served.measure(pod.uid, volume.name)
 
@@ -230,7 +230,7 @@ def _release_parts(directory: Path) -> None:
     directory.rmdir()
 
 
-def _is_told(volume: Volume) -> bool:
+def _comes_from_api(volume: Volume) -> bool:
     """Whether what a volume holds comes from the API, or from nowhere that is known here."""
     return volume.empty_dir is None and volume.host_path is None and not claims.is_served(volume)
 

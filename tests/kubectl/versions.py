@@ -44,7 +44,7 @@ def chosen(wish: str) -> tuple[Kubectl, ...]:
     """The oldest and the newest; "all" of them; or one version.
 
     Raises:
-        LookupError: there is none, or not the one wished for.
+        LookupError: there is none, or not the one requested for.
     """
     there = found()
     if not there:

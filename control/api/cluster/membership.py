@@ -120,7 +120,7 @@ class MembershipHandlers:
     async def members(self, _request: pb.MembersRequest, caller: Caller) -> pb.MembersResponse:
         """Everyone, as the leader sees them."""
         self._require(caller, "list")
-        await self._settled()
+        await self._confirmed()
         shown = self._shown()
         if self._etcd is not None:
             try:
@@ -137,7 +137,7 @@ class MembershipHandlers:
             check_address("the member's Raft address", request.raft_address)
         except ConfigError as error:
             raise bad_request(str(error)) from None
-        present = _find(await self._settled(), request.name)
+        present = _find(await self._confirmed(), request.name)
         if present is None or present.address != request.raft_address:
             await _changed(self._raft.add_member(request.name, request.raft_address))
         return self._shown()
@@ -145,7 +145,7 @@ class MembershipHandlers:
     async def promote_member(self, request: pb.PromoteMemberRequest, caller: Caller) -> pb.MembersResponse:
         """Let a learner vote."""
         self._require(caller, "update")
-        status = await self._settled()
+        status = await self._confirmed()
         if self._etcd is not None:
             await _changed(self._raft.promote_member(request.name))
         elif _present(status, request.name).role == "learner":
@@ -157,7 +157,7 @@ class MembershipHandlers:
     async def remove_member(self, request: pb.RemoveMemberRequest, caller: Caller) -> pb.MembersResponse:
         """Take a member out, and forget its addresses."""
         self._require(caller, "delete")
-        status = await self._settled()
+        status = await self._confirmed()
         _present(status, request.name)
         if self._etcd is not None:
             await _changed(self._raft.remove_member(request.name))
@@ -184,7 +184,7 @@ class MembershipHandlers:
             ) from None
         raise no_leader(successor)  # `forwarding` asks it
 
-    async def _settled(self) -> RaftStatus:
+    async def _confirmed(self) -> RaftStatus:
         """The members as they certainly are: this member still leads, and no change of them may be undone. Raises
         ApiError.
 

@@ -54,7 +54,7 @@ class DefinitionController:
             waiting = asyncio.ensure_future(anext(changes))
             try:
                 while True:
-                    pending = {key: None for key in pending if await self._settle(key)}
+                    pending = {key: None for key in pending if await self._reconcile(key)}
                     done, _ = await asyncio.wait((waiting,), timeout=RETRY_S if pending else None)
                     if done:
                         for event in waiting.result().events:
@@ -84,7 +84,7 @@ class DefinitionController:
         waiting = [key for key, known in others if condition(known, "NamesAccepted").get("status") != "True"]
         return [event.key, *waiting]
 
-    async def _settle(self, key: str) -> bool:
+    async def _reconcile(self, key: str) -> bool:
         """Look at a definition as it is now; answer whether to look again soon."""
         kv = await self._context.store.get(key)
         if kv is None:

@@ -67,7 +67,7 @@ class ObjectReader:
     async def get(self, request: pb.GetRequest, caller: Caller) -> pb.ObjectResponse:
         """Read one object, now or as of a revision."""
         resource = self._context.resource(request.type)
-        moment = await self._moment(request.at, request.revision)
+        moment = await self._point_in_time(request.at, request.revision)
         if resource.virtual:
             return pb.ObjectResponse(object=await self._virtual_one(resource, request, caller))
         kv = await self.find(
@@ -179,7 +179,7 @@ class ObjectReader:
             raise bad_request(f"limit must not be negative: {limit}")
         context.require(caller, verb, resource, namespace, selection.name, selection=selection)
         prefix = resource.namespace_prefix(namespace)
-        moment = None if continue_token else await self._moment(at, revision)
+        moment = None if continue_token else await self._point_in_time(at, revision)
         token = paging.decode(continue_token) if continue_token else None
         now = int(context.clock.now().timestamp())
         begun = now if token is None or token.revision == paging.LATEST else token.begun
@@ -306,7 +306,7 @@ class ObjectReader:
             if revision > self._context.store.revision:
                 raise FutureRevisionError(f"{revision}, current: {self._context.store.revision}")
 
-    async def _moment(self, at: str, revision: int) -> PointInTime | None:
+    async def _point_in_time(self, at: str, revision: int) -> PointInTime | None:
         """The past that a request asks for; None: it asks for the present. Raises ApiError."""
         if at:
             if revision:

@@ -100,7 +100,7 @@ def _bool_of_text(text: str) -> bool:
     return _BOOLEANS[text]
 
 
-def _moment(seconds: int) -> dt.datetime:
+def _time_of(seconds: int) -> dt.datetime:
     try:
         return dt.datetime.fromtimestamp(seconds, dt.UTC)
     except (OverflowError, ValueError, OSError):
@@ -135,6 +135,6 @@ add("dyn", (T,), DYN, _same)
 add("type", (T,), TYPE, type_of)
 add("timestamp", (STRING,), TIMESTAMP, parse_timestamp)
 add("timestamp", (TIMESTAMP,), TIMESTAMP, _same)
-add("timestamp", (INT,), TIMESTAMP, _moment)
+add("timestamp", (INT,), TIMESTAMP, _time_of)
 add("duration", (STRING,), DURATION, parse_duration)
 add("duration", (DURATION,), DURATION, _same)

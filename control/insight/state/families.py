@@ -219,7 +219,9 @@ def created(prefix: str) -> Family:
 def generation(prefix: str) -> tuple[Family, Family]:
     """Which generation of the wish there is, and which its controller has seen."""
     return (
-        Family(f"{prefix}_metadata_generation", "The generation of what is wished.", value("metadata", "generation")),
+        Family(
+            f"{prefix}_metadata_generation", "The generation of what is requested.", value("metadata", "generation")
+        ),
         Family(
             f"{prefix}_status_observed_generation",
             "The generation that its controller acts on.",

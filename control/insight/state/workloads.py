@@ -143,7 +143,7 @@ DAEMON_SETS: Final = KindFamilies(
     named("daemonset"),
     (
         created("kube_daemonset"),
-        Family("kube_daemonset_metadata_generation", "The generation of what is wished.", value("metadata", "generation")),
+        Family("kube_daemonset_metadata_generation", "The generation of what is requested.", value("metadata", "generation")),
         *_counts(
             "kube_daemonset_status",
             ("current_number_scheduled", "currentNumberScheduled", "Nodes that run its pod and should."),
@@ -264,7 +264,7 @@ AUTOSCALERS: Final = KindFamilies(
     (
         Family("kube_horizontalpodautoscaler_info", "What it scales.", info(_target)),
         created("kube_horizontalpodautoscaler"),
-        Family("kube_horizontalpodautoscaler_metadata_generation", "The generation of what is wished.",
+        Family("kube_horizontalpodautoscaler_metadata_generation", "The generation of what is requested.",
                value("metadata", "generation")),
         Family("kube_horizontalpodautoscaler_spec_max_replicas", "The most pods.", value("spec", "maxReplicas")),
         Family("kube_horizontalpodautoscaler_spec_min_replicas", "The fewest pods.", value("spec", "minReplicas")),

@@ -18,7 +18,7 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
     conditions = {one.type: one for one in autoscaler.status.conditions}
     target = autoscaler.spec.scale_target_ref
     what = f"{target.kind} {target.name}"
-    findings = (_measured(autoscaler), *(_told(one) for one in conditions.values()))
+    findings = (_measured(autoscaler), *(_finding_of(one) for one in conditions.values()))
     able, active, limited = (conditions.get(one) for one in ("AbleToScale", "ScalingActive", "ScalingLimited"))
     status = autoscaler.status
     if able is None and active is None:
@@ -116,7 +116,7 @@ def _inactive(
     )
 
 
-def _told(condition: Condition) -> Finding:
+def _finding_of(condition: Condition) -> Finding:
     text = f"{condition.type} is {condition.status}: {condition.message}"
     return Finding(text=text, time=condition.last_transition_time)
 

@@ -73,10 +73,10 @@ def deed(resource: Resource, name: str, writes: Sequence[PastWrite], number: int
         return ""
     if any(one.path == "metadata.deletionTimestamp" for one in differences):
         return f"deleted {what}"
-    return f"changed {what}: {told(differences, secret=resource.kind == 'Secret')}"
+    return f"changed {what}: {summary(differences, secret=resource.kind == 'Secret')}"
 
 
-def told(differences: Sequence[Change], *, secret: bool = False) -> str:
+def summary(differences: Sequence[Change], *, secret: bool = False) -> str:
     """Changed fields in a few words."""
     texts = []
     for one in differences[:FIELDS]:

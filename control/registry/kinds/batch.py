@@ -268,16 +268,16 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
     names = ["selector", "completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy"]
     for name in (*names, *(() if elastic else ("completions",))):
         errors.immutable(f"spec.{name}", after.get(name), before.get(name))
-    wished, given = copy({"t": after["template"]})["t"], before["template"]
+    requested, given = copy({"t": after["template"]})["t"], before["template"]
     if _is_suspended(old):  # its next pods may be placed and sized otherwise
         for name in ("affinity", "nodeSelector", "tolerations", "schedulingGates"):
-            _as_before(wished["spec"], given["spec"], name)
+            _as_before(requested["spec"], given["spec"], name)
         for name in ("labels", "annotations"):
-            _as_before(wished["metadata"], given["metadata"], name)
+            _as_before(requested["metadata"], given["metadata"], name)
         for kind in ("containers", "initContainers"):
-            for ours, theirs in zip(wished["spec"].get(kind, ()), given["spec"].get(kind, ()), strict=False):
+            for ours, theirs in zip(requested["spec"].get(kind, ()), given["spec"].get(kind, ()), strict=False):
                 _as_before(ours, theirs, "resources")
-    errors.immutable("spec.template", wished, given)
+    errors.immutable("spec.template", requested, given)
 
 
 def _is_suspended(job: Document) -> bool:

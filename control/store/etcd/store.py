@@ -207,7 +207,7 @@ class EtcdStore(Store):
         try:
             async with asyncio.timeout(CONFIRM_S):
                 if self._doubt:
-                    await self._settle(self._doubt)
+                    await self._fence_off(self._doubt)
                 while True:
                     try:
                         head, now = await self._follower.head()
@@ -325,7 +325,7 @@ class EtcdStore(Store):
         self._under_way[nonce] = 0
         try:
             async with self._slots:
-                result = await self._send_until_settled(txn, nonce)
+                result = await self._send_until_known(txn, nonce)
             try:
                 async with asyncio.timeout(PATIENCE_S):
                     await self._follower.reached(result.revision)
@@ -337,7 +337,7 @@ class EtcdStore(Store):
         finally:
             del self._under_way[nonce]
 
-    async def _send_until_settled(self, txn: Txn, nonce: str) -> TxnResult:
+    async def _send_until_known(self, txn: Txn, nonce: str) -> TxnResult:
         """Send a transaction until its outcome is known."""
         deadline = self._clock.monotonic() + PATIENCE_S
         present = {op.key: self._present(op.key) for op in txn.ops if isinstance(op, Delete) and op.expect is None}
@@ -376,7 +376,7 @@ class EtcdStore(Store):
         """
         try:
             async with asyncio.timeout(PATIENCE_S):
-                await self._settle(planned.fence)
+                await self._fence_off(planned.fence)
         except (StoreError, TimeoutError) as unsettled:
             self._doubt = planned.fence
             message = f"{error}; {unsettled or 'etcd does not answer: it is not known what became of the write'}"
@@ -389,7 +389,7 @@ class EtcdStore(Store):
             raise NoLeaderError(message, leader=self.leader, uncertain=True) from error
         return None
 
-    async def _settle(self, fence: int) -> None:
+    async def _fence_off(self, fence: int) -> None:
         """Make sure that nothing sent under `fence` can be applied later, and that the mirror has what was."""
         async with self._settling:
             await self._election.refence(fence)

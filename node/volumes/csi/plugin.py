@@ -26,7 +26,7 @@ from node.volumes.csi.driver import STATS_S, Capability, Driver, DriverError, Dr
 from node.volumes.csi.records import Records, Target, VolumeRecord
 from node.volumes.csi.request import Wanted
 from node.volumes.ownership import give_to_pod
-from node.volumes.plugin import Fullness, NotReadyYetError, Use, VolumePlugin
+from node.volumes.plugin import NotReadyYetError, Use, VolumePlugin, VolumeUsage
 from steersman import quantity
 from steersman.types.core import Pod
 
@@ -36,7 +36,7 @@ TOKEN_S: Final = 3600  # the life of a token that a driver asks for without sayi
 
 
 @dataclass(frozen=True, slots=True)
-class Around:
+class AgentAccess:
     """What the plug-in needs of its agent; all of it is called in threads.
 
     Attributes:
@@ -56,7 +56,7 @@ class CSIPlugin(VolumePlugin):
 
     source = "csi"
 
-    def __init__(self, kubelet: Path, drivers: Drivers, records: Records, around: Around) -> None:
+    def __init__(self, kubelet: Path, drivers: Drivers, records: Records, around: AgentAccess) -> None:
         self._kubelet = kubelet
         self._drivers = drivers
         self._records = records
@@ -218,7 +218,7 @@ class CSIPlugin(VolumePlugin):
             driver.call("NodeExpandVolume", asked)
         self._around.grown(claim, size)
 
-    def measure(self, use: Use, place: Path) -> Fullness | None:
+    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
         wanted = request.wanted(use, self._kubelet)
         driver = self._drivers.get(wanted.driver)
         if not driver.can(Capability.GET_VOLUME_STATS):
@@ -230,7 +230,7 @@ class CSIPlugin(VolumePlugin):
         found = driver.call("NodeGetVolumeStats", asked, STATS_S)
         told = {usage.unit: usage for usage in found.usage}
         size, inodes = (told.get(unit, csi.VolumeUsage()) for unit in (csi.VolumeUsage.BYTES, csi.VolumeUsage.INODES))
-        return Fullness(size.total, size.used, size.available, inodes.total, inodes.used, inodes.available)
+        return VolumeUsage(size.total, size.used, size.available, inodes.total, inodes.used, inodes.available)
 
     # --- tear down ---
 

@@ -76,7 +76,7 @@ def _of(name: str, *, recursive: bool) -> Iterator[Manifest]:
         if not paths:
             raise click.ClickException(f"error reading [{name}]: recognized file extensions are [{' '.join(SUFFIXES)}]")
     for each in paths:
-        with _told(str(each)):
+        with _naming_source(str(each)):
             text = read_text(each)
         yield from parsed(str(each), text)
 
@@ -98,7 +98,7 @@ def _fetched(url: str) -> str:
 
 
 @contextmanager
-def _told(source: str) -> Iterator[None]:
+def _naming_source(source: str) -> Iterator[None]:
     """What is wrong with a text is told with its source."""
     try:
         yield
@@ -109,14 +109,14 @@ def _told(source: str) -> Iterator[None]:
 
 
 def _decoded(source: str, data: bytes) -> str:
-    with _told(source):
+    with _naming_source(source):
         return decoded(data)
 
 
 def parsed(source: str, text: str) -> Iterable[Manifest]:
     """The objects of a text. Raises click.ClickException."""
     repeated: list[str] = []
-    with _told(source):
+    with _naming_source(source):
         found = flattened(parsed_text(text, repeated))
     warned(f"{source}: {one}" for one in repeated)
     for document in found:

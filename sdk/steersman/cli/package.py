@@ -37,7 +37,7 @@ def _helm() -> Any:
 
 
 @contextmanager
-def _told() -> Iterator[Any]:
+def _helm_errors() -> Iterator[Any]:
     """Helm's library; its refusals are this program's."""
     library = _helm()
     try:
@@ -51,7 +51,7 @@ def _opened(session: Session) -> Iterator[helm.Config]:
     """Helm, as it works with the cluster in use."""
     cluster = configuration.load(session.config, session.cluster)
     content = yaml.safe_dump(kubeconfig.document(cluster))
-    with _told() as library, library.Config(kubeconfig_content=content, namespace=_namespace(session)) as opened:
+    with _helm_errors() as library, library.Config(kubeconfig_content=content, namespace=_namespace(session)) as opened:
         yield opened
 
 
@@ -351,7 +351,7 @@ def template(session: Session, /, name: str, chart: str, **options: Any) -> None
 @form_option
 def lint(chart: str, strict: bool, output: str, **options: Any) -> int:
     """Look for mistakes in a chart's folder."""
-    with _told() as library:
+    with _helm_errors() as library:
         report = library.lint(chart, _asked_values(options), strict=strict)
     if output == "json":
         shown(report)

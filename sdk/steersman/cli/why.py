@@ -152,13 +152,13 @@ def tree(findings: Sequence[Finding], now: dt.datetime, width: int = WIDTH, inde
     for number, found in enumerate(findings):
         last = number == len(findings) - 1
         rest = indent + ("   " if last else "│  ")
-        wrapped = textwrap.wrap(found.text + _moment(found, now), max(width - len(rest), 40), break_on_hyphens=False)
+        wrapped = textwrap.wrap(found.text + _when(found, now), max(width - len(rest), 40), break_on_hyphens=False)
         yield indent + ("└─ " if last else "├─ ") + (wrapped[0] if wrapped else "")
         yield from (rest + ("│  " if found.findings else "") + line for line in wrapped[1:])
         yield from tree(found.findings, now, width, rest)
 
 
-def _moment(found: Finding, now: dt.datetime) -> str:
+def _when(found: Finding, now: dt.datetime) -> str:
     parts = [f"{human_duration((now - parse_time(found.time)).total_seconds())} ago"] if found.time else []
     if found.revision:
         parts.append(f"revision {found.revision}")

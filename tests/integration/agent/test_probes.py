@@ -14,7 +14,7 @@ from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 
 from node.metrics import MetricsServer, NodeMetrics
 from node.metrics.host import Host
-from node.metrics.pages import Pages, Told
+from node.metrics.pages import Pages, PageSources
 from node.metrics.usage import Reader, Size
 from node.probes import Target, act, check
 from node.runtime.fake import FakeRuntime
@@ -147,7 +147,7 @@ async def test_metrics_are_served_and_garbage_is_survived(tmp_path: Path) -> Non
     problem = {"is": ""}
     runtime, clock = FakeRuntime(ManualClock()), ManualClock()
     reader = Reader(runtime, Host(), "none", tmp_path, tmp_path, Size(1, 1 << 30), clock)
-    told = Told("node-1", lambda: problem["is"], lambda: [b'{"secret":"told to nobody here"}'], dict, {})
+    told = PageSources("node-1", lambda: problem["is"], lambda: [b'{"secret":"told to nobody here"}'], dict, {})
     listener = MetricsServer(Pages(metrics, reader, told).public)
     port = await listener.start("127.0.0.1:0")
 

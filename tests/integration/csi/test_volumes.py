@@ -19,7 +19,7 @@ from node.environment import ConfigError, Surroundings
 from node.isolation import in_thread
 from node.persistentvolumes import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from node.volumes.csi.driver import Capability, Drivers, introduced, recounted
-from node.volumes.csi.plugin import Around, CSIPlugin
+from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
 from node.volumes.interface import VolumeError, VolumeWaits
@@ -51,7 +51,7 @@ class Node:
         """Another agent takes over what this one wrote down."""
         self.drivers.add("socket", replace(introduced(NAME, self.root / "csi.sock"), patience_s=patience_s))
         self.records = Records(self.root / "records", boot)
-        around = Around(
+        around = AgentAccess(
             "node-1", lambda _pod, who, _s: (f"for {who}", "2026"), grown=lambda _c, size: self.grown.append(size)
         )
         self.volumes = Volumes(

@@ -102,7 +102,7 @@ def test_open_connections_are_judged_for_the_pods_that_are_here():
         Entry((TCP, "10.244.1.5", 8080), (TCP, "10.244.1.1", INBOUND), b"", (TCP, client, 40000))
         for client in ("10.244.2.1", "10.244.2.2")
     ]
-    assert policies.judge().forbidden([friend, foe, elsewhere, itself, *by_mesh]) == [foe, by_mesh[1]]
+    assert policies.snapshot().forbidden([friend, foe, elsewhere, itself, *by_mesh]) == [foe, by_mesh[1]]
 
 
 def test_open_connections_are_looked_at_only_when_one_may_be_forbidden_now():

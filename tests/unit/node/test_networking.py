@@ -28,7 +28,7 @@ async def test_a_network_that_could_not_be_set_up_is_tried_again(tmp_path: Path)
     network.start.side_effect = [OSError("the address is taken"), OSError("the address is taken"), None]
     here = networking(tmp_path, network, time)
     mending = asyncio.create_task(here.mend())
-    await here.told(FACTS)
+    await here.set_ranges(FACTS)
     assert here.problem == "the address is taken"
     await time.advance(3)
     await settle()
@@ -44,7 +44,7 @@ async def test_who_asks_hears_when_clients_are_led_by_what_was_told_before(tmp_p
 
     network.sync.side_effect = sync
     here = networking(tmp_path, network, time)
-    await here.told(FACTS)
+    await here.set_ranges(FACTS)
     await here.in_line()  # nothing was told yet
     running = asyncio.create_task(here.run())
     here.outdated()
@@ -61,7 +61,7 @@ async def test_nobody_waits_for_a_network_that_cannot_follow(tmp_path: Path) -> 
     time, network = ManualTime(), AsyncMock()
     network.sync.side_effect = OSError("nftables refused the rules")
     here = networking(tmp_path, network, time)
-    await here.told(FACTS)
+    await here.set_ranges(FACTS)
     running = asyncio.create_task(here.run())
     here.outdated()
     waiting = asyncio.create_task(here.in_line())

@@ -140,16 +140,16 @@ def _quantity(raw: int | bytes) -> str:
 
 
 def _time(raw: int | bytes) -> str | None:
-    moment = _moment(raw)
+    moment = _time_of(raw)
     return rfc3339(moment) if moment else None
 
 
 def _micro_time(raw: int | bytes) -> str | None:
-    moment = _moment(raw)
+    moment = _time_of(raw)
     return rfc3339_micro(moment) if moment else None
 
 
-def _moment(raw: int | bytes) -> dt.datetime | None:
+def _time_of(raw: int | bytes) -> dt.datetime | None:
     parts = {number: _int(value) for number, value in fields(_bytes(raw))}
     if not parts:
         return None

@@ -310,10 +310,10 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
     if not wants(request, "spdy/3.1"):
         raise bad_request("unable to upgrade: this needs a WebSocket or a SPDY/3.1 connection")
     protocol = negotiated(request, SPDY_PROTOCOLS)
-    response, carrier = await UpgradedConnection.take_over(
+    response, transport = await UpgradedConnection.take_over(
         request, {"Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": protocol}
     )
-    session = SpdySession(carrier)
+    session = SpdySession(transport)
     reader = asyncio.create_task(session.run())
     try:
         streams = await _streams_of(session, reader, expected_streams(start, protocol))

@@ -54,18 +54,18 @@ async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResp
     if not wants(request, "spdy/3.1"):
         raise bad_request("unable to upgrade: this needs a WebSocket or a SPDY/3.1 connection")
     protocol = negotiated(request, (SPDY_PROTOCOL,))
-    response, carrier = await UpgradedConnection.take_over(
+    response, transport = await UpgradedConnection.take_over(
         request, {"Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": protocol}
     )
-    await _serve_spdy(carrier, dial)
+    await _serve_spdy(transport, dial)
     return response
 
 
 # --- SPDY --------------------------------------------------------------------------------------------------------------
 
 
-async def _serve_spdy(carrier: ByteStream, dial: Dial) -> None:
-    session = SpdySession(carrier)
+async def _serve_spdy(transport: ByteStream, dial: Dial) -> None:
+    session = SpdySession(transport)
     reader = asyncio.create_task(session.run())
     halves: dict[str, SpdyStream] = {}
     connections: set[asyncio.Task[None]] = set()

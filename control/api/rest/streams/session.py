@@ -1,6 +1,6 @@
-"""SPDY streams over a byte carrier: what `spdy` says, with waiting.
+"""SPDY streams over a byte transport: what `spdy` says, with waiting.
 
-One task (`run`) reads the carrier and hands out what came; `SpdyStream` waits for bytes and for room. What streams hold
+One task (`run`) reads the transport and hands out what came; `SpdyStream` waits for bytes and for room. What streams hold
 unread is bounded for the whole connection: beyond `BUFFERED` nothing is read, so that the client waits. Pings go out
 regularly: over a connection whose reading is held back, a failed write is the only sign that its client is gone.
 """
@@ -99,10 +99,10 @@ class SpdyStream:
 class SpdySession:
     """One connection. `run` is its task; `accept` hands out the streams that the client opens."""
 
-    def __init__(self, carrier: ByteStream) -> None:
+    def __init__(self, transport: ByteStream) -> None:
         self.spdy = Spdy()
         self.gone = False  # nothing can be sent or received any more
-        self._carrier = carrier
+        self._transport = transport
         self._streams: dict[int, SpdyStream] = {}
         self._new: asyncio.Queue[SpdyStream | None] = asyncio.Queue()
         self._room = asyncio.Event()
@@ -117,7 +117,7 @@ class SpdySession:
         """Read until the client is gone or breaks the protocol."""
         pinging = asyncio.create_task(self._ping())
         try:
-            while not self.gone and (data := await self._carrier.read()):
+            while not self.gone and (data := await self._transport.read()):
                 self._take(data)
                 await self.flush()
                 while self._unread() > BUFFERED and not self.gone:
@@ -142,7 +142,7 @@ class SpdySession:
         await asyncio.wait({reader}, timeout=LINGER_S)
         reader.cancel()
         await asyncio.gather(reader, return_exceptions=True)
-        await self._carrier.close()
+        await self._transport.close()
 
     # --- what streams ask ---
 
@@ -153,7 +153,7 @@ class SpdySession:
             if not data or self.gone:
                 return
             try:
-                await self._carrier.write(data)
+                await self._transport.write(data)
             except ConnectionError:
                 self._lost()
 

@@ -28,17 +28,17 @@ Document = dict[str, Any]
 
 def _taken(document: Document, old: Document, _now: str) -> Document:
     """The stored pod with the list that was sent."""
-    wished = document.get("spec", {}).get("ephemeralContainers", [])
-    if wished != old["spec"].get("ephemeralContainers", []):
-        old["spec"]["ephemeralContainers"] = wished
+    requested = document.get("spec", {}).get("ephemeralContainers", [])
+    if requested != old["spec"].get("ephemeralContainers", []):
+        old["spec"]["ephemeralContainers"] = requested
         old["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
     return old
 
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     spec = new["spec"]
-    wished, given = spec.get("ephemeralContainers", []), old["spec"].get("ephemeralContainers", [])
-    kept = {container.get("name"): container for container in wished}
+    requested, given = spec.get("ephemeralContainers", []), old["spec"].get("ephemeralContainers", [])
+    kept = {container.get("name"): container for container in requested}
     for container in given:
         name = container["name"]
         if name not in kept:

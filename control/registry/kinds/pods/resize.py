@@ -23,18 +23,18 @@ Document = dict[str, Any]
 
 def _taken(document: Document, old: Document, _now: str) -> Document:
     """The stored pod with the spec that was sent: what may not change of it is refused, not passed over."""
-    wished = copy({"spec": document.get("spec", {})})["spec"]
+    requested = copy({"spec": document.get("spec", {})})["spec"]
     for name in ("nodeName", "priority", "preemptionPolicy", "serviceAccountName", "serviceAccount"):
         if name in old["spec"]:
-            wished.setdefault(name, old["spec"][name])
-    if wished != old["spec"]:
-        old["spec"] = wished
+            requested.setdefault(name, old["spec"][name])
+    if requested != old["spec"]:
+        old["spec"] = requested
         old["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
     return old
 
 
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
-    wished, given = new["spec"], old["spec"]
+    requested, given = new["spec"], old["spec"]
     if old.get("status", {}).get("phase") in FINISHED:
         errors.forbidden("", "a pod that has finished can't be resized")
         return
@@ -45,14 +45,14 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
         errors.forbidden("", "windows pods cannot be resized")
         return
     before = len(errors.causes)
-    same = copy({"spec": wished})["spec"]
+    same = copy({"spec": requested})["spec"]
     for kind in LISTS:
-        if [one.get("name") for one in wished.get(kind, ())] != [one.get("name") for one in given.get(kind, ())]:
+        if [one.get("name") for one in requested.get(kind, ())] != [one.get("name") for one in given.get(kind, ())]:
             errors.forbidden(
                 f"spec.{kind}", "containers may not be added, removed, renamed or put in another order by a resize"
             )
             return
-        for index, (ours, theirs) in enumerate(zip(wished.get(kind, ()), given.get(kind, ()), strict=True)):
+        for index, (ours, theirs) in enumerate(zip(requested.get(kind, ()), given.get(kind, ()), strict=True)):
             where = f"{at(f'spec.{kind}', index)}.resources"
             if kind == "initContainers" and theirs.get("restartPolicy") != "Always" and ours != theirs:
                 errors.forbidden(at(f"spec.{kind}", index), "only sidecars among init containers can be resized")
@@ -65,15 +65,17 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     if same != given:
         changed = sorted(name for name in {*same, *given} if same.get(name) != given.get(name))
         errors.forbidden("spec", f"only cpu and memory resources are mutable by a resize, not {', '.join(changed)}")
-    elif qos_class(wished) != qos_class(given):
+    elif qos_class(requested) != qos_class(given):
         errors.invalid(
-            "spec", qos_class(wished), f"Pod QOS Class may not change as a result of resizing: it is {qos_class(given)}"
+            "spec",
+            qos_class(requested),
+            f"Pod QOS Class may not change as a result of resizing: it is {qos_class(given)}",
         )
 
 
-def _validate_amounts(wished: Mapping[str, Any], given: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+def _validate_amounts(requested: Mapping[str, Any], given: Mapping[str, Any], path: str, errors: ErrorList) -> None:
     for kind in ("limits", "requests"):
-        new, old = wished.get(kind, {}), given.get(kind, {})
+        new, old = requested.get(kind, {}), given.get(kind, {})
         for name in sorted({*new, *old}):
             if new.get(name) == old.get(name):
                 continue

@@ -199,29 +199,29 @@ def _validate_dns(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None
 
 def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
     """Check that only what may change of a pod did: images, the deadline (down), tolerations (more), gates (fewer)."""
-    wished, given = new["spec"], old["spec"]
-    _validate_deadline(wished, given, errors)
-    _validate_added_tolerations(wished, given, errors)
+    requested, given = new["spec"], old["spec"]
+    _validate_deadline(requested, given, errors)
+    _validate_added_tolerations(requested, given, errors)
     before = {gate.get("name") for gate in given.get("schedulingGates", ())}
-    for index, gate in enumerate(wished.get("schedulingGates", ())):
+    for index, gate in enumerate(requested.get("schedulingGates", ())):
         if gate.get("name") not in before:
             errors.forbidden(
                 f"{at('spec.schedulingGates', index)}.name",
                 f"only deletion is allowed, but found new scheduling gate '{gate.get('name')}'",
             )
     for kind in ("containers", "initContainers"):
-        if len(wished.get(kind, ())) != len(given.get(kind, ())):
+        if len(requested.get(kind, ())) != len(given.get(kind, ())):
             errors.forbidden(f"spec.{kind}", "pod updates may not add or remove containers")
             return
-    same = copy({"spec": wished})["spec"]
+    same = copy({"spec": requested})["spec"]
     for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
         _carry(same, given, name)
     if given.get("schedulingGates"):  # not placed yet: it may still be kept to fewer nodes (KEP-3838)
-        if given.get("nodeSelector", {}).items() <= wished.get("nodeSelector", {}).items():
+        if given.get("nodeSelector", {}).items() <= requested.get("nodeSelector", {}).items():
             _carry(same, given, "nodeSelector")
         if not given.get("affinity", {}).get("nodeAffinity"):
             _carry_node_affinity(same, given)
-    if given.get("terminationGracePeriodSeconds", 0) < 0 and wished.get("terminationGracePeriodSeconds") == 1:
+    if given.get("terminationGracePeriodSeconds", 0) < 0 and requested.get("terminationGracePeriodSeconds") == 1:
         _carry(same, given, "terminationGracePeriodSeconds")
     for kind in ("containers", "initContainers"):
         for ours, theirs in zip(same.get(kind, ()), given.get(kind, ()), strict=True):

@@ -203,7 +203,7 @@ async def test_a_node_is_not_told_who_manages_the_fields_of_a_pod(plane: Plane) 
     await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
     stored = await plane.client.get("v1/Pod", "web", "default")
     assert {entry["manager"] for entry in stored["metadata"].pop("managedFields")} == {"test", "kubelet"}
-    assert msgspec.json.decode(plane.feeds.get("Pod", "default/web").told) == stored
+    assert msgspec.json.decode(plane.feeds.get("Pod", "default/web").for_nodes) == stored
 
 
 async def test_a_status_keeps_labels_and_the_conditions_of_others(plane: Plane) -> None:

@@ -129,8 +129,8 @@ def test_a_pod_that_matters_to_no_policy_is_told_to_nobody() -> None:
     assert world.pending == [("node-1", ("PodPeer", "a/db"))]
     document = world.scope.peer("a/db")
     assert document is not None
-    assert msgspec.json.decode(document.told)["address"] == "10.244.2.6"
-    assert msgspec.json.decode(document.told)["metadata"]["labels"] == {"app": "db"}
+    assert msgspec.json.decode(document.for_nodes)["address"] == "10.244.2.6"
+    assert msgspec.json.decode(document.for_nodes)["metadata"]["labels"] == {"app": "db"}
 
 
 @pytest.mark.parametrize("to", [[], [{"ipBlock": {"cidr": "10.0.0.0/8"}}]])

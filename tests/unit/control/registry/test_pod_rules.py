@@ -109,15 +109,15 @@ def test_a_resize_changes_amounts_and_nothing_else(
 ) -> None:
     pod["spec"]["containers"][0]["resources"] = copy.deepcopy(AMOUNTS)
     stored = client.create(pod)
-    wished = copy.deepcopy(stored)
-    put(wished, place, value)
+    requested = copy.deepcopy(stored)
+    put(requested, place, value)
     if fault is None:
-        warnings = prepare_update(client.resource(stored), wished, stored, client.context, subresource="resize")
-        assert wished["metadata"]["generation"] == 2
+        warnings = prepare_update(client.resource(stored), requested, stored, client.context, subresource="resize")
+        assert requested["metadata"]["generation"] == 2
         assert warnings == []
         return
     with pytest.raises(ApiError) as refused:
-        prepare_update(client.resource(stored), wished, stored, client.context, subresource="resize")
+        prepare_update(client.resource(stored), requested, stored, client.context, subresource="resize")
     assert fault in causes(refused.value)
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from node.envoy import routes
 from node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2, tls_pb2
-from node.envoy.configuration import Configuration, Told
+from node.envoy.configuration import Configuration, Inputs
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from node.envoy.secrets import self_signed
 from steersman.types import EndpointSlice, ObjectMeta, Secret, Service
@@ -31,11 +31,11 @@ def configuration() -> Configuration:
     return Configuration(OWN, Path("/envoy"), lambda _what, _why: None)
 
 
-def told(*, service=service(), slices=(), secrets=None, hosts=("a", "b")) -> Told:  # noqa: B008
+def told(*, service=service(), slices=(), secrets=None, hosts=("a", "b")) -> Inputs:  # noqa: B008
     """HTTPS on one port, with a certificate, for some hosts of one Service."""
     chain = Chain(name="a", server_names=("a",), tls=True, certificates=("default/cert",), table="t")
     backend = Backend(service="default/web", port="http")
-    return Told(
+    return Inputs(
         ports=ProxyPorts(ports=(Port(number=443, chains=(chain,)),), hosts=tuple(f"t/{name}" for name in hosts)),
         hosts={
             f"t/{name}": ProxyHost(

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from node.envoy.api import discovery_pb2 as pb
 from node.envoy.api import endpoint_pb2
-from node.envoy.discovery import TABLES_MAX, Conversation
+from node.envoy.discovery import TABLES_MAX, DeltaStream
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS, Resource, packed
 
 BODY = packed(endpoint_pb2.ClusterLoadAssignment())
@@ -20,30 +20,30 @@ FOLLOWING = {CLUSTERS: ENDPOINTS, LISTENERS: ROUTES}
 class Envoy:
     """Answers as Envoy does: it asks for the endpoints of the clusters that it is told, and the routes of listeners."""
 
-    def __init__(self, conversation: Conversation, held: dict[str, str] | None = None) -> None:
-        self.conversation = conversation
+    def __init__(self, stream: DeltaStream, held: dict[str, str] | None = None) -> None:
+        self.stream = stream
         for kind in (CLUSTERS, LISTENERS):
-            conversation.hear(pb.DeltaDiscoveryRequest(type_url=kind, initial_resource_versions=held or {}))
+            stream.receive(pb.DeltaDiscoveryRequest(type_url=kind, initial_resource_versions=held or {}))
         if held:
             for kind in (ENDPOINTS, ROUTES):
                 names = list(held)
                 request = pb.DeltaDiscoveryRequest(
                     type_url=kind, resource_names_subscribe=names, initial_resource_versions=held
                 )
-                conversation.hear(request)
+                stream.receive(request)
 
     def listen(self, refuse: str = "") -> list[tuple[str, list[str], list[str]]]:
         """Everything that it is told, answered."""
         told = []
-        while (response := self.conversation.say()) is not None:
+        while (response := self.stream.next_response()) is not None:
             names = [one.name for one in response.resources]
             told.append((response.type_url.rpartition(".")[2], names, list(response.removed_resources)))
             answer = pb.DeltaDiscoveryRequest(type_url=response.type_url, response_nonce=response.nonce)
             if refuse in names:
                 answer.error_detail.message = "no"
-            self.conversation.hear(answer)
+            self.stream.receive(answer)
             if following := FOLLOWING.get(response.type_url):
-                self.conversation.hear(
+                self.stream.receive(
                     pb.DeltaDiscoveryRequest(
                         type_url=following,
                         resource_names_subscribe=names,
@@ -54,64 +54,64 @@ class Envoy:
 
 
 def test_routes_come_when_their_clusters_have_endpoints():
-    told = Envoy(Conversation(snapshot(a="1"))).listen()
+    told = Envoy(DeltaStream(snapshot(a="1"))).listen()
     assert [kind for kind, _, _ in told] == ["Cluster", "ClusterLoadAssignment", "Listener", "RouteConfiguration"]
 
 
 def test_routes_wait_for_endpoints_that_envoy_has_not_asked_for():
-    conversation = Conversation(snapshot(a="1"))
+    stream = DeltaStream(snapshot(a="1"))
     for kind in (CLUSTERS, LISTENERS):
-        conversation.hear(pb.DeltaDiscoveryRequest(type_url=kind))
-    response = conversation.say()
-    conversation.hear(pb.DeltaDiscoveryRequest(type_url=CLUSTERS, response_nonce=response.nonce))
-    assert conversation.say() is None
-    assert conversation.waits
-    assert conversation.say(patient=False).type_url == LISTENERS
+        stream.receive(pb.DeltaDiscoveryRequest(type_url=kind))
+    response = stream.next_response()
+    stream.receive(pb.DeltaDiscoveryRequest(type_url=CLUSTERS, response_nonce=response.nonce))
+    assert stream.next_response() is None
+    assert stream.waits
+    assert stream.next_response(patient=False).type_url == LISTENERS
 
 
 def test_what_differs_is_told_and_clusters_go_last():
-    envoy = Envoy(Conversation(snapshot(a="1", b="1")))
+    envoy = Envoy(DeltaStream(snapshot(a="1", b="1")))
     envoy.listen()
-    envoy.conversation.snapshot = snapshot(b="1", c="1")
+    envoy.stream.snapshot = snapshot(b="1", c="1")
     told = envoy.listen()
     assert told[0] == ("Cluster", ["c"], [])
     assert told[-1] == ("Cluster", [], ["a"])
-    assert not envoy.conversation.waits
+    assert not envoy.stream.waits
 
 
 def test_large_tables_go_one_by_one_and_in_turn():
     body = packed(endpoint_pb2.ClusterLoadAssignment(cluster_name="x" * TABLES_MAX))
-    conversation = Conversation({})
-    conversation.hear(pb.DeltaDiscoveryRequest(type_url=ROUTES, resource_names_subscribe=["b", "a"]))
+    stream = DeltaStream({})
+    stream.receive(pb.DeltaDiscoveryRequest(type_url=ROUTES, resource_names_subscribe=["b", "a"]))
     told = []
     for version in "1234":  # both change again before Envoy has answered
-        conversation.snapshot = {ROUTES: dict.fromkeys("ba", Resource(version, body))}
-        response = conversation.say()
+        stream.snapshot = {ROUTES: dict.fromkeys("ba", Resource(version, body))}
+        response = stream.next_response()
         told.append([one.name for one in response.resources])
-        conversation.hear(pb.DeltaDiscoveryRequest(type_url=ROUTES, response_nonce=response.nonce))
+        stream.receive(pb.DeltaDiscoveryRequest(type_url=ROUTES, response_nonce=response.nonce))
     assert told == [["a"], ["b"], ["a"], ["b"]]
 
 
 def test_an_envoy_that_has_everything_is_told_nothing():
-    assert Envoy(Conversation(snapshot(a="1")), {"a": "1"}).listen() == []
+    assert Envoy(DeltaStream(snapshot(a="1")), {"a": "1"}).listen() == []
 
 
 def test_what_was_refused_is_not_offered_again_until_it_changes():
     answers = []
-    envoy = Envoy(Conversation(snapshot(a="1"), lambda kind, sent, reason: answers.append((kind, sent, reason))))
+    envoy = Envoy(DeltaStream(snapshot(a="1"), lambda kind, sent, reason: answers.append((kind, sent, reason))))
     envoy.listen(refuse="a")
     assert (LISTENERS, {"a": "1"}, "no") in answers
     assert envoy.listen() == []
-    envoy.conversation.offer_again(LISTENERS, ["a"])
+    envoy.stream.offer_again(LISTENERS, ["a"])
     assert envoy.listen()[0] == ("Listener", ["a"], [])
-    envoy.conversation.snapshot = snapshot(a="2")
+    envoy.stream.snapshot = snapshot(a="2")
     assert envoy.listen()
 
 
 def test_who_waits_for_a_certificate_is_not_told_that_there_is_none():
-    conversation = Conversation({})
-    conversation.hear(pb.DeltaDiscoveryRequest(type_url=SECRETS, resource_names_subscribe=["10.0.0.1"]))
-    assert conversation.say() is None
-    conversation.snapshot = {SECRETS: {"10.0.0.1": Resource("1", BODY)}}
-    response = conversation.say()
+    stream = DeltaStream({})
+    stream.receive(pb.DeltaDiscoveryRequest(type_url=SECRETS, resource_names_subscribe=["10.0.0.1"]))
+    assert stream.next_response() is None
+    stream.snapshot = {SECRETS: {"10.0.0.1": Resource("1", BODY)}}
+    response = stream.next_response()
     assert [one.name for one in response.resources] == ["10.0.0.1"]

@@ -8,7 +8,7 @@ from node.assignments import Assignments
 from node.events import EventRecorder
 from node.metrics.claims import ClaimUsage
 from node.persistentvolumes import PersistentVolume, PersistentVolumeClaim
-from node.volumes.plugin import Fullness
+from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.localvolumes import PROVISIONED_BY, PROVISIONER
@@ -23,10 +23,10 @@ class Tree:
         self._clock = clock
         self.walks = 0
 
-    def measure(self, _pod: Pod, _volume: Any) -> Fullness:
+    def measure(self, _pod: Pod, _volume: Any) -> VolumeUsage:
         self.walks += 1
         self._clock.advance(2.0)
-        return Fullness(1 << 20, 3 << 20, 0, 100, 60, 40, enforced=False)
+        return VolumeUsage(1 << 20, 3 << 20, 0, 100, 60, 40, enforced=False)
 
 
 async def test_a_volume_that_takes_long_to_measure_is_measured_seldom(pod: Any) -> None:

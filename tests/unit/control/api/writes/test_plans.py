@@ -375,8 +375,8 @@ async def test_a_pods_tolerations_are_replaced_and_those_that_every_pod_has_come
     )
     own = {"key": "k", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 9}
     seconds = {}
-    for wished in ([own], [{**own, "tolerationSeconds": 5}]):
-        made = await api.client.patch("pods", "t", {"spec": {"tolerations": wished}}, "default", format="merge")
+    for requested in ([own], [{**own, "tolerationSeconds": 5}]):
+        made = await api.client.patch("pods", "t", {"spec": {"tolerations": requested}}, "default", format="merge")
         seconds = {one["key"]: one["tolerationSeconds"] for one in made["spec"]["tolerations"]}
     assert seconds.keys() == {"k", "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"}
     assert seconds["k"] == 5

@@ -194,7 +194,7 @@ def test_a_stream_is_opened_once_only() -> None:
 
 
 class Wire:
-    """A carrier in memory."""
+    """A transport in memory."""
 
     def __init__(self) -> None:
         self.incoming: asyncio.Queue[bytes] = asyncio.Queue()

@@ -4,7 +4,7 @@ import asyncio
 
 import uvloop
 
-from control.gateway.soonest import Soonest
+from control.gateway.earliest_timer import EarliestTimer
 
 
 def test_the_soonest_time_counts_also_when_that_is_now() -> None:
@@ -12,7 +12,7 @@ def test_the_soonest_time_counts_also_when_that_is_now() -> None:
 
     async def ask() -> None:
         loop = asyncio.get_running_loop()
-        soonest = Soonest(lambda: calls.append(loop.time()))
+        soonest = EarliestTimer(lambda: calls.append(loop.time()))
         began = loop.time()
         soonest.at(began + 3600)
         soonest.at(began)

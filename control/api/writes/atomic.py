@@ -9,7 +9,7 @@ from control.store.interface import Committed, Put
 from steersman.v1 import objects_pb2 as pb
 
 
-class Together(Write):
+class AtomicWrites(Write):
     """Several writes of different objects as one, whose answer is the first one's."""
 
     def __init__(self, writes: Sequence[Write]) -> None:

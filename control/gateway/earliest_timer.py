@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 
-class Soonest:
+class EarliestTimer:
     """`at` has `call` called once, at the earliest time that was asked for since the last call or `cancel`."""
 
     def __init__(self, call: Callable[[], None]) -> None:
