@@ -1,7 +1,8 @@
 """From load to more pods: with Kubernetes' intervals and with short ones, beside the same pod asked for by hand.
 
-A pod begins to burn twice the CPU that it requests, where half is wanted. What passes until a second one is Ready is at most an agent's
-interval, the autoscaler's period and the pod's start. Rounds begin at any moment of the intervals: the slowest counts.
+A pod begins to burn twice the CPU that it requests, where half is wanted. What passes until a second one is Ready is at
+most an agent's interval, the autoscaler's period and the pod's start. Rounds begin at any moment of the intervals: the
+slowest counts.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """The node that announces a load balancer's address loses its power under load: how many requests fail, and for how long.
 
-Clients are on the nodes' network and begin a connection for each request. With `externalTrafficPolicy: Local` only the address has to move; otherwise clients are
-also sent to pods that died with the node, until it counts as lost.
+Clients are on the nodes' network and begin a connection for each request. With `externalTrafficPolicy: Local` only the
+address has to move; otherwise clients are also sent to pods that died with the node, until it counts as lost.
 
-    python -m bench.balancers ADDRESS SECONDS    asks, and tells when each request began, how long it took and whether it was answered
+    python -m bench.balancers ADDRESS SECONDS    asks; prints each request's start, duration and outcome
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Hollow nodes: agents' sessions without containers, many in one process, as Kubernetes' kubemark has them.
 
-Each keeps its session with the real agent's own code (`node.session`), says of every pod bound to it that it runs and is ready, and
-ends what it is told to delete. What it is for is what the control plane makes of so many: how long heartbeats wait, and which sessions
-are lost.
+Each keeps its session with the real agent's own code (`node.session`), says of every pod bound to it that it runs and
+is ready, and ends what it is told to delete. What it is for is what the control plane makes of so many: how long
+heartbeats wait, and which sessions are lost.
 """
 
 from __future__ import annotations

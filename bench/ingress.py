@@ -1,7 +1,9 @@
-"""Ingress: the proxy as the agent configures it beside an Envoy with a static configuration written by hand, and how soon a change arrives.
+"""Ingress: the proxy as the agent configures it beside an Envoy with a static configuration written by hand, and how
+soon a change arrives.
 
-Both proxies send requests to the same third Envoy, which answers by itself. What is compared is how many requests each answers for a second of its
-own processor time: on two cores that client, proxy and backend share, requests a second tell more of the others.
+Both proxies send requests to the same third Envoy, which answers by itself. What is compared is how many requests each
+answers for a second of its own processor time: on two cores that client, proxy and backend share, requests a second
+tell more of the others.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Many nodes, much work, and one bystander: whether heartbeats wait, sessions are lost, or a stranger's pod is restarted.
 
-One member looks after `HOLLOW` hollow nodes (`bench.hollow`) and a real one, on which a pod runs that has nothing to do with the load. A
-Deployment is scaled up on the hollow nodes; then the only member is killed and comes back, and all agents come to it at once.
+One member looks after `HOLLOW` hollow nodes (`bench.hollow`) and a real one, on which a pod runs that has nothing to do
+with the load. A Deployment is scaled up on the hollow nodes; then the only member is killed and comes back, and all
+agents come to it at once.
 
 Then `MANY` hollow nodes come at once to three members, whose leader must stay the leader.
 """

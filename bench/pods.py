@@ -102,7 +102,10 @@ def _floor_start(topology: Topology, count: int) -> float:
 
 
 def _floor_delete(topology: Topology, count: int) -> float:
-    one = "ctr -n floor task kill -s KILL $0 && until ctr -n floor task rm $0 2>/dev/null; do :; done; ctr -n floor container rm $0"
+    one = (
+        "ctr -n floor task kill -s KILL $0 && until ctr -n floor task rm $0 2>/dev/null; do :; done; "
+        "ctr -n floor container rm $0"
+    )
     return timed(lambda: on_host(topology, "node-1", f"seq {count} | sed s/^/f/ | xargs -P 2 -n 1 sh -c '{one}'"))
 
 

@@ -1,4 +1,6 @@
-"""Reads as the store grows, and writes as watchers grow: the CPU of one member, beside that of a server that only sends as much."""
+"""Reads as the store grows, and writes as watchers grow: the CPU of one member, beside that of a server that only sends
+as much.
+"""
 
 from __future__ import annotations
 

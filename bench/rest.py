@@ -1,8 +1,10 @@
-"""Kubernetes' REST protocol on loopback: one member, TLS with client certificates, fsync on; beside it the floor, a bare aiohttp server.
+"""Kubernetes' REST protocol on loopback: one member, TLS with client certificates, fsync on; beside it the floor, a
+bare aiohttp server.
 
-The floor decodes nothing, checks nothing and keeps documents in a dict, so its figures are those of the HTTP server, TLS and this client
-alone. The client is as thin as Python allows, because it shares two cores with what it measures. Single figures vary by a factor of
-two on a shared machine: each is the median of `ROUNDS`, floor and member in turn, and a spin of both cores stands beside them as a gauge.
+The floor decodes nothing, checks nothing and keeps documents in a dict, so its figures are those of the HTTP server,
+TLS and this client alone. The client is as thin as Python allows, because it shares two cores with what it measures.
+Single figures vary by a factor of two on a shared machine: each is the median of `ROUNDS`, floor and member in turn,
+and a spin of both cores stands beside them as a gauge.
 """
 
 from __future__ import annotations

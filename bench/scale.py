@@ -1,7 +1,8 @@
 """A cluster at several sizes, up to Kubernetes' own limit, and how each figure grows from one size to the next.
 
-Nodes are hollow (`bench.hollow`) but for one, with a bystander's pod. CPU and memory are the leader's. With three members the leader's power
-is cut in the end. `STEERSMAN_SCALE=1x100x1000,3x1000x10000` measures other sizes: members, nodes, pods.
+Nodes are hollow (`bench.hollow`) but for one, with a bystander's pod. CPU and memory are the leader's. With three
+members the leader's power is cut in the end. `STEERSMAN_SCALE=1x100x1000,3x1000x10000` measures other sizes: members,
+nodes, pods.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""A volume of the class `local` beside a directory of the disk that it is on: writing a large file, and committing small records."""
+"""A volume of the class `local` beside a directory of the disk that it is on: writing a large file, and committing
+small records.
+"""
 
 from __future__ import annotations
 

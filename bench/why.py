@@ -1,7 +1,8 @@
 """What explanations cost a write: creations, after every few thousand of which somebody asks why, what changed or what it led to.
 
-In process, on a store in memory, and by the processor's time. Nothing is kept for these answers when a write is made, so what they cost is the
-time of the questions, with what those have to read of the writes before them. That is measured by itself: two runs of writes differ by more.
+In process, on a store in memory, and by the processor's time. Nothing is kept for these answers when a write is made,
+so what they cost is the time of the questions, with what those have to read of the writes before them. That is measured
+by itself: two runs of writes differ by more.
 """
 
 from __future__ import annotations

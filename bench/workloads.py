@@ -1,4 +1,5 @@
-"""StatefulSets with claims beside the same pods of a Deployment without, a DaemonSet over many nodes, and Deployments of few and many pods.
+"""StatefulSets with claims beside the same pods of a Deployment without, a DaemonSet over many nodes, and Deployments
+of few and many pods.
 
 The nodes of the latter two are objects alone: what is measured is the control plane's CPU.
 """

@@ -44,7 +44,8 @@ M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8
 # How many new containers make a round of the cycle collector. With Python's 700 it took a tenth of a batch's time:
 # nearly nothing here lives in cycles. A round over so many takes under a ms.
 GC_THRESHOLD = (10_000, 20, 10)
-# How long the event loop waits, after each system call, for a thread that computes (a snapshot, a long table). Python's 5 ms add up to an election.
+# How long the event loop waits, after each system call, for a thread that computes (a snapshot, a long table). Python's
+# 5 ms add up to an election.
 SWITCH_S = 0.001
 MALLOC = ((M_ARENA_MAX, 2), (M_TRIM_THRESHOLD, 64 << 20), (M_MMAP_THRESHOLD, 32 << 20))
 

@@ -1,7 +1,7 @@
 """Work in slices: heartbeats, consensus and health share the event loop with everything else, and never wait for long work.
 
-Whoever has much to do gives the loop back after a slice, and waits until it is called up again: one such task in each turn of the loop, however
-many there are. So a turn takes a slice and what short work there is.
+Whoever has much to do gives the loop back after a slice, and waits until it is called up again: one such task in each
+turn of the loop, however many there are. So a turn takes a slice and what short work there is.
 """
 
 from __future__ import annotations

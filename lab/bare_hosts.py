@@ -24,7 +24,8 @@ from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, Host, LabError, Topolo
 LAYERS = Path("/var/cache/steersman/bare")
 DPKG_LOCK = Path("/var/lib/dpkg/lock-frontend")  # apt's and dpkg's own
 PACKAGES = (
-    "ca-certificates", "catatonit", "chrony", "conntrack", "containerd", "crun", "curl", "dbus", "iproute2", "kmod", "libfaketime", "libnftables1", "nftables",
+    "ca-certificates", "catatonit", "chrony", "conntrack", "containerd", "crun", "curl", "dbus",
+    "iproute2", "kmod", "libfaketime", "libnftables1", "nftables",
     "openssh-server", "prometheus", "python3-apt", "runc", "systemd-sysv",
 )  # fmt: skip
 OWN = {  # folders that each host has for itself, beside what it writes elsewhere: some programs want a real file system
@@ -45,7 +46,8 @@ chmod +x "$1/root/usr/sbin/policy-rc.d"
 rm -f "$1/root/var/lib/man-db/auto-update" # indexing manual pages would take longer than all the rest
 layer=$1; shift
 chroot "$layer/root" dpkg --configure -a # what an installation that was killed on this machine left to be done
-install() { chroot "$layer/root" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends -o Dpkg::Options::=--force-unsafe-io "$@"; }
+install() { chroot "$layer/root" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+  -o Dpkg::Options::=--force-unsafe-io "$@"; }
 install "$@" || { chroot "$layer/root" apt-get update -qq; install "$@"; }
 rm "$layer/root/usr/sbin/policy-rc.d"
 """

@@ -1,4 +1,5 @@
-"""What goes wrong on a lab's hosts on purpose. Each fault lasts as long as its `with`, which undoes it whatever happens meanwhile.
+"""What goes wrong on a lab's hosts on purpose. Each fault lasts as long as its `with`, which undoes it whatever happens
+meanwhile.
 
 For `steer drill`, and for tests that ask what applications notice of a fault.
 """

@@ -57,7 +57,9 @@ def check(topology: Topology) -> None:
 
 
 def stands_alone(program: Path) -> bool:
-    """Whether a program is there and needs no libraries: Debian's `busybox` is at the same place as `busybox-static`, and does."""
+    """Whether a program is there and needs no libraries: Debian's `busybox` is at the same place as `busybox-static`,
+    and does.
+    """
     try:
         with program.open("rb") as file:
             header = file.read(64)

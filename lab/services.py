@@ -1,9 +1,10 @@
 """Brings a lab's Services to this machine: load balancers' addresses and node ports, on loopback addresses of the lab's own.
 
-The control plane gives Services of type LoadBalancer addresses of 127/8 (`Topology.balancer_addresses`), and this process is the load
-balancer behind them: it listens there in the machine's own network namespace, and sends each connection to a ready endpoint from
-inside the lab's switch, which it gives ways to the pods. Node ports are served likewise, and so are Ingresses, by the nodes' proxies,
-all on the lab's first address. Pods see the switch's address as their client's.
+The control plane gives Services of type LoadBalancer addresses of 127/8 (`Topology.balancer_addresses`), and this
+process is the load balancer behind them: it listens there in the machine's own network namespace, and sends each
+connection to a ready endpoint from inside the lab's switch, which it gives ways to the pods. Node ports are served
+likewise, and so are Ingresses, by the nodes' proxies, all on the lab's first address. Pods see the switch's address as
+their client's.
 
 It follows Services as any client does. While the control plane is away it goes on with what it knows. Whoever else has a port on
 this machine keeps it; the Service gets an event that says so, and the port is tried again.

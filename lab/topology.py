@@ -16,8 +16,8 @@ while there are others.
 No namespace has a route to the outside, and the machine's own namespace has none to the lab: the balancer listens on
 127.0.0.1 and dials from inside the switch.
 
-What Services publish is reached on this machine at loopback addresses of the lab's own, 127.1.0.x for a lab whose gRPC port is the
-usual one: node ports at 127.1.0.1, load balancers above it.
+What Services publish is reached on this machine at loopback addresses of the lab's own, 127.1.0.x for a lab whose gRPC
+port is the usual one: node ports at 127.1.0.1, load balancers above it.
 """
 
 from __future__ import annotations

@@ -10,8 +10,9 @@ The kernel walks its whole table for every question, some 10 ms for 262,144 buck
 endpoints of a protocol are one question; the kernel picks the entries of the protocol (for TCP the translated, unanswered
 ones), and only what matches is deleted, each by its own key.
 
-Connections that a NetworkPolicy forbids since they began are ended (`end`). Those of TCP get a mark, by which the table refuses both
-ends' next packets with a reset; their entries must stay, or the answers would begin connections of their own. Others are deleted.
+Connections that a NetworkPolicy forbids since they began are ended (`end`). Those of TCP get a mark, by which the table
+refuses both ends' next packets with a reset; their entries must stay, or the answers would begin connections of their
+own. Others are deleted.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """The cluster's DNS server on one host: UDP and TCP on the cluster's DNS address, answers out of a `Zone`.
 
 It runs in a process of its own (`dns_process`), and answers a question that it has answered before, about a zone that has not
-changed since, by copying bytes. Names outside the zone go to the configured resolvers; without any they are refused, which says at
-once that nobody here knows, where silence would cost the client its timeout. An ExternalName outside the zone is asked for
-there as well.
+changed since, by copying bytes. Names outside the zone go to the configured resolvers; without any they are refused,
+which says at once that nobody here knows, where silence would cost the client its timeout. An ExternalName outside the
+zone is asked for there as well.
 
 Failure: nothing that a client sends raises. What cannot be read at all is dropped (there is nobody to answer), what can
 be read in part gets FORMERR, and an error of ours SERVFAIL.

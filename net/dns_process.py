@@ -6,7 +6,7 @@ finds it at its control socket and tells it all names anew. It ends when an agen
 - the control socket's file is gone, or another process': the host has left the cluster
 - an agent runs that answers names itself, as those of version 0.1 do: it emptied the file that agents lock
 
-    python steersman_servers.py steer-dns SETTINGS DATAGRAMS STREAMS CONTROL AGENT      all but the first are open sockets' numbers
+    python steersman_servers.py steer-dns SETTINGS DATAGRAMS STREAMS CONTROL AGENT    all but the first are open sockets' numbers
 """
 
 from __future__ import annotations

@@ -31,7 +31,9 @@ class HealthCheck:
 
 
 def check_of(service: Service | None, slices: Collection[EndpointSlice], node_name: str) -> HealthCheck | None:
-    """What a Service wants to be told of it; None: nothing. Endpoints that end take clients that come, but ask for no more of them."""
+    """What a Service wants to be told of it; None: nothing. Endpoints that end take clients that come, but ask for no
+    more of them.
+    """
     if service is None or not service.spec.health_check_node_port:
         return None
     endpoints = (endpoint for piece in slices for endpoint in piece.endpoints if endpoint.node_name == node_name)

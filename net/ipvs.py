@@ -1,11 +1,12 @@
 """The proxy mode `ipvs`: the kernel's load balancer chooses the endpoints behind the addresses that Services have in the cluster.
 
-It takes packets on their way to the host, so a route makes all of these addresses the host's (`plan`). Node ports, load balancers and external addresses stay
-with nftables, as does all else that belongs to Services. Not every kernel has it (`is_there`).
+It takes packets on their way to the host, so a route makes all of these addresses the host's (`plan`). Node ports, load
+balancers and external addresses stay with nftables, as does all else that belongs to Services. Not every kernel has it
+(`is_there`).
 
-`ipvsadm` is told what differs from what the kernel has, so connections outlive a restart of the agent. An endpoint of TCP that leaves gets
-weight 0: no new clients, but it keeps those that it has; `repair` removes it when they are gone. Virtual servers outside the
-Services' range are somebody else's.
+`ipvsadm` is told what differs from what the kernel has, so connections outlive a restart of the agent. An endpoint of
+TCP that leaves gets weight 0: no new clients, but it keeps those that it has; `repair` removes it when they are gone.
+Virtual servers outside the Services' range are somebody else's.
 """
 
 from __future__ import annotations
@@ -142,7 +143,9 @@ def parse(listing: str, service_cidr: str) -> dict[VirtualServer, Held]:
 
 
 class Ipvs:
-    """The virtual servers of all Services as they should be. `commit` and `repair` are for a thread in the host's network namespace."""
+    """The virtual servers of all Services as they should be. `commit` and `repair` are for a thread in the host's
+    network namespace.
+    """
 
     def __init__(self, service_cidr: str) -> None:
         self._service_cidr = service_cidr

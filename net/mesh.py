@@ -1,9 +1,10 @@
-"""The kernel's part in the mesh: it leads clients of its Services to this node's proxy, and what proxies send to pods to the proxy of the pods' node.
+"""The kernel's part in the mesh: it leads clients of its Services to this node's proxy, and what proxies send to pods
+to the proxy of the pods' node.
 
     client ─► Service's address ─► proxy of its node ─► pod's address, packets with `DSCP` ─► proxy of the pod's node ─► pod
 
-Anybody may write that number into packets: who answers asks for a certificate. NetworkPolicies are kept to before packets are led away, for the
-proxy is the host, which may reach all of its pods.
+Anybody may write that number into packets: who answers asks for a certificate. NetworkPolicies are kept to before
+packets are led away, for the proxy is the host, which may reach all of its pods.
 """
 
 from __future__ import annotations

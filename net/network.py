@@ -153,8 +153,8 @@ class PodNetwork:
     async def stop(self, *, leave_pods: bool = True) -> None:
         """Stop watching.
 
-        `leave_pods` keeps links, rules and the DNS server, as an agent that restarts wants; without, every link, route and rule of
-        ours goes, also those of attached pods.
+        `leave_pods` keeps links, rules and the DNS server, as an agent that restarts wants; without, every link, route
+        and rule of ours goes, also those of attached pods.
         """
         async with self._life:
             running = self._running

@@ -1,9 +1,9 @@
 """From NetworkPolicies to the rules that keep to them: pure, and by differences.
 
 A policy is a chain for each of its directions, with the connections that it allows. A pod of this node that policies select has a
-chain that tries theirs one after the other and drops what is left; the maps `ingress` and `egress` lead to it by the pod's address.
-The pods that a rule names are a set of addresses, shared by all rules that name them alike. So a pod that comes or goes, wherever
-it runs, is a few elements.
+chain that tries theirs one after the other and drops what is left; the maps `ingress` and `egress` lead to it by the
+pod's address. The pods that a rule names are a set of addresses, shared by all rules that name them alike. So a pod
+that comes or goes, wherever it runs, is a few elements.
 
     map ingress          10.244.1.5 : goto ingress-default/web-…
     chain ingress-default/web-…
@@ -12,8 +12,9 @@ it runs, is a few elements.
     chain allow-ingress-default/from-frontend-…
         ip saddr @pods-default/app=frontend-… meta l4proto 6 th dport { 80 } accept
 
-Only packets that this host passes on are looked at, after a Service's address was translated: the host reaches its own pods, and they
-reach it. Connections that are open are asked about again when what allowed them may have changed (`PolicySnapshot`).
+Only packets that this host passes on are looked at, after a Service's address was translated: the host reaches its own
+pods, and they reach it. Connections that are open are asked about again when what allowed them may have changed
+(`PolicySnapshot`).
 Source: the NetworkPolicy API; what it means stands in `steersman.networkpolicies`.
 """
 

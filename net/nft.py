@@ -15,7 +15,8 @@ and refuses what is sent to a ClusterIP that no chain serves:
     refuse        forward, host-output: TCP reset or ICMP port-unreachable
     …-policies    a pod's connections to and from others, by its address in `egress` and `ingress` (`networkpolicies.py`)
     host-input    the address of a load balancer is no way to the host's own servers
-    mesh-…        the same policies, for what the mesh leads to the host's proxy (`mesh.py`); `forward` keeps all others from pods that are `strict`
+    mesh-…        the same policies, for what the mesh leads to the host's proxy (`mesh.py`);
+                  `forward` keeps all others from pods that are `strict`
 
 A transaction is all or nothing. The kernel counts transactions in its generation number; when it has counted more than
 ours, someone else wrote, and the table is read back and compared by rule fingerprints, and rebuilt if it differs.
@@ -155,7 +156,10 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
         "postrouting": FixedChain(
             "type nat hook postrouting priority 100;",
             (
-                f"{'' if host.proxy_mode == 'ipvs' else 'ct status dnat '}ip saddr . ip daddr @hairpin snat to {bridge} fully-random",
+                (
+                    f"{'' if host.proxy_mode == 'ipvs' else 'ct status dnat '}ip saddr . "
+                    f"ip daddr @hairpin snat to {bridge} fully-random"
+                ),
                 f"ct status dnat ip saddr 127.0.0.0/8 ip daddr {cluster} snat to {bridge} fully-random",
                 f"ct status dnat meta mark & {KEEP_SOURCE_MARK:#x} == {KEEP_SOURCE_MARK:#x} accept",
                 f"ct status dnat ip saddr != {cluster} ip daddr {cluster} snat to {bridge} fully-random",

@@ -138,7 +138,9 @@ class Address:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """`gateway` "" means directly on the link; `source` is the host's own address for packets it sends. `local` addresses are the host's."""
+    """`gateway` "" means directly on the link; `source` is the host's own address for packets it sends. `local`
+    addresses are the host's.
+    """
 
     destination: str
     link: str
@@ -248,7 +250,8 @@ def desired(
         # The host's own clients reach its ports at 127.0.0.1 too; `nft` keeps others from coming to it that way.
         Sysctl(f"ipv4/conf/{BRIDGE}/route_localnet", "1", BRIDGE),
         Sysctl(f"ipv4/conf/{TUNNEL}/route_localnet", "1", TUNNEL),
-        # Connections that one side has closed may go on for an hour, idle ones for a day, as with kube-proxy: the kernel forgets half-closed ones soon.
+        # Connections that one side has closed may go on for an hour, idle ones for a day, as with kube-proxy: the
+        # kernel forgets half-closed ones soon.
         Sysctl("netfilter/nf_conntrack_tcp_timeout_close_wait", "3600", optional=True),
         Sysctl("netfilter/nf_conntrack_tcp_timeout_established", "86400", optional=True),
         Address(BRIDGE, bridge_ip),
@@ -285,7 +288,8 @@ def desired(
 def peers_to_compare(
     host: HostNetwork, pod_cidr: str, before: Mapping[str, Peer], after: Mapping[str, Peer]
 ) -> tuple[Mapping[str, Peer], Mapping[str, Peer]]:
-    """Of two states of the other nodes, those that `desired` can differ for: what a new node costs does not grow with their number.
+    """Of two states of the other nodes, those that `desired` can differ for: what a new node costs does not grow with
+    their number.
 
     Where two claim the same range or address, that is everybody, for names decide who has it.
     """
@@ -296,7 +300,9 @@ def peers_to_compare(
 
 
 def _is_contested(host: HostNetwork, pod_cidr: str, peers: Mapping[str, Peer]) -> bool:
-    """Whether two nodes may claim the same, as far as it shows at a glance: ranges of one size overlap only when they are equal."""
+    """Whether two nodes may claim the same, as far as it shows at a glance: ranges of one size overlap only when they
+    are equal.
+    """
     others = [peer for name, peer in peers.items() if name != host.node_name]
     ranges = {pod_cidr, *(peer.pod_cidr for peer in others)}
     addresses = {host.host_ip, *(peer.address for peer in others)}

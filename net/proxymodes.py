@@ -1,7 +1,8 @@
 """What a Service's rules say, in the words of each proxy mode.
 
-`Builder` decides which chains there are and where they lead; a `Syntax` writes them. nftables' rules stand in the table that all else is
-in, too. Those of iptables are in its table `nat` and do just the translation of addresses (`iptables.py`).
+`Builder` decides which chains there are and where they lead; a `Syntax` writes them. nftables' rules stand in the table
+that all else is in, too. Those of iptables are in its table `nat` and do just the translation of addresses
+(`iptables.py`).
 """
 
 from __future__ import annotations
@@ -204,7 +205,9 @@ class Builder:
         *,
         strict: bool,
     ) -> None:
-        """A port whose clients come to this node's proxy. A pod that is an endpoint itself comes to itself, which the proxy could not do in its name."""
+        """A port whose clients come to this node's proxy. A pod that is an endpoint itself comes to itself, which the
+        proxy could not do in its name.
+        """
         if not targets:
             return
         here = [target for target in targets if self._is_here(target)]

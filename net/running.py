@@ -1,4 +1,6 @@
-"""What a pod network has between start and stop: its threads and sockets, the watch for drift, and delayed work on open connections."""
+"""What a pod network has between start and stop: its threads and sockets, the watch for drift, and delayed work on open
+connections.
+"""
 
 from __future__ import annotations
 

@@ -13,8 +13,8 @@ A Service with no usable endpoint has no key, and what is sent to it is refused 
 a TCP reset or an ICMP port-unreachable rather than silence. Its external addresses, which those rules cannot know, are
 put into the set `refused`.
 
-The address of a load balancer leads to the same rules on every node, past those that keep to `loadBalancerSourceRanges`. Which node
-has the address on the network is `announcements`' business.
+The address of a load balancer leads to the same rules on every node, past those that keep to
+`loadBalancerSourceRanges`. Which node has the address on the network is `announcements`' business.
 
 With session affinity each endpoint has a chain and a set of the clients it serves; the kernel adds a client when it
 picks the endpoint and forgets it after the affinity's time.

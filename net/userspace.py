@@ -1,7 +1,8 @@
 """The proxy mode `userspace`: the agent itself passes on what is sent to Services.
 
-Every port of a Service has a listener on the bridge's address, and the table leads there instead of to the endpoints. The kernel's own
-ways are faster, keep clients' addresses and go on while the agent starts again: this one is for hosts where they are in doubt.
+Every port of a Service has a listener on the bridge's address, and the table leads there instead of to the endpoints.
+The kernel's own ways are faster, keep clients' addresses and go on while the agent starts again: this one is for hosts
+where they are in doubt.
 """
 
 from __future__ import annotations

@@ -63,8 +63,8 @@ class NetworkView:
     """The cluster's nodes, Services and EndpointSlices, by key ("name" or "namespace/name").
 
     `namespaces` (names) lets DNS tell an empty namespace from one that does not exist; left out, a namespace exists
-    when it has a Service. `policies` is what NetworkPolicies need. `mesh` has the Services that are in it and how (`steersman.mesh`), while
-    this node's proxy serves it.
+    when it has a Service. `policies` is what NetworkPolicies need. `mesh` has the Services that are in it and how
+    (`steersman.mesh`), while this node's proxy serves it.
     """
 
     nodes: Mapping[str, Node] = field(default_factory=dict)

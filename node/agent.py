@@ -3,11 +3,11 @@
 `Agent` joins the parts: the session brings assignments, `podworkers` keeps one worker for each pod, the reporter tells the
 outcome, `networking` follows Services and nodes. The order of a start matters for what a crash left behind:
 
-1. what the control plane said last is read, and the network set up by it; then the runtime is asked what runs, and the records are read: every recorded pod gets its
-   worker back, which adopts its containers. This needs no control plane, so a node that is cut off keeps its pods' containers
-   running and restarts them.
-2. the lease of the time before is looked at: pods that ask to be fenced by it, and whose time was up while the agent was away, are
-   stopped first.
+1. what the control plane said last is read, and the network set up by it; then the runtime is asked what runs, and the
+   records are read: every recorded pod gets its worker back, which adopts its containers. This needs no control plane,
+   so a node that is cut off keeps its pods' containers running and restarts them.
+2. the lease of the time before is looked at: pods that ask to be fenced by it, and whose time was up while the agent
+   was away, are stopped first.
 3. the session begins. When its first state is complete, pods that are no longer assigned are ended and whatever
    belongs to no record is cleaned up (`housekeeping`).
 

@@ -1,10 +1,10 @@
 """What the control plane told this node, and what follows from it. Pure.
 
 `Assignments` is the node's copy of the objects that the gateway sends: the pods bound to it, the ConfigMaps,
-Secrets and volume claims that those name, and all Nodes, Namespaces, Services and EndpointSlices. A session begins with the present
-state; when its last part has arrived (`synced`), whatever the agent held and was not sent is gone. Until then nothing
-is taken away, so a slow or broken first sync stops no pod. An
-agent that starts while the control plane is away goes on from what the one before it was told (`objectfiles`).
+Secrets and volume claims that those name, and all Nodes, Namespaces, Services and EndpointSlices. A session begins with
+the present state; when its last part has arrived (`synced`), whatever the agent held and was not sent is gone. Until
+then nothing is taken away, so a slow or broken first sync stops no pod. An agent that starts while the control plane is
+away goes on from what the one before it was told (`objectfiles`).
 
 `plan` compares the assigned pods with the pods that run here and answers actions with reasons.
 """
@@ -55,8 +55,8 @@ KINDS: dict[str, type[KubeObject]] = {
 
 @dataclass(slots=True)
 class Difference:
-    """What one message changed: the keys of pods, ConfigMaps, Secrets and claims, whether any volume did, or what its driver needs, whether the
-    network's view did, and what the proxy is to do.
+    """What one message changed: the keys of pods, ConfigMaps, Secrets and claims, whether any volume did, or what its
+    driver needs, whether the network's view did, and what the proxy is to do.
     """
 
     pods: set[str] = field(default_factory=set)
@@ -192,7 +192,9 @@ class Assignments:
             self.keep(kind, key, None)
 
     def naming(self, difference: Difference) -> list[Pod]:
-        """The pods that name a changed ConfigMap, Secret or claim; when a volume or a Secret of one changed, all that have volumes of that kind."""
+        """The pods that name a changed ConfigMap, Secret or claim; when a volume or a Secret of one changed, all that
+        have volumes of that kind.
+        """
         if not (difference.config_maps or difference.secrets or difference.claims or difference.volumes):
             return []
         return [

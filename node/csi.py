@@ -1,6 +1,8 @@
-"""Drivers of volumes (CSI) on this node, joined to the agent: who is registered, what is in use, what the control plane is told of it.
+"""Drivers of volumes (CSI) on this node, joined to the agent: who is registered, what is in use, what the control plane
+is told of it.
 
-A volume that the control plane attaches is used only when the node's status has named it as in use: from then on nobody detaches it.
+A volume that the control plane attaches is used only when the node's status has named it as in use: from then on nobody
+detaches it.
 """
 
 from __future__ import annotations
@@ -88,7 +90,9 @@ class CSI:
         await self._registration.run()
 
     async def recount(self) -> None:
-        """Ask drivers that want it (nodeAllocatableUpdatePeriodSeconds) how many volumes they can attach by now, until cancelled."""
+        """Ask drivers that want it (nodeAllocatableUpdatePeriodSeconds) how many volumes they can attach by now, until
+        cancelled.
+        """
         waited: Counter[str] = Counter()
         while True:
             await self._sleep(RECOUNT_S)
@@ -183,7 +187,9 @@ class CSI:
 
 
 def prepare(kubelet: Path) -> None:
-    """Make the folders that drivers' pods mount, such that what is mounted in one of them appears here, and the other way round. Raises OSError."""
+    """Make the folders that drivers' pods mount, such that what is mounted in one of them appears here, and the other
+    way round. Raises OSError.
+    """
     kubelet = kubelet.resolve()
     for name in ("plugins", "plugins_registry", "pods"):
         (kubelet / name).mkdir(parents=True, exist_ok=True, mode=0o750)

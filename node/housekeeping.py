@@ -1,7 +1,7 @@
 """Removes what belongs to nobody: containers, namespaces, links and directories that no pod of this node accounts for.
 
-Such things are left by an agent that was killed between two steps, and by what could not be removed when its pod ended. What cannot be
-removed now does not keep the rest: it is tried again with the next round.
+Such things are left by an agent that was killed between two steps, and by what could not be removed when its pod ended.
+What cannot be removed now does not keep the rest: it is tried again with the next round.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """What keeps a failure where it is: loops that start again, work in threads of its own, places that are not held for ever.
 
-Everything that the agent does for one pod may fail or hang: its disk is full, a server behind one of its volumes is gone, the runtime does
-not answer about it. The other pods of the node share with it the event loop, the loops that serve them all, and the bounds on how
-much is done at once; here is how each of these is shared safely.
+Everything that the agent does for one pod may fail or hang: its disk is full, a server behind one of its volumes is
+gone, the runtime does not answer about it. The other pods of the node share with it the event loop, the loops that
+serve them all, and the bounds on how much is done at once; here is how each of these is shared safely.
 """
 
 from __future__ import annotations
@@ -74,7 +74,8 @@ async def in_thread(function: Callable[..., T], *args: Any) -> T:
 class Slots:
     """Bounds how many do something at once: `async with slots:`, at most once in each task.
 
-    Who takes longer than `longest_s` keeps at it, but holds its place no more: something hangs, and the others shall not wait for it.
+    Who takes longer than `longest_s` keeps at it, but holds its place no more: something hangs, and the others shall
+    not wait for it.
     """
 
     def __init__(self, count: int, longest_s: float = SLOT_S) -> None:

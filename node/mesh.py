@@ -1,7 +1,8 @@
 """The node's part in the mesh: which Services are in it, and the certificates of the pods here, which the control plane signs.
 
-There is one for each service account that pods here run as, and one for the node itself; another is fetched when half of its life is over. They are kept on disk,
-so that an agent that starts again has them, also while the control plane is away.
+There is one for each service account that pods here run as, and one for the node itself; another is fetched when half
+of its life is over. They are kept on disk, so that an agent that starts again has them, also while the control plane is
+away.
 """
 
 from __future__ import annotations
@@ -54,7 +55,9 @@ class Kept(msgspec.Struct):
 
 
 class Mesh:
-    """Args: facts: the network's, once they are known. listens: whether the proxy serves the mesh. changed: is called when there are other certificates."""
+    """Args: facts: the network's, once they are known. listens: whether the proxy serves the mesh. changed: is called
+    when there are other certificates.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,6 @@
-"""The pod network as the agent uses it: set up from what the control plane said last, kept in line with the objects that it is told of."""
+"""The pod network as the agent uses it: set up from what the control plane said last, kept in line with the objects
+that it is told of.
+"""
 
 from __future__ import annotations
 
@@ -153,7 +155,9 @@ class Networking:
         self._outdated.set()
 
     async def in_line(self) -> None:
-        """Wait until clients are led as was told by now, but not for ever: a network that is out of order must not hold up pods."""
+        """Wait until clients are led as was told by now, but not for ever: a network that is out of order must not hold
+        up pods.
+        """
         told = self._told
         if self._done >= told or self._network is None:
             return

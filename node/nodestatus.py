@@ -184,7 +184,8 @@ class NodeStatus:
     ) -> tuple[Document, bool]:
         """The NodeStatus document, and whether it differs from the last one but for the times of observation.
 
-        `problem` says why the node cannot run pods, "" when it can; `volumes` are those whose directories are here; `meshed`: its proxy serves the mesh.
+        `problem` says why the node cannot run pods, "" when it can; `volumes` are those whose directories are here;
+        `meshed`: its proxy serves the mesh.
         """
         conditions = _conditions(self._facts, load, problem)
         if meshed:

@@ -1,7 +1,8 @@
 """What the control plane last said of ConfigMaps, Secrets, Services and the like: kept for an agent that starts while it is away.
 
 Each object is a file of its own, so that a change costs as much as the object, whatever the cluster's size. They are written by a
-thread, a moment after they changed. Secrets lie in a memory file system and never on the disk: they outlive the agent, not the host.
+thread, a moment after they changed. Secrets lie in a memory file system and never on the disk: they outlive the agent,
+not the host.
 
     <data>/objects/<kind>/<namespace>/<name>     the JSON document; "-" for the namespace of what has none
     <data>/objects/complete                      there is a whole state to go on from, and it is up to date
@@ -9,8 +10,8 @@ thread, a moment after they changed. Secrets lie in a memory file system and nev
 
 Pods are not among them: their records are (`checkpoint`). What cannot be written is tried again; what cannot be read is left out.
 
-What the network is made of counts only as a whole. While a full disk keeps some of it from its file, the next agent leaves Services and
-names as they are until the control plane tells it all.
+What the network is made of counts only as a whole. While a full disk keeps some of it from its file, the next agent
+leaves Services and names as they are until the control plane tells it all.
 """
 
 from __future__ import annotations

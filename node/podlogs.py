@@ -1,4 +1,5 @@
-"""The folder of pods' logs, shown where log collectors look: NAMESPACE_POD_UID/CONTAINER/N.log below /var/log/pods, as the kubelet has it.
+"""The folder of pods' logs, shown where log collectors look: NAMESPACE_POD_UID/CONTAINER/N.log below /var/log/pods, as
+the kubelet has it.
 
 It is a mount, not a link: a collector that mounts /var/log from the host finds files in it.
 """

@@ -188,7 +188,9 @@ class ControlPlane:
         return await self._search.next(self.members, self._spread_s / 10)
 
     async def _session(self, target: str, channel: grpc.aio.Channel) -> tuple[bool, str, str, float]:
-        """One session. Answers whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how many seconds to wait."""
+        """One session. Answers whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how
+        many seconds to wait.
+        """
         began = self._clock.monotonic()
         self.channel = channel
         call = node_pb2_grpc.NodeGatewayStub(channel).Session()

@@ -1,9 +1,9 @@
 """Tokens of service accounts, for the volumes of this node's pods.
 
-A pod's projected volumes say for whom (audience) and for how long a token shall count. The agent asks the leader for it, bound to the pod, when
-the pod is set up and again when four fifths of the token's life are over (or a day), as the kubelet does. While nobody answers, a
-token that still counts stays; one that an agent before this one fetched is taken up from the pod's volume, so that
-adopting pods needs no control plane.
+A pod's projected volumes say for whom (audience) and for how long a token shall count. The agent asks the leader for
+it, bound to the pod, when the pod is set up and again when four fifths of the token's life are over (or a day), as the
+kubelet does. While nobody answers, a token that still counts stays; one that an agent before this one fetched is taken
+up from the pod's volume, so that adopting pods needs no control plane.
 """
 
 from __future__ import annotations
@@ -95,8 +95,8 @@ class ServiceAccountTokens:
         """Fetch the pod's tokens that are missing or due.
 
         Raises:
-            TokenError: one is not to be had, and there never was any. An old one stays, even when it has ended: most pods do not ask the
-                control plane for anything, and shall run on while that is away.
+            TokenError: one is not to be had, and there never was any. An old one stays, even when it has ended: most
+                pods do not ask the control plane for anything, and shall run on while that is away.
         """
         held = self._held.setdefault(pod.uid, {})
         for wanted, where in projected_tokens(pod).items():

@@ -1,8 +1,8 @@
 """Labs that test runs leave behind when they are killed: the next run takes them down.
 
 A run claims each lab by a file with its name, which it keeps locked. The kernel lets go of the lock when the run ends, however it
-ends: so a claim that somebody else can lock is of a lab that nobody takes down any more. Such labs are in nobody's way, because every
-run names its own, but their processes would go on taking time and memory.
+ends: so a claim that somebody else can lock is of a lab that nobody takes down any more. Such labs are in nobody's way,
+because every run names its own, but their processes would go on taking time and memory.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""How long tests wait for what must come true: longer on a slow machine. No test promises speed by it: what is fast is measured in `bench`."""
+"""How long tests wait for what must come true: longer on a slow machine. No test promises speed by it: what is fast is
+measured in `bench`.
+"""
 
 from __future__ import annotations
 

@@ -13,8 +13,8 @@ _DICE = random.SystemRandom()
 def free_ports(count: int) -> list[int]:
     """Different ports of 127.0.0.1 on which nobody listens, and which no test is given again while this process lives.
 
-    They lie below those that the kernel gives to outgoing connections: such a one could take a port before its server starts, or while it
-    is started again.
+    They lie below those that the kernel gives to outgoing connections: such a one could take a port before its server
+    starts, or while it is started again.
     """
     return [free_run(1) for _ in range(count)]
 

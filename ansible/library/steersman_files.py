@@ -1,7 +1,8 @@
 """Make folders, small files and links as they are listed, in one run.
 
-Ansible's own modules write one file each, and each run starts Python on the host: a second on a slow machine, ten on an emulated one. A role
-has a dozen files. What is as it should be is left alone; a file is replaced whole, so that nobody reads half of one.
+Ansible's own modules write one file each, and each run starts Python on the host: a second on a slow machine, ten on an
+emulated one. A role has a dozen files. What is as it should be is left alone; a file is replaced whole, so that nobody
+reads half of one.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ module: steersman_files
 short_description: Make folders, small files and links in one run
 options:
   files:
-    description: In this order. Each has a C(path) and one of C(content), C(link) (where it points to), C(directory) true or C(absent) true;
+    description: In this order. Each has a C(path) and one of C(content), C(link) (where it points to),
+      C(directory) true or C(absent) true;
       C(mode), C(owner) and C(group) as in M(ansible.builtin.file), C(once) true for a file that is left alone when it is there,
       and C(read_by), the unit that has to be restarted when it changed.
     type: list

@@ -104,8 +104,9 @@ class Config:
     """What an operator sets by flags.
 
     The two tolerations say how long a pod stays bound to a node that is not ready or not heard of, unless the pod says
-    otherwise. A node that says itself that it is not ready still looks after its pods, which mostly run on: Kubernetes' 300 s. Of one
-    that is silent nobody knows, and only pods that may run twice are replaced: to wait would cost availability.
+    otherwise. A node that says itself that it is not ready still looks after its pods, which mostly run on: Kubernetes'
+    300 s. Of one that is silent nobody knows, and only pods that may run twice are replaced: to wait would cost
+    availability.
     """
 
     not_ready_seconds: int = 300

@@ -1,6 +1,7 @@
 """Bug reports: what happened lately, as one file that decisions can be repeated from (`control.simulation.replay`).
 
-The file holds the state at a moment and every write since, with who made it and why, just as the log has them. Values of Secrets are taken out:
+The file holds the state at a moment and every write since, with who made it and why, just as the log has them. Values
+of Secrets are taken out:
 in their place stands a mark that is the same for the same value, so that a change can be seen, and says nothing to who has
 only the file. What is no object (join tokens, addresses that are taken) is left out altogether. ConfigMaps and the environment
 of containers are told as they are.

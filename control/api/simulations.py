@@ -1,5 +1,5 @@
-"""Simulations of this cluster, each in a process of its own (`control.simulation.process`): so that the member goes on meanwhile, however long
-one computes, and lives on when one fails.
+"""Simulations of this cluster, each in a process of its own (`control.simulation.process`): so that the member goes on
+meanwhile, however long one computes, and lives on when one fails.
 
 A caller gets a copy of the state that this member has applied, read in slices, and then asks the process question by
 question. Time, memory and how many there are at once are bounded; a process that is over a bound is ended, and its caller

@@ -210,7 +210,9 @@ _WORDS: Final = (
 
 
 def parse_duration_format(text: str) -> dt.timedelta:
-    """A duration as schemas' format of that name has it: as Go writes it, or in words ("30d", "2 weeks"). Raises EvaluationError."""
+    """A duration as schemas' format of that name has it: as Go writes it, or in words ("30d", "2 weeks"). Raises
+    EvaluationError.
+    """
     try:
         return parse_duration(text)
     except EvaluationError:

@@ -7,8 +7,8 @@ eviction, for two minutes. Every status is written only on the state it was comp
 too.
 
 A percentage, or `maxUnavailable`, is of what the pods' controllers want, not of what happens to exist: any kind that can be
-scaled says how many, custom ones too. Pods without a controller have no such number: they are left out, and an event says so. Source: KEP-85, Kubernetes' disruption
-controller.
+scaled says how many, custom ones too. Pods without a controller have no such number: they are left out, and an event
+says so. Source: KEP-85, Kubernetes' disruption controller.
 """
 
 from __future__ import annotations

@@ -3,8 +3,8 @@
 Which pods: those that the selector matches, that have an address and did not finish. An endpoint is `serving` when its
 pod is ready, `terminating` when it is being deleted, `ready` when serving and not terminating (always, with
 publishNotReadyAddresses). A pod that was ready when its node fell silent is no longer, but stays `serving`: where none is
-ready, clients had better try it than be refused. A named target port is looked up in each pod, so pods may differ in it; pods with the same
-port numbers share slices. Source of the rules: KEP-752, KEP-1672.
+ready, clients had better try it than be refused. A named target port is looked up in each pod, so pods may differ in
+it; pods with the same port numbers share slices. Source of the rules: KEP-752, KEP-1672.
 
 Changes are as few as can be: an endpoint stays in the slice where it is, new ones go where there is room (first into
 slices that change anyway), a slice is written only when its content differs, and only empty ones are deleted. One

@@ -75,7 +75,9 @@ CONTROLLERS: Final = (
 
 
 def load() -> None:
-    """Import every controller. A member does so when it starts: it may lead for the first time after an upgrade replaced its files."""
+    """Import every controller. A member does so when it starts: it may lead for the first time after an upgrade
+    replaced its files.
+    """
     for place in CONTROLLERS:
         resolve_name(f"{__package__}.{place}")
 

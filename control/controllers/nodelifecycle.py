@@ -1,14 +1,14 @@
 """Node life cycle: notice lost nodes, keep new pods off them, and have the pods that were there replaced.
 
 Heartbeats stay in the leader's memory and come here as the seconds since the last one. A node is silent when that is
-more than its lease plus a margin; a new leader, who has heard from nobody, counts from the start of its leadership and a second for each hundred nodes, or
-from the node's creation if that is later.
-A silent node's Ready becomes Unknown, its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when
-they tolerate that no longer (DefaultTolerationSeconds of admission). Which of them are replaced, and when, stands in `tainteviction`.
+more than its lease plus a margin; a new leader, who has heard from nobody, counts from the start of its leadership and
+a second for each hundred nodes, or from the node's creation if that is later. A silent node's Ready becomes Unknown,
+its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when they tolerate that no
+longer (DefaultTolerationSeconds of admission). Which of them are replaced, and when, stands in `tainteviction`.
 
-Silent is not dead: the agent and its pods run on without us. So when many nodes are silent at once, which is then more likely our network
-than all of theirs, their pods are replaced slowly or not at all (`nodezones`), and while no node is heard from, not even their readiness
-is judged: Services go on with what they have.
+Silent is not dead: the agent and its pods run on without us. So when many nodes are silent at once, which is then more
+likely our network than all of theirs, their pods are replaced slowly or not at all (`nodezones`), and while no node is
+heard from, not even their readiness is judged: Services go on with what they have.
 
 A node that is back reports its status again; the taints follow its Ready condition. Who writes what: Ready and the
 pressure conditions are the agent's while it is heard from and ours while it is silent; the taints
@@ -213,7 +213,10 @@ def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> 
         return taints
     gone = [taint for taint in node.spec.taints if taint not in stay]
     if view.turn == math.inf and (added or gone):
-        message = f"Pods of node {node.name} are not replaced: so many nodes are not ready that the control plane's network may be the cause"
+        message = (
+            f"Pods of node {node.name} are not replaced: so many nodes are not ready that the control plane's "
+            "network may be the cause"
+        )
         plan.add(RecordEvent(reference(node), WARNING, "NodeEvictionPaused", message))
     said = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in gone]
     plan.add(

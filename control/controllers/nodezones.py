@@ -1,6 +1,8 @@
-"""How fast the pods of lost nodes are replaced: a node after the other, and not at all when so many are lost that it is rather us.
+"""How fast the pods of lost nodes are replaced: a node after the other, and not at all when so many are lost that it is
+rather us.
 
-Nodes are counted by zone (the labels `topology.kubernetes.io/region` and `…/zone`), as Kubernetes' node life cycle controller does it:
+Nodes are counted by zone (the labels `topology.kubernetes.io/region` and `…/zone`), as Kubernetes' node life cycle
+controller does it:
 
 - Usually a node's turn comes every `EVERY_S` seconds in each zone; the first has it at once.
 - While `MANY` of a zone's nodes or more are not ready, turns come rarely in a large zone, and none in a small one.

@@ -6,8 +6,9 @@ from it, so a stop in between leaves nothing half bound. A claim of a class that
 when the scheduler, or who made the pod, has chosen the node. What no volume fits is handed to the class's provisioner
 (`provisioning`); a claim without a class gets the default one, if there is one by now.
 
-A volume whose claim is gone is Released. One that was made here is then deleted, if its reclaim policy says so, and goes when its node has
-deleted the directory; those of drivers are theirs, and all others are kept. Finalizers hold a bound volume, and a claim that a pod uses, until that is over.
+A volume whose claim is gone is Released. One that was made here is then deleted, if its reclaim policy says so, and
+goes when its node has deleted the directory; those of drivers are theirs, and all others are kept. Finalizers hold a
+bound volume, and a claim that a pod uses, until that is over.
 Source: Kubernetes' persistent volume and protection controllers.
 """
 

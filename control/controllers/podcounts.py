@@ -1,4 +1,6 @@
-"""How many pods each owner has in each state, kept current pod by pod: so one more pod costs the same whether there are ten or ten thousand."""
+"""How many pods each owner has in each state, kept current pod by pod: so one more pod costs the same whether there are
+ten or ten thousand.
+"""
 
 from __future__ import annotations
 

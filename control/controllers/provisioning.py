@@ -1,10 +1,11 @@
 """Volumes that are made for claims: directories on the node that the claim's pod goes to (provisioner `steersman.io/local`).
 
-Where the class names a directory that all nodes have mounted (parameter `shared`), the claim gets a directory there, and its pods may run anywhere.
+Where the class names a directory that all nodes have mounted (parameter `shared`), the claim gets a directory there,
+and its pods may run anywhere.
 
-Nothing is made here but the PersistentVolume; the node's agent makes the directory when a pod first mounts it, and deletes it when the
-volume is to go. A copy of another claim (`dataSource`) is made at once, by the node that has the original. Claims of other provisioners
-get the annotation that tells those whose turn it is.
+Nothing is made here but the PersistentVolume; the node's agent makes the directory when a pod first mounts it, and
+deletes it when the volume is to go. A copy of another claim (`dataSource`) is made at once, by the node that has the
+original. Claims of other provisioners get the annotation that tells those whose turn it is.
 """
 
 from __future__ import annotations
@@ -40,7 +41,9 @@ def provision(
     original: PersistentVolume | None,
     plan: Plan,
 ) -> None:
-    """Have a volume made for a claim that no existing one fits. `node` is where its pod goes, or where the `original` is that it copies."""
+    """Have a volume made for a claim that no existing one fits. `node` is where its pod goes, or where the `original`
+    is that it copies.
+    """
     provisioner = storage_class.provisioner
     if provisioner == PROVISIONER:
         _local(claim, storage_class, node, original, plan)
@@ -52,7 +55,8 @@ def provision(
             told = {"metadata": {"annotations": dict.fromkeys(ASKED, provisioner)}}
             plan.add(Patch(PersistentVolumeClaim, claim.name, told, claim.namespace, uid=claim.uid))
         text = (
-            f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by the system administrator. "
+            f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually "
+            "by the system administrator. "
             "If volume creation is delayed, please verify that the provisioner is running and correctly registered."
         )
         plan.add(RecordEvent(reference(claim), NORMAL, "ExternalProvisioning", text))

@@ -114,7 +114,9 @@ def _document(owner: StatefulSet | DaemonSet, name: str, digest: str, number: in
 
 
 def _sorted(template: Document) -> Document:
-    """A template with its members by name, as Kubernetes stores it: kubectl compares the bytes to tell whether a revision is the present one."""
+    """A template with its members by name, as Kubernetes stores it: kubectl compares the bytes to tell whether a
+    revision is the present one.
+    """
     ordered: Document = msgspec.json.decode(msgspec.json.encode(template, order="sorted"))
     return ordered
 

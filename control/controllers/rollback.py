@@ -1,8 +1,8 @@
 """A Deployment whose rollout missed its deadline goes back by itself, if it asks for that.
 
-With the annotation `steersman.io/rollback: "true"`, a template whose pods made no progress for progressDeadlineSeconds gives way to the
-newest one that still has available pods, else to the newest of the others. The template that failed is noted on the Deployment, so
-that it is never gone back to, and two that both fail do not take turns.
+With the annotation `steersman.io/rollback: "true"`, a template whose pods made no progress for progressDeadlineSeconds
+gives way to the newest one that still has available pods, else to the newest of the others. The template that failed is
+noted on the Deployment, so that it is never gone back to, and two that both fail do not take turns.
 """
 
 from __future__ import annotations

@@ -124,7 +124,9 @@ def _claim_document(sts: StatefulSet, template: Document, name: str) -> Document
 
 
 def keep_claims(sts: StatefulSet, pods: Mapping[int, Pod], present: Claims, plan: Plan) -> set[int]:
-    """See that claims have the owners that the retention policy gives them, and the size of their template; answers the pods that get some."""
+    """See that claims have the owners that the retention policy gives them, and the size of their template; answers the
+    pods that get some.
+    """
     handed_over = set()
     for ordinal, claim, template in _present(sts, {*ordinals(sts), *pods}, present):
         pod = pods.get(ordinal)

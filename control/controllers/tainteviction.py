@@ -1,13 +1,14 @@
 """Which pods leave a node for its NoExecute taints, and when. Pure.
 
-A pod leaves when it tolerates one of them no longer. From a node that is heard from it leaves in order, and its object goes when the agent
-has stopped it. Of a node that is lost nobody knows what it still runs, so it depends on the pod:
+A pod leaves when it tolerates one of them no longer. From a node that is heard from it leaves in order, and its object
+goes when the agent has stopped it. Of a node that is lost nobody knows what it still runs, so it depends on the pod:
 
-- One that its controller replaces is deleted with its own grace: the replacement starts elsewhere at once, and what is deleted stays as
-  Terminating until the node is back and has stopped it. Both may run for a while, which does such pods no harm.
-- One that must never run twice (of a StatefulSet, or with a volume that one node at a time may use) is left alone, and so is one that nobody
-  would replace. They run on, or again, when the node is back. A person who knows better deletes the pod with force or taints the
-  node `node.kubernetes.io/out-of-service`.
+- One that its controller replaces is deleted with its own grace: the replacement starts elsewhere at once, and what is
+  deleted stays as Terminating until the node is back and has stopped it. Both may run for a while, which does such pods
+  no harm.
+- One that must never run twice (of a StatefulSet, or with a volume that one node at a time may use) is left alone, and
+  so is one that nobody would replace. They run on, or again, when the node is back. A person who knows better deletes
+  the pod with force or taints the node `node.kubernetes.io/out-of-service`.
 - One that asks to be fenced by lease (`steersman.annotations`) was stopped by its node: see `fence_over`.
 """
 
@@ -40,9 +41,9 @@ def stays_on_a_lost_node(pod: Pod, *, exclusive: bool) -> bool:
 def fence_over(pod: Pod, grace_s: float) -> float:
     """After how many seconds of silence a pod's node has stopped it for sure; infinity: it never does.
 
-    The agent stops a pod that asks for it when the lease since its last acknowledged heartbeat and the pod's tolerationSeconds have
-    passed. `grace_s` is the lease and a margin, so the pod was stopped at least a margin before. Unsafe if an agent's clock runs slower than
-    ours by more than margin / (lease + toleration).
+    The agent stops a pod that asks for it when the lease since its last acknowledged heartbeat and the pod's
+    tolerationSeconds have passed. `grace_s` is the lease and a margin, so the pod was stopped at least a margin before.
+    Unsafe if an agent's clock runs slower than ours by more than margin / (lease + toleration).
     """
     return grace_s + tolerated(pod) if fenced_by_lease(pod) else math.inf
 

@@ -1,4 +1,6 @@
-"""A VolumeAttributesClass stays while a claim or a volume has it, or is on its way to it. Source: Kubernetes' protection controller."""
+"""A VolumeAttributesClass stays while a claim or a volume has it, or is on its way to it. Source: Kubernetes'
+protection controller.
+"""
 
 from __future__ import annotations
 

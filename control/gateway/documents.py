@@ -161,8 +161,8 @@ class ClaimDocument(Document, frozen=True):
 
 
 class VolumeDocument(Document, frozen=True):
-    """A PersistentVolume, the claim that has it ("namespace/name"), the Secrets that its driver needs on a node and, if it is a directory that was
-    made there, its node.
+    """A PersistentVolume, the claim that has it ("namespace/name"), the Secrets that its driver needs on a node and, if
+    it is a directory that was made there, its node.
     """
 
     API_VERSION: ClassVar[str] = "v1"
@@ -212,7 +212,9 @@ class NodeDocument(Document, frozen=True):
 
     @property
     def for_nodes(self) -> bytes:
-        """Its names, zone, range, addresses and part in the mesh alone: every node is sent every other, and images make most of one."""
+        """Its names, zone, range, addresses and part in the mesh alone: every node is sent every other, and images make
+        most of one.
+        """
         return self.short
 
     @classmethod

@@ -1,15 +1,15 @@
 """What each node must know, kept current: shared caches, and per node the difference to what it was sent.
 
-One set of caches serves all sessions. What concerns every node (Namespaces, Nodes, Services, …) is encoded once for all of them (`shared`).
-Any other change marks, in the feeds of the nodes that it concerns, the object that changed: a pod in its node's, a
-ConfigMap or Secret in those of the nodes with pods that name it. When a session can send, its feed turns the marks into
-events by comparing the caches *then* with what was sent; so a slow node gets the newest state once instead of every
-step, and a mark too many costs nothing.
+One set of caches serves all sessions. What concerns every node (Namespaces, Nodes, Services, …) is encoded once for all
+of them (`shared`). Any other change marks, in the feeds of the nodes that it concerns, the object that changed: a pod
+in its node's, a ConfigMap or Secret in those of the nodes with pods that name it. When a session can send, its feed
+turns the marks into events by comparing the caches *then* with what was sent; so a slow node gets the newest state once
+instead of every step, and a mark too many costs nothing.
 
-A volume claim goes to the nodes with pods that name it, and its PersistentVolume with it, and the Secrets that the volume's driver needs there.
-A VolumeAttachment goes to its node. A volume that is a directory which its node made
-is also told to that node: it deletes the directory when the volume goes. NetworkPolicies go to the nodes of the pods that they select, and
-with them what those policies must know of other pods (`networkpolicies`).
+A volume claim goes to the nodes with pods that name it, and its PersistentVolume with it, and the Secrets that the
+volume's driver needs there. A VolumeAttachment goes to its node. A volume that is a directory which its node made is
+also told to that node: it deletes the directory when the volume goes. NetworkPolicies go to the nodes of the pods that
+they select, and with them what those policies must know of other pods (`networkpolicies`).
 
 ConfigMaps and Secrets are not cached: there may be very many, of which few are named by pods. Their changes are
 followed in the member's own store, for their names only, and what is sent is read there then.
@@ -84,8 +84,9 @@ REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # what a pod names, by kin
     "Secret": lambda pod: pod.secrets,
     "PersistentVolumeClaim": lambda pod: pod.claims,
 }
-# What all nodes are told costs a message to each. So in a cluster of many there is a pause after each telling, in which the next changes gather:
-# a tenth of a second with 100 nodes. Nodes that join can wait for longer, because the endpoints of their pods do not.
+# What all nodes are told costs a message to each. So in a cluster of many there is a pause after each telling, in which
+# the next changes gather: a tenth of a second with 100 nodes. Nodes that join can wait for longer, because the
+# endpoints of their pods do not.
 FEW_NODES, PAUSE_S, NODES_PAUSE_S = 20, 0.001, 0.005
 WAKE_EVERY_S: Final = 0.004  # between every `FEW_NODES` sessions: heartbeats are answered in between
 
@@ -229,7 +230,9 @@ class Feeds:
                 del self._feeds[feed.node]
 
     def needed(self, kind: str, key: str, node: str) -> bool:
-        """Whether a pod of the node names this ConfigMap, Secret or claim, or the claim of this volume, or such a volume this Secret, or all nodes need it."""
+        """Whether a pod of the node names this ConfigMap, Secret or claim, or the claim of this volume, or such a
+        volume this Secret, or all nodes need it.
+        """
         if (kind, key) in self._for_all:
             return True
         if kind in OF_POLICIES:

@@ -1,4 +1,6 @@
-"""The objects of the Gateway API as this cluster serves them: its kinds are custom ones, which come, change their versions and go."""
+"""The objects of the Gateway API as this cluster serves them: its kinds are custom ones, which come, change their
+versions and go.
+"""
 
 from __future__ import annotations
 

@@ -6,9 +6,9 @@ an election time-out (about a second); a new leader counts a node's silence from
 earliest and grants a margin on top of the lease that is longer than that. So whatever the old leader acknowledged last
 is over before the new one calls a node lost.
 
-A node is only as silent as we are able to hear. When this member did not get its turn for a while, or heard from no node at all (its own
-network, then, rather than all of theirs), every node has a whole lease from the moment in which it hears again. That can only
-lengthen what a node is granted.
+A node is only as silent as we are able to hear. When this member did not get its turn for a while, or heard from no
+node at all (its own network, then, rather than all of theirs), every node has a whole lease from the moment in which it
+hears again. That can only lengthen what a node is granted.
 
 Nothing is ever forgotten here. What was heard in an earlier term is older than the start of the present one, which counts
 instead; and what was heard in this one must outlive a gateway that fails and is started again, or nodes that hold a

@@ -1,8 +1,8 @@
 """Which nodes must know which NetworkPolicies, and the addresses of which pods.
 
-A node needs the policies that select its own pods, and the pods that those policies name. Both are counted here, so that a pod that
-comes or goes is looked at once, by the policies of its namespace and the groups that it could be in, and only the nodes that it
-matters to are told.
+A node needs the policies that select its own pods, and the pods that those policies name. Both are counted here, so
+that a pod that comes or goes is looked at once, by the policies of its namespace and the groups that it could be in,
+and only the nodes that it matters to are told.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""The leader's part for Ingresses and Gateways: it follows them, tells the nodes what their proxies are to do, and writes the objects' status.
+"""The leader's part for Ingresses and Gateways: it follows them, tells the nodes what their proxies are to do, and
+writes the objects' status.
 
-Each object is translated when it changes; then all translations are joined, and of the documents those that differ are told. Until all
-objects are known nothing is told, and proxies go on with what they have.
+Each object is translated when it changes; then all translations are joined, and of the documents those that differ are
+told. Until all objects are known nothing is told, and proxies go on with what they have.
 """
 
 from __future__ import annotations

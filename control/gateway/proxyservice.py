@@ -1,7 +1,8 @@
 """One address for all proxies: a Service of type LoadBalancer whose endpoints are the nodes.
 
-It exists while proxies have ports. Where Services get addresses, Ingresses and Gateways are reached at its own; elsewhere at the nodes'.
-With `externalTrafficPolicy: Local` a client's connection goes to the proxy of the node that it arrives at, which sees the client's address.
+It exists while proxies have ports. Where Services get addresses, Ingresses and Gateways are reached at its own;
+elsewhere at the nodes'. With `externalTrafficPolicy: Local` a client's connection goes to the proxy of the node that it
+arrives at, which sees the client's address.
 """
 
 from __future__ import annotations

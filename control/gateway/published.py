@@ -1,4 +1,6 @@
-"""Documents that nodes are told and that nobody stores: they follow from others, as what proxies are to do follows from Ingresses."""
+"""Documents that nodes are told and that nobody stores: they follow from others, as what proxies are to do follows from
+Ingresses.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,9 @@ KINDS: Mapping[type[KubeObject], type[Document]] = {
 
 
 def document(obj: KubeObject) -> Document:
-    """An object as a document. Its uid is its content's, so that a node that has it already takes it for the same, whichever leader tells it."""
+    """An object as a document. Its uid is its content's, so that a node that has it already takes it for the same,
+    whichever leader tells it.
+    """
     digest = hashlib.blake2b(obj.encode(), digest_size=16).hexdigest()
     labels = obj.metadata.labels
     metadata = ObjectMeta(name=obj.name, namespace=obj.namespace, labels=labels, uid=digest, resource_version="1")

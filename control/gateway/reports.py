@@ -7,8 +7,8 @@ again on the newer object. A report about a pod that is gone, or about another o
 error and forgotten.
 
 What is written here has the authority of the control plane, so an agent chooses nothing but what is its own: the status
-of pods bound to its node, of its Node, its drivers of volumes, the size of claims that its pods use, and Events. Whatever else a report holds is
-refused, and no report can stop the writer.
+of pods bound to its node, of its Node, its drivers of volumes, the size of claims that its pods use, and Events.
+Whatever else a report holds is refused, and no report can stop the writer.
 """
 
 from __future__ import annotations

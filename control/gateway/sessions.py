@@ -76,8 +76,9 @@ async def hello_of(context: Any) -> node_pb2.Hello:
 class Session:
     """One node's session. `write` sends what `send` and the feed give; `end` ends it from the gateway's side.
 
-    gRPC cannot end a call while a message of it is being sent: its status is lost, and the peer waits forever. So the task that writes is
-    never cancelled; after `close` it ends with the message that is under way, when the peer takes it or is gone.
+    gRPC cannot end a call while a message of it is being sent: its status is lost, and the peer waits forever. So the
+    task that writes is never cancelled; after `close` it ends with the message that is under way, when the peer takes
+    it or is gone.
 
     Attributes:
         since: the revision at which the Node object said what the agent's Hello says.
@@ -298,8 +299,8 @@ class Sessions:
                 f"its agent may not set labels that begin with {RESTRICTED}, as {restricted[0]}: an administrator does"
             )
             raise forbidden("nodes", name, why)
-        # The cache is good enough to see that there is nothing to write, as for most nodes that come back. What it does not show yet makes
-        # a write fail, or the first heartbeat ask for another Hello.
+        # The cache is good enough to see that there is nothing to write, as for most nodes that come back. What it does
+        # not show yet makes a write fail, or the first heartbeat ask for another Hello.
         held = self._feeds.nodes.get("", name)
         for _ in range(ENSURE_ATTEMPTS):
             held = held or await self._node(name)

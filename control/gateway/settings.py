@@ -8,7 +8,8 @@ from dataclasses import dataclass
 @dataclass(frozen=True, slots=True)
 class GatewaySettings:
     """Attributes:
-    lease_s: a node counts as lost this long after the last heartbeat that was acknowledged; the agent stops pods that are fenced by it.
+    lease_s: a node counts as lost this long after the last heartbeat that was acknowledged; the agent stops pods that
+        are fenced by it.
     heartbeat_s: how often agents send one; a lease of fewer than four of them would end by ordinary delays.
     """
 

@@ -1,7 +1,8 @@
 """What all nodes are told alike: kept in the order of its changes, and encoded once for all of them.
 
-A session keeps its place in that order. What changed after the place is told to its node, each object once and in its newest state, so a
-slow node gets no backlog; at the place 0 a node knows nothing yet. Sessions at the same place are sent the very same messages.
+A session keeps its place in that order. What changed after the place is told to its node, each object once and in its
+newest state, so a slow node gets no backlog; at the place 0 a node knows nothing yet. Sessions at the same place are
+sent the very same messages.
 """
 
 from __future__ import annotations

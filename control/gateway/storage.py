@@ -53,7 +53,8 @@ def _driver(driver: node_pb2.CSIDriver) -> Document:
 
 
 def without_changed(held: Document, wanted: Document) -> Document | None:
-    """What a CSINode becomes first when a driver says something else of the node than before: without it, for its entry can't change.
+    """What a CSINode becomes first when a driver says something else of the node than before: without it, for its entry
+    can't change.
 
     None: no entry changes but in how many volumes there is room for.
     """
@@ -101,7 +102,9 @@ def grown(claim: ClaimDocument, capacity: str) -> Document:
 
 
 class NodeDrivers:
-    """Writes what agents say of their drivers, each node's newest word. Drivers come and go seldom, so one after the other will do."""
+    """Writes what agents say of their drivers, each node's newest word. Drivers come and go seldom, so one after the
+    other will do.
+    """
 
     def __init__(self, client: AsyncClient, feeds: Feeds, sleep: Callable[[float], Awaitable[None]]) -> None:
         self._client = client

@@ -1,9 +1,9 @@
 """The annotations of ingress-nginx, as settings of an Ingress' routes.
 
-What they mean, their defaults and their units are ingress-nginx's. One that is not served is a problem that the Ingress' author is told of; when
-it was to protect something (`PROTECTING`), or has a value that makes no sense, requests are refused: to serve them would open what
-was meant to be closed. Snippets are configuration of nginx itself, which nothing else can run: an Ingress with one is refused when it is written
-(`control.admission.ingressannotations`).
+What they mean, their defaults and their units are ingress-nginx's. One that is not served is a problem that the
+Ingress' author is told of; when it was to protect something (`PROTECTING`), or has a value that makes no sense,
+requests are refused: to serve them would open what was meant to be closed. Snippets are configuration of nginx itself,
+which nothing else can run: an Ingress with one is refused when it is written (`control.admission.ingressannotations`).
 """
 
 from __future__ import annotations

@@ -1,11 +1,12 @@
 """Ingresses as ports and tables of routes.
 
-Each Ingress is translated by itself (`translate`), which needs nothing but the Ingress, so that a change costs one translation however many
-there are; `join` puts them together. The three types of paths are as the specification says: Exact is the whole path; Prefix goes by elements
-and ignores a slash at its end; ImplementationSpecific is a Prefix here, and a regular expression with the annotation `use-regex`.
-A wildcard host stands for one label.
+Each Ingress is translated by itself (`translate`), which needs nothing but the Ingress, so that a change costs one
+translation however many there are; `join` puts them together. The three types of paths are as the specification says:
+Exact is the whole path; Prefix goes by elements and ignores a slash at its end; ImplementationSpecific is a Prefix
+here, and a regular expression with the annotation `use-regex`. A wildcard host stands for one label.
 
-Where a host has a certificate, its plain requests are sent on to HTTPS (but for those of ACME's challenges), as ingress-nginx does.
+Where a host has a certificate, its plain requests are sent on to HTTPS (but for those of ACME's challenges), as
+ingress-nginx does.
 """
 
 from __future__ import annotations
@@ -50,7 +51,9 @@ PLAIN, UNNAMED = "plain", "unnamed"  # chains: without TLS; of clients that name
 
 @dataclass(frozen=True, slots=True)
 class IngressRoute:
-    """A rule of an Ingress; `upgraded` is what becomes of plain requests where its host has a certificate, `forced` makes it so anywhere."""
+    """A rule of an Ingress; `upgraded` is what becomes of plain requests where its host has a certificate, `forced`
+    makes it so anywhere.
+    """
 
     rule: Rule
     upgraded: Route

@@ -8,7 +8,9 @@ from steersman.types.proxy import Chain, Port
 
 
 def merged(ports: Iterable[Port]) -> tuple[Port, ...]:
-    """One port of each number. Of two chains for the same names the first counts, but one with a certificate before one without."""
+    """One port of each number. Of two chains for the same names the first counts, but one with a certificate before one
+    without.
+    """
     chains: dict[tuple[int, str], dict[tuple[str, ...], Chain]] = {}
     for port in ports:
         held = chains.setdefault((port.number, port.protocol), {})

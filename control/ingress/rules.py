@@ -1,7 +1,8 @@
 """Which rule counts for a request, when several objects have one.
 
-A domain's routes are tried in order: those that are for the domain itself, then those of wildcards that cover it, then those for all
-domains. Among the rules of one domain the more exact one comes first, as the Gateway API has it (and Ingress, which asks for less):
+A domain's routes are tried in order: those that are for the domain itself, then those of wildcards that cover it, then
+those for all domains. Among the rules of one domain the more exact one comes first, as the Gateway API has it (and
+Ingress, which asks for less):
 an exact path, then the longest; then one that asks for a method, for more headers, for more parameters; then the older object's.
 Whatever comes after a route that matches everything is left out.
 """
@@ -32,7 +33,9 @@ class Rule:
 
 
 def rank(match: RequestMatch, created: str, key: str, index: int, tier: int = USUAL, length: int | None = None) -> Rank:
-    """Smaller comes first. `created`, `key` and `index` are the object's and the rule's place in it; `length` is the path's, if not its own."""
+    """Smaller comes first. `created`, `key` and `index` are the object's and the rule's place in it; `length` is the
+    path's, if not its own.
+    """
     path = match.path
     if length is None:
         length = len(path.value if path.kind == "exact" else path.value.rstrip("/"))

@@ -1,8 +1,9 @@
 """The inverse of a change: what was changed goes back, what was made is deleted, what was deleted is made again.
 
-Only the fields that the change wrote are touched, and only where they still have the value that it gave them; others' later changes
-stay. Where somebody wrote the same field since, that is a conflict, and nothing at all is undone. What a deletion took with it
-(the contents of a namespace, what was owned) is made again, too, but for objects that a controller makes anew by itself.
+Only the fields that the change wrote are touched, and only where they still have the value that it gave them; others'
+later changes stay. Where somebody wrote the same field since, that is a conflict, and nothing at all is undone. What a
+deletion took with it (the contents of a namespace, what was owned) is made again, too, but for objects that a
+controller makes anew by itself.
 """
 
 from __future__ import annotations

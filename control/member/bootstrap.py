@@ -1,5 +1,5 @@
-"""What every cluster begins with: namespaces, the Service of the API, the DNS address, the default roles, storage class and ingress
-class, and who has which share of the API.
+"""What every cluster begins with: namespaces, the Service of the API, the DNS address, the default roles, storage class
+and ingress class, and who has which share of the API.
 
 The leader makes what is missing at the start of each term, and keeps the endpoints of `default/kubernetes` equal to the
 members that announced themselves. It is all ordinary objects, written by the ordinary handlers. Whoever deletes the
@@ -200,7 +200,9 @@ async def keep_services(client: AsyncClient, service_cidr: str, dns_ip: str, eve
 
 
 async def keep_definitions(client: AsyncClient) -> None:
-    """Make the kinds of the Gateway API where nobody brought them, PythonPolicy, and the class that is served here; then wait until cancelled."""
+    """Make the kinds of the Gateway API where nobody brought them, PythonPolicy, and the class that is served here;
+    then wait until cancelled.
+    """
     client = client.acting_as(ACTOR)
     for what, error in (await _make_missing(client, [*definitions(), policies.definition()])).items():
         log.warning("cannot make %s: %s", what, error)

@@ -2,8 +2,8 @@
 
 A vote counts only when it is on a disk: the candidate's own, then the voter's, and the leader's first entry after them. Where a
 sync takes as long as an election time-out, members would stand again before the votes for them are written, and leaders step
-down before anybody could have answered them. So a member measures its syncs and stretches its time-outs to fit. A tick that comes late counts as a sync
-that took as long: on a host that others keep busy, everything is.
+down before anybody could have answered them. So a member measures its syncs and stretches its time-outs to fit. A tick
+that comes late counts as a sync that took as long: on a host that others keep busy, everything is.
 
 A stretched time-out costs availability only: a lost leader is noticed later. Safety never depends on time.
 """

@@ -120,8 +120,8 @@ def _chosen(marks: Marks, tied: npt.NDArray[np.intp], pod: PodInfo) -> int:
 def passing(
     nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache, *, whole: bool = False
 ) -> tuple[Mask, list[tuple[Filter, Refusal, Mask]]]:
-    """The nodes that no filter refuses, and the refusals, each with what was left before it; `whole`: also those that make no difference any
-    more.
+    """The nodes that no filter refuses, and the refusals, each with what was left before it; `whole`: also those that
+    make no difference any more.
     """
     left = nodes.alive.copy()
     found: list[tuple[Filter, Refusal, Mask]] = []

@@ -1,7 +1,7 @@
 """Room for other schedulers, in the same table of nodes that this one places its pods in.
 
-What another scheduler books counts at once, like a decision of our own, and is given back when its binding is refused. Nothing here waits, so
-between looking and booking nobody else comes.
+What another scheduler books counts at once, like a decision of our own, and is given back when its binding is refused.
+Nothing here waits, so between looking and booking nobody else comes.
 """
 
 from __future__ import annotations

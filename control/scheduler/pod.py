@@ -56,7 +56,9 @@ WeightedPodTerm = tuple[int, PodTerm]  # a weight, below zero to be far from suc
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """A topology spread constraint. With `honors_affinity` and `honors_taints`, nodes that these keep the pod from don't count."""
+    """A topology spread constraint. With `honors_affinity` and `honors_taints`, nodes that these keep the pod from
+    don't count.
+    """
 
     topology_key: str
     max_skew: int
@@ -163,7 +165,8 @@ def pod_info(pod: Pod) -> PodInfo:
 def pod_requests(pod: Pod) -> dict[str, int]:
     """What the pod occupies of its node, overhead included.
 
-    While it is resized, that is the most of what it asks for, was promised and has; what it asks for in vain doesn't count (KEP-1287).
+    While it is resized, that is the most of what it asks for, was promised and has; what it asks for in vain doesn't
+    count (KEP-1287).
     """
     total = _together(pod, _amounts)
     statuses = {one.name: one for one in (*pod.status.init_container_statuses, *pod.status.container_statuses)}

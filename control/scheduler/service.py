@@ -3,8 +3,8 @@
 What is decided counts at once in the node table (assumed) and is confirmed by the watch. A binding that is refused
 takes the pod off its node again and retries it after a back-off, unless the watch shows it bound or gone. A pod that
 fits nowhere gets the condition PodScheduled=False with the explanation, an event FailedScheduling, and sleeps in the
-queue. A pod whose claims get their volumes only now keeps its place until they have them, and is bound then. When pods of lower priority can make room for it they are deleted, and what they leave is kept for it
-(`_nominated`).
+queue. A pod whose claims get their volumes only now keeps its place until they have them, and is bound then. When pods
+of lower priority can make room for it they are deleted, and what they leave is kept for it (`_nominated`).
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Which volume a claim can have, and where. Pure: for the scheduler, which chooses the node, and for the binder, which chooses the volume."""
+"""Which volume a claim can have, and where. Pure: for the scheduler, which chooses the node, and for the binder, which
+chooses the volume.
+"""
 
 from __future__ import annotations
 

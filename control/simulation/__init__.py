@@ -1,10 +1,10 @@
-"""Whole clusters on a clock of their own: the real admission, controllers and scheduler over a store in memory, with nodes that start what
-is bound to them.
+"""Whole clusters on a clock of their own: the real admission, controllers and scheduler over a store in memory, with
+nodes that start what is bound to them.
 
-`cluster` is such a cluster, `nodes` its agents, `loop` an event loop in which waiting takes no time. `process` runs one on a copy of a
-real cluster's state, for `steer whatif` (`control.api.simulations` starts it); `forecast` tells what became of it. The tests in
-`tests/sim/controllers` use the same cluster.
+`cluster` is such a cluster, `nodes` its agents, `loop` an event loop in which waiting takes no time. `process` runs one
+on a copy of a real cluster's state, for `steer whatif` (`control.api.simulations` starts it); `forecast` tells what
+became of it. The tests in `tests/sim/controllers` use the same cluster.
 
-What is not played: webhooks (they are taken to allow everything), storage drivers, images that cannot be pulled for the first time, and
-what only the clock brings: CronJobs, expiry of events and of finished Jobs.
+What is not played: webhooks (they are taken to allow everything), storage drivers, images that cannot be pulled for the
+first time, and what only the clock brings: CronJobs, expiry of events and of finished Jobs.
 """

@@ -1,4 +1,5 @@
-"""A whole control plane in one event loop: real API handlers over the store in memory, real controllers and scheduler, simulated nodes.
+"""A whole control plane in one event loop: real API handlers over the store in memory, real controllers and scheduler,
+simulated nodes.
 
 In a `SimulatedLoop`, `start` runs all of it as a member does, and `settle` lets time pass until nothing changes any more.
 Tests that want a say in who acts when let the controllers act one by one instead (`tests/sim/controllers/conftest.py`).

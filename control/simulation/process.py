@@ -1,7 +1,8 @@
 """The process of one simulation: a copy of a cluster, and a caller who tries things on it.
 
-First the copy comes to rest by itself, so that what is under way in the cluster is not taken for a consequence of what the caller does.
-Then requests are answered one after the other. Between two of them no time passes. The process ends with its standard input.
+First the copy comes to rest by itself, so that what is under way in the cluster is not taken for a consequence of what
+the caller does. Then requests are answered one after the other. Between two of them no time passes. The process ends
+with its standard input.
 """
 
 from __future__ import annotations

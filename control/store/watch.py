@@ -4,7 +4,8 @@ Mechanism. A watcher is a cursor on the history. While it is behind, it reads th
 step. When it has caught up it goes *live*: it is entered in a dictionary under the folder of its prefix, and each
 change is handed to the watchers found under the folders of the changed key (`/core/pods/default/web` has `/`,
 `/core/`, `/core/pods/`, `/core/pods/default/`). Watchers of other folders cost nothing, a thousand as little as one.
-Events are made once per change and shared. A reader that has taken everything need not even be woken for the next: see `Watcher.forward`.
+Events are made once per change and shared. A reader that has taken everything need not even be woken for the next: see
+`Watcher.forward`.
 
 Invariants: a watcher gets each event under its prefix after its start once, in order, revisions never split between
 batches; when it is given a batch of revision N it has got everything up to N.

@@ -1,4 +1,6 @@
-"""Small applications that run while something goes wrong, for drills and tests: a web server, its clients, a pod of which there is one."""
+"""Small applications that run while something goes wrong, for drills and tests: a web server, its clients, a pod of
+which there is one.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
 """Faults on machines that `ansible/` has set up, done through SSH.
 
-Before a fault begins, its host is given a timer that undoes it. So the host heals also when the drill is killed, or does not reach it any more.
+Before a fault begins, its host is given a timer that undoes it. So the host heals also when the drill is killed, or
+does not reach it any more.
 """
 
 from __future__ import annotations
@@ -104,7 +105,9 @@ class Machines:
     def _started_with(
         self, member: str, environment: dict[str, str], *before: str
     ) -> Iterator[Callable[[object], None]]:
-        """A member that was started again with an environment; answers what changes the file `setting`, which is "+0" at first."""
+        """A member that was started again with an environment; answers what changes the file `setting`, which is "+0"
+        at first.
+        """
 
         def change(value: object) -> None:
             self._on(member, _write(f"{FOLDER}/setting", str(value)))

@@ -101,7 +101,9 @@ def _problem(client: Client) -> str:
 
 
 def _wait(hosts: Hosts, client: Client, applications: _Applications) -> float:
-    """Seconds until all is well, and stays so: a member that has just gone is missed a little later. Raises LabError when it does not become so."""
+    """Seconds until all is well, and stays so: a member that has just gone is missed a little later. Raises LabError
+    when it does not become so.
+    """
     began, limit = CLOCK.monotonic(), patience(60.0)
     well_since: float | None = None
     while True:

@@ -1,4 +1,6 @@
-"""What is watched while something goes wrong: writes that were acknowledged, and where a pod runs of which there may be one only."""
+"""What is watched while something goes wrong: writes that were acknowledged, and where a pod runs of which there may be
+one only.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,9 @@ LOOK_S: Final = 0.25
 
 
 class _Watcher(ABC):
-    """A thread that repeats `look` until its `with` ends, which raises what a look raised: a promise that was not watched is not kept."""
+    """A thread that repeats `look` until its `with` ends, which raises what a look raised: a promise that was not
+    watched is not kept.
+    """
 
     pause_s = LOOK_S
 

@@ -1,6 +1,6 @@
 """The node's proxy, Envoy: started when there is an Ingress or a Gateway, and told by delta xDS what the control plane said.
 
-resources       messages as Envoy's resources           listeners, routes, clusters, endpoints, secrets: each from its part of what was told
+resources       messages as Envoy's resources; `listeners`, `routes`, `clusters`, `endpoints` and `secrets` make one type each
 configuration   all of them, made anew where something changed
 discovery       the stream in which Envoy learns of changes, in an order that loses no request
 process         Envoy itself, which outlives the agent

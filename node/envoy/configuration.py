@@ -1,7 +1,8 @@
 """All that Envoy is told, made anew only where something changed.
 
-Inputs objects are never edited: a new one takes an old one's place. So what was made from an object is kept with it, and made again when another
-stands there. With 1,000 hosts a change costs one host, and one pass over the others to join them.
+An input is never edited: a new one takes its place. So what was made from an object is kept with it,
+and made again when another stands there. With 1,000 hosts a change costs one host, and one pass over the others to join
+them.
 """
 
 from __future__ import annotations
@@ -98,7 +99,8 @@ class _Host:
 class Configuration:
     """Makes snapshots.
 
-    Args: own: the certificate for names without one. folder: of log and sockets. refused: is told of hosts that Envoy refuses, and why.
+    Args: own: the certificate for names without one. folder: of log and sockets. refused: is told of hosts that Envoy
+        refuses, and why.
         listen: the address of the listeners.
     """
 

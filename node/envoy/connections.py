@@ -1,7 +1,8 @@
-"""Counts how many requests each client has under way, for routes with `limit-connections`. Envoy's own limits know nothing of clients.
+"""Counts how many requests each client has under way, for routes with `limit-connections`. Envoy's own limits know
+nothing of clients.
 
-Envoy opens a stream to the agent for each request of such a route and closes it when the request is over (its ext_proc filter). While no agent runs nobody
-is refused.
+Envoy opens a stream to the agent for each request of such a route and closes it when the request is over (its ext_proc
+filter). While no agent runs nobody is refused.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""What happens to a request before it is sent on, where its route asks for it: who may, how often, from which page, with whose word."""
+"""What happens to a request before it is sent on, where its route asks for it: who may, how often, from which page,
+with whose word.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Ports as Envoy's listeners. Each of their chains stands alone: one that comes, changes or goes leaves the connections of the others open."""
+"""Ports as Envoy's listeners. Each of their chains stands alone: one that comes, changes or goes leaves the connections
+of the others open.
+"""
 
 from __future__ import annotations
 

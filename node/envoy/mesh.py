@@ -1,10 +1,11 @@
 """The proxy's part in the mesh, as Envoy's resources.
 
-    client ─► `mesh-out`: a chain for each port of a Service, with its routes ─► the endpoint's node, by TLS ─► `mesh-in` ─► endpoint
+    client ─► `mesh-out`: a chain and routes for each Service's port ─► the endpoint's node, by TLS ─► `mesh-in` ─► endpoint
 
-Connections to endpoints are made in the client's own network namespace. So they come from its address, and NetworkPolicies hold for them as for its others.
-Their TLS shows the certificate of the client's service account, which Envoy asks for when a client of that address comes for the first time; the other end shows
-that of the endpoint, whose address is the name that it is asked for.
+Connections to endpoints are made in the client's own network namespace. So they come from its address, and
+NetworkPolicies hold for them as for its others. Their TLS shows the certificate of the client's service account, which
+Envoy asks for when a client of that address comes for the first time; the other end shows that of the endpoint, whose
+address is the name that it is asked for.
 """
 
 from __future__ import annotations

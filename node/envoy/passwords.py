@@ -1,4 +1,6 @@
-"""Passwords as `htpasswd` keeps them: MD5 in Apache's way (its default), SHA-1, and whatever the system's libcrypt knows, bcrypt among it."""
+"""Passwords as `htpasswd` keeps them: MD5 in Apache's way (its default), SHA-1, and whatever the system's libcrypt
+knows, bcrypt among it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Envoy's resources: a message, packed, with a version that is its content's. So an agent that starts anew sends nothing that Envoy has."""
+"""Envoy's resources: a message, packed, with a version that is its content's. So an agent that starts anew sends
+nothing that Envoy has.
+"""
 
 from __future__ import annotations
 

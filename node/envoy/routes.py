@@ -1,6 +1,7 @@
 """A host's routes as Envoy's.
 
-What a route asks for beyond matching and forwarding is done by filters that are off unless a route switches them on (`typed_per_filter_config`).
+What a route asks for beyond matching and forwarding is done by filters that are off unless a route switches them on
+(`typed_per_filter_config`).
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Certificates for Envoy, from Secrets and ConfigMaps.
 
-Envoy would refuse one that makes no sense and wait for a better one, with everything that names it. So what is missing or wrong is replaced:
+Envoy would refuse one that makes no sense and wait for a better one, with everything that names it. So what is missing
+or wrong is replaced:
 by a certificate that the proxy signed itself, and by authorities that nobody's certificate is from.
 """
 

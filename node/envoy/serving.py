@@ -28,7 +28,8 @@ IPV6: Final = Path("/proc/net/if_inet6")
 class Serving:
     """The servers that Envoy asks, and what it is told.
 
-    Args: member: this node in the mesh. refused: is told of what Envoy refuses, and why. outdated: is called when there is something else to tell.
+    Args: member: this node in the mesh. refused: is told of what Envoy refuses, and why. outdated: is called when there
+        is something else to tell.
         joined: is called when Envoy serves the mesh, and when it does no more.
     """
 

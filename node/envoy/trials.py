@@ -1,7 +1,8 @@
 """One host that Envoy refuses harms no other.
 
-Envoy takes a table of routes whole or not at all. When it refuses one, the hosts that changed since the last table that it took are to blame: they are
-offered again by halves until one alone is found, which stays as it was until it changes. All others are served within a few rounds.
+Envoy takes a table of routes whole or not at all. When it refuses one, the hosts that changed since the last table that
+it took are to blame: they are offered again by halves until one alone is found, which stays as it was until it changes.
+All others are served within a few rounds.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@
     cadvisor, resource, summary     the pages that Kubernetes' kubelet serves, from readings
     pages       which page a path means
 
-The pages are reached through the control plane (nodes/proxy), over a stream that the agent opens; the metrics among them also on the
-agent's loopback listener.
+The pages are reached through the control plane (nodes/proxy), over a stream that the agent opens; the metrics among
+them also on the agent's loopback listener.
 """
 
 from node.metrics.agent import MetricsServer, NodeMetrics

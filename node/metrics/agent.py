@@ -21,7 +21,10 @@ class NodeMetrics:
         registry = self.registry = CollectorRegistry()
         self.phase = Histogram(
             "steersman_node_pod_start_phase_seconds",
-            "How long each part of a pod's start took: sandbox, network, volumes, pull, start, total (assigned to all containers running).",
+            (
+                "How long each part of a pod's start took: sandbox, network, volumes, pull, start, "
+                "total (assigned to all containers running)."
+            ),
             ("phase",),
             buckets=START_BUCKETS,
             registry=registry,

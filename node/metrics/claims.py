@@ -1,8 +1,8 @@
-"""How full volume claims are: `kubelet_volume_stats_*`, the summary's volumes, what `steer get pvc` tells, and an event for each pod whose claim
-holds more than it asked for.
+"""How full volume claims are: `kubelet_volume_stats_*`, the summary's volumes, what `steer get pvc` tells, and an event
+for each pod whose claim holds more than it asked for.
 
-Each volume's plug-in is asked every few seconds; one that takes long, because it has to count files or its driver is slow, in proportion less often.
-One that does not answer keeps nobody else waiting.
+Each volume's plug-in is asked every few seconds; one that takes long, because it has to count files or its driver is
+slow, in proportion less often. One that does not answer keeps nobody else waiting.
 """
 
 from __future__ import annotations
@@ -119,7 +119,10 @@ class ClaimUsage:
             self._events.pod(pod, "VolumeConditionAbnormal", text, warning=True)
         asked = str(volume.spec.get("capacity", {}).get("storage", "0"))
         if found.capacity < quantity.units(asked):
-            text = f'The volume of claim "{claim.name}" can\'t grow to {asked} while it is mounted: it does when its pods are started anew'
+            text = (
+                f'The volume of claim "{claim.name}" can\'t grow to {asked} while it is mounted: '
+                "it does when its pods are started anew"
+            )
             self._events.pod(pod, "FileSystemResizeRequired", text)
 
     def render(self) -> bytes:

@@ -1,7 +1,7 @@
 """The agent's series under the names that a kubelet has, for the dashboards and alerts that there are for kubelets.
 
-They are made of what the agent counts anyway (`agent`, `node.runtime.metrics`) when somebody asks. What a kubelet counts of parts that the
-agent does not have (its PLEG, its volume manager's loop) has no series here.
+They are made of what the agent counts anyway (`agent`, `node.runtime.metrics`) when somebody asks. What a kubelet
+counts of parts that the agent does not have (its PLEG, its volume manager's loop) has no series here.
 """
 
 from __future__ import annotations

@@ -6,8 +6,8 @@
     metrics/probes      how containers' probes went       stats/summary    CPU, memory, disks as a document
     metrics/envoy       requests by route, of the proxy for Ingresses and Gateways; empty while there are none
 
-Who may read which is the control plane's to say: requests come through it. On the agent's own listener, which nobody authenticates at,
-only those are served that tell no object's content (`PUBLIC`).
+Who may read which is the control plane's to say: requests come through it. On the agent's own listener, which nobody
+authenticates at, only those are served that tell no object's content (`PUBLIC`).
 """
 
 from __future__ import annotations

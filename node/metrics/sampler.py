@@ -1,8 +1,9 @@
-"""Every interval: what the node and each container used since the last time, and how full volumes are, up the session to the leader.
+"""Every interval: what the node and each container used since the last time, and how full volumes are, up the session
+to the leader.
 
-A sample carries the span that its CPU time was used in, so whoever receives one message knows rates. A container that was not there the
-last time is told over its life, once that is long enough to say anything. The last samples are sent again, with their age, when a
-session begins: a new leader need not wait for the next interval.
+A sample carries the span that its CPU time was used in, so whoever receives one message knows rates. A container that
+was not there the last time is told over its life, once that is long enough to say anything. The last samples are sent
+again, with their age, when a session begins: a new leader need not wait for the next interval.
 
 Cheap by reading three files for each container, all in one thread.
 """

@@ -1,8 +1,8 @@
 """What was read, once, of everything on a node: what the pages are made from.
 
-`Reader.read` reads every control group whole, in a thread; requests that come together share a round. What takes long is kept for a
-minute, as in cAdvisor: how much the containers' writable layers hold, which containerd finds by walking them, and volumes (`volumes`).
-Nothing is read while nobody asks.
+`Reader.read` reads every control group whole, in a thread; requests that come together share a round. What takes long
+is kept for a minute, as in cAdvisor: how much the containers' writable layers hold, which containerd finds by walking
+them, and volumes (`volumes`). Nothing is read while nobody asks.
 """
 
 from __future__ import annotations

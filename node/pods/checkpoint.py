@@ -6,7 +6,8 @@ in the runtime or the kernel belongs to a record, or to nobody and is cleaned up
 and are not synced to the disk: a record has to survive the agent, not the host, for a host that lost power lost its
 containers too. A record that cannot be read (a torn disk) counts as absent.
 
-A full disk stops no pod: what is new of a running one is written when there is room (`keep`), and only a pod that needs an address waits.
+A full disk stops no pod: what is new of a running one is written when there is room (`keep`), and only a pod that needs
+an address waits.
 """
 
 from __future__ import annotations

@@ -76,7 +76,8 @@ class PodHost:
     """The node as one pod sees it.
 
     `report(uid, urgent)` tells that a pod's state changed; urgent changes are those that somebody waits for.
-    `starts` bounds how many sandboxes and containers are being started at once, `pulls` how many images are fetched. What waits for a disk goes through `in_thread`: one that hangs shall stop this pod alone.
+    `starts` bounds how many sandboxes and containers are being started at once, `pulls` how many images are fetched.
+    What waits for a disk goes through `in_thread`: one that hangs shall stop this pod alone.
     """
 
     node: NodeFacts

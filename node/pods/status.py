@@ -186,7 +186,9 @@ def _resize_condition(kind: str, resize: ResizeLocal) -> Document:
 
 
 def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document:
-    """The PodStatus document of a pod with the amounts that its node gave it. Remembers in `local.conditions` since when each condition has been what it is."""
+    """The PodStatus document of a pod with the amounts that its node gave it. Remembers in `local.conditions` since
+    when each condition has been what it is.
+    """
     now_phase = phase(pod, local)
     conditions: list[Document] = []
     for kind, (holds, reason, message) in _verdicts(pod, local, now_phase).items():

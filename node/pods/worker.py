@@ -380,7 +380,9 @@ class PodWorker:
         local.sandbox_ready = True
 
     async def _volumes(self) -> None:
-        """Make the volumes that containers mount. Others are left alone, as by the kubelet, whatever is wrong with them. Raises VolumeError."""
+        """Make the volumes that containers mount. Others are left alone, as by the kubelet, whatever is wrong with
+        them. Raises VolumeError.
+        """
         host, pod = self.host, self.pod
         around = host.surroundings(self.local.ip, pod.uid)
         await self.unless_stopping(host.in_thread(host.volumes.set_up, pod, around, mounted(pod)))
@@ -495,7 +497,8 @@ class PodWorker:
     async def _stop_containers(self, grace: float) -> None:
         """The containers first, then the sidecars in the reverse of their order.
 
-        Clients are led elsewhere before: a node that was cut off learns at once that a pod is to end and what took its place long ago.
+        Clients are led elsewhere before: a node that was cut off learns at once that a pod is to end and what took its
+        place long ago.
         """
         await self.host.network.in_line()
         init = {spec.name for spec in self.pod.spec.init_containers}

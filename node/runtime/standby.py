@@ -1,8 +1,10 @@
-"""Reads containers' output while no agent runs: one that writes more than its pipe holds would stop until there is an agent again.
+"""Reads containers' output while no agent runs: one that writes more than its pipe holds would stop until there is an
+agent again.
 
-Each agent starts such a process beside itself. It waits for the agent's end, which closes its standard input, and costs a few megabytes
-meanwhile. Most agents are back within `PAUSE_S`, and it just ends. Otherwise it takes the lock that an agent holds as long as it lives,
-writes its process id into it, and does what the agent's `LogWriter` did. The next agent sends it away before it reads itself.
+Each agent starts such a process beside itself. It waits for the agent's end, which closes its standard input, and costs
+a few megabytes meanwhile. Most agents are back within `PAUSE_S`, and it just ends. Otherwise it takes the lock that an
+agent holds as long as it lives, writes its process id into it, and does what the agent's `LogWriter` did. The next
+agent sends it away before it reads itself.
 """
 
 from __future__ import annotations
@@ -45,7 +47,8 @@ def start(data_dir: Path) -> None:
 
 
 def lock(data_dir: Path) -> int:
-    """Hold the data directory for an agent, which alone may act on its pods, as long as this process lives or the descriptor is open.
+    """Hold the data directory for an agent, which alone may act on its pods, as long as this process lives or the
+    descriptor is open.
 
     Raises:
         BlockingIOError: another agent does.
@@ -84,8 +87,8 @@ def main() -> None:
 
 
 def _read(data_dir: Path) -> None:
-    """Write containers' output to their log files, if there are any, until told to stop, or the node has left the cluster and its data
-    is gone.
+    """Write containers' output to their log files, if there are any, until told to stop, or the node has left the
+    cluster and its data is gone.
     """
     from node.runtime.logs import LogWriter  # noqa: PLC0415 - most who stand by never need it
     from steersman import logs  # noqa: PLC0415

@@ -77,7 +77,9 @@ def volume_of(pod: Pod, volume: Volume, around: Surroundings) -> PersistentVolum
 
 
 def _places(volume: PersistentVolume) -> set[str] | None:
-    """The nodes that a volume is tied to by name; None: it is not. A pod that names its node itself never met the scheduler, who knows all rules."""
+    """The nodes that a volume is tied to by name; None: it is not. A pod that names its node itself never met the
+    scheduler, who knows all rules.
+    """
     required = (volume.spec.get("nodeAffinity") or {}).get("required") or {}
     found: set[str] = set()
     for term in required.get("nodeSelectorTerms") or ():

@@ -1,10 +1,12 @@
 """Volumes that begin as copies of others on this host (a claim's `dataSource`).
 
-A copy holds what the original held at one moment: the file system of an image is frozen while it is copied, so its pods' writes wait until then. On
-disks that share blocks between files (XFS, Btrfs) that is no time at all. What has no file system of its own can't be frozen: directories
-are copied file by file, and devices as they are. So whoever copies these stops their writers first.
+A copy holds what the original held at one moment: the file system of an image is frozen while it is copied, so its
+pods' writes wait until then. On disks that share blocks between files (XFS, Btrfs) that is no time at all. What has no
+file system of its own can't be frozen: directories are copied file by file, and devices as they are. So whoever copies
+these stops their writers first.
 
-A copy appears when it is whole. An agent that is killed meanwhile leaves a frozen file system behind; the next one thaws it before anything else.
+A copy appears when it is whole. An agent that is killed meanwhile leaves a frozen file system behind; the next one
+thaws it before anything else.
 """
 
 from __future__ import annotations

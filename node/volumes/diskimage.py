@@ -1,8 +1,9 @@
 """Sparse images: files that are disks of their own, for what a directory can't be, held to a size or a block device.
 
-An image takes of the disk below it what is written to it, and gives back what is deleted. The kernel shows it as a loop device. That of a mounted
-image goes with its last mount; the one of a block volume stays until it is detached. An image that has a device already, from an agent before this one
-or because a container still holds a mount, gets no second one: two would not know of each other's writes.
+An image takes of the disk below it what is written to it, and gives back what is deleted. The kernel shows it as a loop
+device. That of a mounted image goes with its last mount; the one of a block volume stays until it is detached. An image
+that has a device already, from an agent before this one or because a container still holds a mount, gets no second one:
+two would not know of each other's writes.
 """
 
 from __future__ import annotations
@@ -105,7 +106,9 @@ def _check_and_grow(image: Path, size: int) -> None:
 
 @contextmanager
 def _new_device(image: Path) -> Iterator[str]:
-    """A loop device that goes when nobody has it any more. It writes through from the start: to tell it later takes longer than all else."""
+    """A loop device that goes when nobody has it any more. It writes through from the start: to tell it later takes
+    longer than all else.
+    """
     with image.open("r+b", buffering=0) as file, CONTROL.open("r+b", buffering=0) as control:
         config = LOOP_CONFIG.pack(file.fileno(), AUTOCLEAR | DIRECT_IO)
         while True:
@@ -126,7 +129,9 @@ def _holds(disk: os.statvfs_result, size: int) -> bool:
 
 
 def _may_grow_mounted() -> bool:
-    """Whether the kernel lets us: it asks for CAP_SYS_RESOURCE, which root has unless this machine is itself somebody's container."""
+    """Whether the kernel lets us: it asks for CAP_SYS_RESOURCE, which root has unless this machine is itself somebody's
+    container.
+    """
     status = Path("/proc/self/status").read_text(encoding="utf-8")
     held = next(line.split()[1] for line in status.splitlines() if line.startswith("CapEff:"))
     return bool(int(held, 16) >> CAP_SYS_RESOURCE & 1)

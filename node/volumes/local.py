@@ -1,4 +1,6 @@
-"""`local`: directories and devices of this host as PersistentVolumes, those that people made and those that are made for claims (`provisioned`)."""
+"""`local`: directories and devices of this host as PersistentVolumes, those that people made and those that are made
+for claims (`provisioned`).
+"""
 
 from __future__ import annotations
 

@@ -106,7 +106,8 @@ def _token(pod: Pod, source: dict[str, Any], mode: int, around: Surroundings) ->
     if token is None:
         raise ConfigError("failed to fetch token: there is none yet")
     user = _user(pod)
-    # Readable by the pod alone where it is told who that is (with an fsGroup, by the group too: `projection`), as the kubelet does it.
+    # Readable by the pod alone where it is told who that is (with an fsGroup, by the group too: `projection`), as the
+    # kubelet does it.
     return {source["path"]: File(token.encode(), mode if user is None and group_of(pod) is None else 0o600, user)}
 
 
@@ -126,7 +127,8 @@ def payload(pod: Pod, volume: Volume, around: Surroundings) -> Payload | None:
     """The files of a volume whose content comes from the API; None for other volumes.
 
     Raises:
-        ConfigError: an object or a key that it names and that is not optional is not there, or two of its paths exclude each other.
+        ConfigError: an object or a key that it names and that is not optional is not there, or two of its paths exclude
+            each other.
     """
     files: Payload | None = None
     if volume.config_map is not None:

@@ -1,9 +1,11 @@
-"""What a source of PersistentVolumes is to the agent. To add one, write its `VolumePlugin` in a file of its own and name it in `claims.sources`.
+"""What a source of PersistentVolumes is to the agent. To add one, write its `VolumePlugin` in a file of its own and
+name it in `claims.sources`.
 
     set_up ─► (refresh, measure)* ─► tear_down
 
-All of it runs in threads (`node.isolation`) and may wait as long as its storage does: the pod waits, nobody else. Any step may be the last one of
-an agent that is killed. So `set_up` begins where an earlier one stopped, and `tear_down` goes by what is on the disk and in the kernel.
+All of it runs in threads (`node.isolation`) and may wait as long as its storage does: the pod waits, nobody else. Any
+step may be the last one of an agent that is killed. So `set_up` begins where an earlier one stopped, and `tear_down`
+goes by what is on the disk and in the kernel.
 """
 
 from __future__ import annotations
@@ -75,7 +77,9 @@ class VolumePlugin(ABC):
 
     @abstractmethod
     def set_up(self, use: Use) -> Path:
-        """Attach, stage and mount a volume for a pod; answers where it lies: a directory, or the device if it is a block volume."""
+        """Attach, stage and mount a volume for a pod; answers where it lies: a directory, or the device if it is a
+        block volume.
+        """
 
     def refresh(self, use: Use) -> None:  # noqa: B027 - most have nothing to do
         """Something that a running pod names changed: let its volume have the size that the PersistentVolume has by now."""

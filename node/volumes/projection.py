@@ -1,7 +1,7 @@
 """Files of ConfigMaps, Secrets and the like on the disk, replaced all at once, as the kubelet's atomic writer does.
 
-A new directory is made beside the old, then the symbolic link `..data` is renamed over, so a reader sees one whole version. The umask of the
-agent counts for nothing: who may read a file is said when it is made.
+A new directory is made beside the old, then the symbolic link `..data` is renamed over, so a reader sees one whole
+version. The umask of the agent counts for nothing: who may read a file is said when it is made.
 """
 
 from __future__ import annotations

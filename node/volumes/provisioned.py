@@ -3,12 +3,14 @@
     PARENT/pvc-…        where its pods find it
     PARENT/pvc-….img    the sparse image that is mounted there, or that is the device of a block volume
 
-A directory is held to its size by the disk's project quotas; where there are none, by being a file system of its own, in an image. Where that can't
-be either, and for directories that were made before images, the size is only watched (`VolumeUsage.enforced`).
+A directory is held to its size by the disk's project quotas; where there are none, by being a file system of its own,
+in an image. Where that can't be either, and for directories that were made before images, the size is only watched
+(`VolumeUsage.enforced`).
 
-A volume begins with the first pod that uses it, a copy of another one (`copies`) when it is told of, and ends when the control plane says that it goes.
-Nothing else deletes one: not a pod's end, not the agent's, and not that a volume is no longer told of. The agent notes beside its own records what it made: when that is missing, it lies on a disk that
-is not mounted, and no pod may begin anew in an empty one.
+A volume begins with the first pod that uses it, a copy of another one (`copies`) when it is told of, and ends when the
+control plane says that it goes. Nothing else deletes one: not a pod's end, not the agent's, and not that a volume is no
+longer told of. The agent notes beside its own records what it made: when that is missing, it lies on a disk that is not
+mounted, and no pod may begin anew in an empty one.
 """
 
 from __future__ import annotations
@@ -75,7 +77,8 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
         is_block = _is_block(volume)
         if note.exists() and not (image if note.read_text() == IMAGE else path).exists():
             raise ConfigError(
-                f'the directory "{path}" of persistentvolume "{volume.name}" is gone: mount the disk that it is on, or make the directory '
+                f'the directory "{path}" of persistentvolume "{volume.name}" is gone: '
+                "mount the disk that it is on, or make the directory "
                 "to begin without its data"
             )
         if not path.exists() and not image.exists():

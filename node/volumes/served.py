@@ -1,7 +1,7 @@
 """The volumes of running pods that plug-ins serve: which there are, where each lies, who may still be at work on them.
 
-A pod that stops does not wait for what was begun for it; the thread goes on. So a pod's end waits for such a thread, and what comes later
-still is refused: nothing is mounted for a pod that is gone.
+A pod that stops does not wait for what was begun for it; the thread goes on. So a pod's end waits for such a thread,
+and what comes later still is refused: nothing is mounted for a pod that is gone.
 """
 
 from __future__ import annotations

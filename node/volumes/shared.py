@@ -1,6 +1,7 @@
 """The class `shared`: each claim has a directory in one that all nodes have mounted, so its pods may run anywhere.
 
-The cluster's administrator mounts it (`steer lab up --shared-storage`, the Ansible role `storage`). Nothing holds the directories to their sizes.
+The cluster's administrator mounts it (`steer lab up --shared-storage`, the Ansible role `storage`). Nothing holds the
+directories to their sizes.
 """
 
 from __future__ import annotations

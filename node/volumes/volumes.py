@@ -1,8 +1,9 @@
 """The volumes of all pods: made before their containers, kept true while they run, gone after them.
 
-Every volume lies below the pod's own directory but hostPath and what plug-ins serve (`served`), so that cleaning up after a crash is unmounting and
-deleting that directory. Secrets lie in a memory file system and leave no trace on the disk. What outlives its pod is never mounted anywhere below a directory
-that is deleted with all it holds: parts of claims (subPath) have a place of their own, from which only empty directories are removed.
+Every volume lies below the pod's own directory but hostPath and what plug-ins serve (`served`), so that cleaning up
+after a crash is unmounting and deleting that directory. Secrets lie in a memory file system and leave no trace on the
+disk. What outlives its pod is never mounted anywhere below a directory that is deleted with all it holds: parts of
+claims (subPath) have a place of their own, from which only empty directories are removed.
 
 Everything here waits for disks, and what a hostPath leads to may never answer: it is called in threads (`node.isolation`).
 """
@@ -96,7 +97,8 @@ class Volumes:
         files = payload(pod, volume, around)
         if files is None:
             raise ConfigError(
-                "its source is not served: use a claim, or emptyDir, configMap, secret, downwardAPI, projected, image, hostPath, nfs or csi"
+                "its source is not served: use a claim, or emptyDir, configMap, secret, downwardAPI, projected, "
+                "image, hostPath, nfs or csi"
             )
         directory = self.path(pod, volume)
         current = str((directory / DATA).readlink()) if (directory / DATA).is_symlink() else ""
@@ -178,7 +180,9 @@ class Volumes:
         return self._served.measure(pod.uid, volume.name)
 
     def _part(self, pod: Pod, volume: Volume, wanted: str, name: str) -> Path:
-        """Where a container finds a part of a volume, which is made if it is missing. `name` is the mount's own. Raises VolumeError."""
+        """Where a container finds a part of a volume, which is made if it is missing. `name` is the mount's own. Raises
+        VolumeError.
+        """
         top = self.path(pod, volume).resolve()
         path = (top / wanted).resolve()
         if not path.is_relative_to(top):

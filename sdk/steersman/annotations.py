@@ -6,12 +6,13 @@ from typing import Final
 
 from steersman.types import KubeObject
 
-# On a pod, "lease": its node stops it when the control plane has not answered for the node's lease. So it never runs twice, and its
-# replacement waits for nobody's word; but it does not outlive an absence of the control plane.
+# On a pod, "lease": its node stops it when the control plane has not answered for the node's lease. So it never runs
+# twice, and its replacement waits for nobody's word; but it does not outlive an absence of the control plane.
 FENCING: Final = "steersman.io/fencing"
 BY_LEASE: Final = "lease"
 
-# On a Deployment, "true": a rollout that misses its deadline goes back by itself. The names of the ReplicaSets that failed so are noted.
+# On a Deployment, "true": a rollout that misses its deadline goes back by itself. The names of the ReplicaSets that
+# failed so are noted.
 ROLLBACK: Final = "steersman.io/rollback"
 ROLLED_BACK: Final = "steersman.io/rolled-back"
 

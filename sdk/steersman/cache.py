@@ -4,8 +4,8 @@ The cache lists and watches in one stream (a watch from revision 0 begins with w
 broke, and starts over when the place to resume was compacted: then subscribers are told the difference, never a gap.
 All reads are from memory and show one revision; `revision` says which. Objects are immutable views and may be kept.
 
-One object that cannot be read as its view, or a subscriber that fails about it, is logged and holds up no other: what was known of the object
-before stays.
+One object that cannot be read as its view, or a subscriber that fails about it, is logged and holds up no other: what
+was known of the object before stays.
 """
 
 from __future__ import annotations

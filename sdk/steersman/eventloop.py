@@ -1,9 +1,10 @@
 """The event loop of members and agents: uvloop, which costs half of the standard one, with gRPC kept flowing while it is busy.
 
-A thread of gRPC wakes the loop by a byte in a socket for each operation that is complete, and gRPC's reader takes one byte in each turn of the
-loop. The socket is full after a few hundred; from then on the thread waits, and the whole process completes one operation a turn. With turns of
-5 ms that is 200 a second, for heartbeats, consensus and clients together. So this loop takes all bytes there are. None is missed: the reader,
-which is called after that, handles everything that is complete.
+A thread of gRPC wakes the loop by a byte in a socket for each operation that is complete, and gRPC's reader takes one
+byte in each turn of the loop. The socket is full after a few hundred; from then on the thread waits, and the whole
+process completes one operation a turn. With turns of 5 ms that is 200 a second, for heartbeats, consensus and clients
+together. So this loop takes all bytes there are. None is missed: the reader, which is called after that, handles
+everything that is complete.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Frames, as this library and the servers exchange them with processes of their own: a length of four bytes, and so many bytes."""
+"""Frames, as this library and the servers exchange them with processes of their own: a length of four bytes, and so
+many bytes.
+"""
 
 from __future__ import annotations
 

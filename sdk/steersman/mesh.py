@@ -20,8 +20,8 @@ ENABLED, STRICT = "enabled", "strict"
 MODES: Final = {mode: mode for mode in (ENABLED, STRICT)}
 API: Final = "default/kubernetes"  # pods must reach it whatever becomes of proxies
 
-# Annotations of a Service: how many requests may be under way to its pods, from each node; and after how many errors in a row a pod is left out for
-# a while ("0": never).
+# Annotations of a Service: how many requests may be under way to its pods, from each node; and after how many errors in
+# a row a pod is left out for a while ("0": never).
 MAX_REQUESTS: Final = "steersman.io/max-requests"
 EJECT_AFTER: Final = "steersman.io/eject-after"
 USUAL_EJECT_AFTER: Final = 5

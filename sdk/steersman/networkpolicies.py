@@ -1,7 +1,8 @@
 """What NetworkPolicies mean: which pods they concern, whom they let through, and which one decides about a connection. Pure.
 
-A pod that no policy of a direction selects takes, or makes, every connection of that direction. Once one selects it, only those go
-through that a rule of any of them allows. A connection between two pods needs both: egress of the one, ingress of the other.
+A pod that no policy of a direction selects takes, or makes, every connection of that direction. Once one selects it,
+only those go through that a rule of any of them allows. A connection between two pods needs both: egress of the one,
+ingress of the other.
 
 The control plane asks this model what nodes must know, nodes make their rules of it, and people may ask it why.
 Source: the NetworkPolicy API's own words (networking.k8s.io/v1).

@@ -25,8 +25,8 @@
     def newest(pod, node):
         return 100 if node["metadata"]["labels"].get("generation") == "3" else 0
 
-Objects are plain documents. A function gets its own copy and should depend on its arguments alone: it may be asked again. Only Python's
-standard library is there. `steersman.testing` tries such files in a test.
+Objects are plain documents. A function gets its own copy and should depend on its arguments alone: it may be asked
+again. Only Python's standard library is there. `steersman.testing` tries such files in a test.
 """
 
 from __future__ import annotations
@@ -95,7 +95,9 @@ def mutate(*resources: str, operations: Sequence[str] = WRITES) -> Callable[[F],
 
 
 def controller(resource: str) -> Callable[[F], F]:
-    """For each object, answer those that shall exist beside it; they go when it goes, and are made again when they are missing."""
+    """For each object, answer those that shall exist beside it; they go when it goes, and are made again when they are
+    missing.
+    """
     return lambda function: _add("controller", function, (resource,))
 
 

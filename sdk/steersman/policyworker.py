@@ -1,7 +1,7 @@
 """The process that one file of policies runs in: it reads questions and writes answers, and can do little else.
 
-It has bounds of memory and of open files, writes none, starts no processes, and reaches no network. Started by root it becomes nobody, so
-that it cannot read what a member keeps for itself. What a function prints goes to standard error.
+It has bounds of memory and of open files, writes none, starts no processes, and reaches no network. Started by root it
+becomes nobody, so that it cannot read what a member keeps for itself. What a function prints goes to standard error.
 
 Frames (`steersman.frames`) hold JSON. The first one holds `name`, `source` and `memory`, and is answered by the
 functions of the file; each later one names a function and its arguments, and is answered by a `result` or an `error`.

@@ -1,4 +1,6 @@
-"""Which ConfigMaps, Secrets and volume claims a pod names: what a node needs to hold to run it, and what must reach it first. Pure."""
+"""Which ConfigMaps, Secrets and volume claims a pod names: what a node needs to hold to run it, and what must reach it
+first. Pure.
+"""
 
 from __future__ import annotations
 

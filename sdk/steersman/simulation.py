@@ -6,8 +6,8 @@
     for pod in forecast.pending:
         print(pod.name, pod.reason)
 
-The copy has a clock of its own: minutes pass there in a moment, whenever somebody waits or watches. Its client has all methods that read and
-write objects. Nothing reaches the cluster.
+The copy has a clock of its own: minutes pass there in a moment, whenever somebody waits or watches. Its client has all
+methods that read and write objects. Nothing reaches the cluster.
 """
 
 from __future__ import annotations
@@ -97,7 +97,9 @@ class SimulatedTransport:
         return GetMessageClass(METHODS[method].output_type).FromString(answer)
 
     async def stream(self, service: str, method: str, request: Any) -> AsyncIterator[Any]:
-        """Each look lets time pass until there is something to tell; it ends with ApiError Expired, when nothing changes any more."""
+        """Each look lets time pass until there is something to tell; it ends with ApiError Expired, when nothing
+        changes any more.
+        """
         if (service, method) != ("Objects", "Watch"):
             _not_here(service, method)
         asked = objects.WatchRequest()

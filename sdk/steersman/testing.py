@@ -1,4 +1,5 @@
-"""A simulated cluster for tests: the real API, controllers and scheduler on a clock that does not wait, and nodes that start their pods.
+"""A simulated cluster for tests: the real API, controllers and scheduler on a clock that does not wait, and nodes that
+start their pods.
 
     def test_pods_without_limits_are_refused():
         with simulated_cluster(policies=["limits.py"]) as cluster:

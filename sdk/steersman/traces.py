@@ -12,7 +12,8 @@ class Span(View, frozen=True):
 
     Attributes:
         name: as people read it: "pull nginx:1.27".
-        kind: "change", "decision" (a controller's), "pod", or a part of a pod's start: "schedule", "setup", "pull", "start", "probe".
+        kind: "change", "decision" (a controller's), "pod", or a part of a pod's start: "schedule", "setup", "pull",
+            "start", "probe".
         object: what it is about, as "pod/web-1".
         start, end: RFC 3339 with microseconds; `end` is empty while it goes on.
         revision: of the write that ended it, if one did.

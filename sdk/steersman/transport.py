@@ -54,8 +54,8 @@ CHANNEL_OPTIONS = (
 # gRPC sizes its windows by a ping after nearly every message that comes alone: two more round trips for each heartbeat.
 FIXED_WINDOW = (("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 4 << 20))
 
-# For agents, whose heartbeats tell a dead leader from a busy one. When all connect at once each connection takes long, and to begin it anew
-# would take longer; other members are dialled beside it.
+# For agents, whose heartbeats tell a dead leader from a busy one. When all connect at once each connection takes long,
+# and to begin it anew would take longer; other members are dialled beside it.
 PATIENT_OPTIONS = tuple(
     {
         **dict(CHANNEL_OPTIONS),

@@ -13,8 +13,10 @@ from tests.check import changed
 from tests.check.parts import LINT, NAMES, PARTS, ROOT
 
 EPILOG = f"""\
-The parts are {", ".join(NAMES)}. Lint, unit and sim need nothing but Python; the others make network namespaces and containers, and need root.
-A test that fails is run once more, alone, after the others: if it passes then, it is told of as unsteady, and the check does not fail.
+The parts are {", ".join(NAMES)}. Lint, unit and sim need nothing but Python;
+the others make network namespaces and containers, and need root.
+A test that fails is run once more, alone, after the others:
+if it passes then, it is told of as unsteady, and the check does not fail.
 How to write tests that keep this quick: docs/testing.md."""
 
 

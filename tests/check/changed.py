@@ -65,7 +65,9 @@ def affected(changed: Iterable[str], root: Path = ROOT) -> list[str]:
 
 
 def _speaks_of(file: str, path: str, modules: set[str], words: set[str]) -> bool:
-    """Whether a Python file uses another file: that one lies beside it or below, or it names that one or the top folder that it is in."""
+    """Whether a Python file uses another file: that one lies beside it or below, or it names that one or the top folder
+    that it is in.
+    """
     where = PurePosixPath(file)
     if where.suffix == ".proto":
         stubs = ".".join(where.with_suffix("").parts[1:])
@@ -88,7 +90,9 @@ def _files(names: set[str], python: Set[str]) -> set[str]:
 
 @cache
 def _sources(root: Path) -> dict[str, tuple[set[str], set[str]]]:
-    """Each Python file, with the modules that it imports and the words that it has between quotes: a module may be started by its name."""
+    """Each Python file, with the modules that it imports and the words that it has between quotes: a module may be
+    started by its name.
+    """
     listed = subprocess.run(
         ["git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.py"],
         capture_output=True,

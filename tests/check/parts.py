@@ -18,8 +18,8 @@ class Part:
     usual: what is run when nothing more is said, below `tests/NAME`.
     options: for pytest.
     spread: for pytest-xdist: how many processes run them side by side, and what stays together. Nothing: one process.
-    labs: they raise labs, and mostly wait. All such parts are one run of pytest: each of its processes takes what is next of all their
-        tests, so that all end at the same time, however many tests a part gets.
+    labs: they raise labs, and mostly wait. All such parts are one run of pytest: each of its processes takes what is
+        next of all their tests, so that all end at the same time, however many tests a part gets.
     """
 
     name: str

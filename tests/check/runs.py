@@ -20,9 +20,11 @@ TELL_EVERY_S = 15.0
 FAREWELL_S = 30.0
 MOST_UNSTEADY = 20  # more failures than these have a cause, and are not tried again
 CLOSING = re.compile(r"^=+ .*(passed|failed|error|no tests ran|skipped|deselected).* =+$")
-# What the tests started ends with them, however they end: they are alone in a process namespace, whose end is the end of all in it. Bash is
-# the process 1 that collects the dead; mounts, and with them network namespaces, go with the mount namespace.
-FENCE = ("setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", '"$@"; exit $?', "bash")  # fmt: skip
+# What the tests started ends with them, however they end: they are alone in a process namespace, whose end is the end
+# of all in it. Bash is the process 1 that collects the dead; mounts, and with them network namespaces, go with the
+# mount namespace.
+FENCE = ("setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c",
+         '"$@"; exit $?', "bash")  # fmt: skip
 
 
 @dataclass(slots=True)

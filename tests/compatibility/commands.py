@@ -7,7 +7,10 @@ from typing import Any
 
 import click
 
-REMEDY = """keep the old name beside the new one: @click.option("--new", "--old", …), or a command with hidden=True, deprecated="use …\""""
+REMEDY = (
+    'keep the old name beside the new one: @click.option("--new", "--old", …), '
+    'or a command with hidden=True, deprecated="use …"'
+)
 
 
 def entries() -> dict[str, Any]:

@@ -1,4 +1,6 @@
-"""gRPC: the services and messages of clients and agents, and those between members, which run in two versions during an upgrade."""
+"""gRPC: the services and messages of clients and agents, and those between members, which run in two versions during an
+upgrade.
+"""
 
 from __future__ import annotations
 

@@ -12,7 +12,10 @@ from control.insight.targets import ROLES
 from control.member.member import STATE_PATH, TARGETS_PATH
 from control.registry import REGISTRY
 
-REMEDY = "serve the old version or path on; a kind that moves stays readable under its old version, with a warning (`Resource.deprecation`)"
+REMEDY = (
+    "serve the old version or path on; a kind that moves stays readable under its old version, "
+    "with a warning (`Resource.deprecation`)"
+)
 
 
 def entries() -> dict[str, Any]:

@@ -1,4 +1,5 @@
-"""What people install by and set: the programs, the entry points that others fill, the settings of `lab.yaml` and of Ansible's inventory.
+"""What people install by and set: the programs, the entry points that others fill, the settings of `lab.yaml` and of
+Ansible's inventory.
 
 The keys of configuration files are held by `tests/unit/test_configuration_files.py`, which reads a sample of each.
 """

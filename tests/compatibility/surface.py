@@ -1,7 +1,7 @@
 """What programs can use, as recorded in the files beside this one, and as it is now.
 
-Each part is a module with `entries()`, what there is now; `broken(old, new)`, why an entry that changed breaks who uses it; and `REMEDY`, how
-to keep it working. Its record is the YAML file of the same name, one line for each entry.
+Each part is a module with `entries()`, what there is now; `broken(old, new)`, why an entry that changed breaks who uses
+it; and `REMEDY`, how to keep it working. Its record is the YAML file of the same name, one line for each entry.
 
     scripts/record-surface      adds what is new, and says what was lost
 """

@@ -1,7 +1,8 @@
 """The labs that modules share: raised when a test first needs one, gone when the last has ended.
 
-A module runs in one process; several processes take one module after the other, each with labs of its own. So a module finds a lab that
-is well and holds nothing of others, in any order, and leaves it so. One that takes hosts down has a lab of its own (`labs.raised`).
+A module runs in one process; several processes take one module after the other, each with labs of its own. So a module
+finds a lab that is well and holds nothing of others, in any order, and leaves it so. One that takes hosts down has a
+lab of its own (`labs.raised`).
 
 With STEERSMAN_E2E_STORE=etcd the control planes are on etcd; what is about the embedded store's own disk is left out.
 """

@@ -1,7 +1,7 @@
 """`steer` that begins as a copy of one that has imported everything: that costs more than all else that most commands do.
 
-`quick_steer()` is a program like `steer`. It hands its arguments, environment, folder and streams to a server, which forks and is `steer`
-from there on, and ends with its exit status.
+`quick_steer()` is a program like `steer`. It hands its arguments, environment, folder and streams to a server, which
+forks and is `steer` from there on, and ends with its exit status.
 """
 
 from __future__ import annotations

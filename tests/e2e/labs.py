@@ -31,7 +31,9 @@ def raised(
 
 
 def assert_nothing_left(lab: Lab) -> None:
-    """When every namespace of the tests is gone, nodes have no container, no pod's link, no element of a Service that is no more."""
+    """When every namespace of the tests is gone, nodes have no container, no pod's link, no element of a Service that
+    is no more.
+    """
 
     def gone() -> bool:
         names = [document["metadata"]["name"] for document in lab.client.list("namespaces").items]

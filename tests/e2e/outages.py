@@ -2,10 +2,12 @@
 
     scripts/outages --control 1 --minutes 10
 
-A lab of its own, whose nodes each have a visitor that asks a Service by its DNS name, some twenty times a second. One fault after the other:
+A lab of its own, whose nodes each have a visitor that asks a Service by its DNS name, some twenty times a second. One
+fault after the other:
 
 - nothing happens: what fails then is the machine's doing
-- the control plane is away, for `--minutes`; meanwhile an agent and a containerd are killed, and a container ends and is started again
+- the control plane is away, for `--minutes`; meanwhile an agent and a containerd are killed, and a container ends and
+  is started again
 - the agents are killed, every few seconds
 - containerd is killed on every node
 - an agent stands still until its node counts as lost, and goes on

@@ -1,4 +1,6 @@
-"""Load comes and goes, pods follow: `examples/autoscale`, with real load, on a lab that looks every second instead of every fifteen."""
+"""Load comes and goes, pods follow: `examples/autoscale`, with real load, on a lab that looks every second instead of
+every fifteen.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""What people run beside kubectl, on a whole lab: the official Python client's streams, Prometheus' discovery, Ansible's kubernetes.core."""
+"""What people run beside kubectl, on a whole lab: the official Python client's streams, Prometheus' discovery,
+Ansible's kubernetes.core.
+"""
 
 from __future__ import annotations
 
@@ -115,7 +117,9 @@ def test_the_python_client_speaks_with_what_runs(lab: Lab, namespace: str, core:
 
 
 def monitoring(lab: Lab) -> dict[str, Any]:
-    """The configuration that clusters get, with Kubernetes' own discovery in the place of the control plane's pages; and a job for each role."""
+    """The configuration that clusters get, with Kubernetes' own discovery in the place of the control plane's pages;
+    and a job for each role.
+    """
     text = (ROOT / "monitoring" / "prometheus" / "prometheus.yml.j2").read_text()
     text = text.replace("{{ steersman_scrape_interval }}", "1s").replace("kubernetes:6443", f"{API}:443")
     jobs = yaml.safe_load(text)["scrape_configs"]
@@ -131,7 +135,9 @@ def monitoring(lab: Lab) -> dict[str, Any]:
 
 
 class Server:
-    """A server of Prometheus' kind in a node's network namespace, from where it reaches Services and pods; asked by curl from there."""
+    """A server of Prometheus' kind in a node's network namespace, from where it reaches Services and pods; asked by
+    curl from there.
+    """
 
     def __init__(self, lab: Lab, folder: Path) -> None:
         self._enter = ["nsenter", f"--net=/run/netns/{lab.topology.namespace(lab.topology.workers[0])}", "--"]
@@ -194,7 +200,9 @@ def test_prometheus_discovers_and_scrapes(lab: Lab, namespace: str, core: client
     lab.wait_ready(namespace, "web-0", "web-1")
 
     def same(role: str) -> bool:
-        """Whether the page has the targets that discovery found, with all their labels. (This server knows fewer than Prometheus.)"""
+        """Whether the page has the targets that discovery found, with all their labels. (This server knows fewer than
+        Prometheus.)
+        """
         pair = ("--cert", tmp_path / "pki" / "prometheus.crt", "--key", tmp_path / "pki" / "prometheus.key")
         page = f"https://127.0.0.1:{lab.topology.rest_port}/metrics/targets/{role}"
         groups = json.loads(

@@ -1,4 +1,6 @@
-"""Compose files in the forms that people know best, each up, asked and down. In the check one of them; all with STEERSMAN_COMPOSE=all."""
+"""Compose files in the forms that people know best, each up, asked and down. In the check one of them; all with
+STEERSMAN_COMPOSE=all.
+"""
 
 from __future__ import annotations
 

@@ -76,7 +76,10 @@ def test_containers_of_a_pod_share_network_and_empty_dir(lab: Lab, namespace: st
     }
     lab.apply({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "two"}, "spec": spec}, namespace=namespace)
     lab.wait_ready(namespace, "two")
-    script = "until timeout 2 wget -q -O - http://localhost:8080/page; do sleep 0.1; done; cat /scratch/page; stat -c %A /scratch; df -T /scratch"
+    script = (
+        "until timeout 2 wget -q -O - http://localhost:8080/page; do sleep 0.1; done; cat /scratch/page; "
+        "stat -c %A /scratch; df -T /scratch"
+    )
     told = lab.steer("exec", "-n", namespace, "two", "-c", "reader", "--", "sh", "-c", script)
     assert told.startswith("from writer\nfrom writer\ndrwxrwxrwt\n")
     assert "tmpfs" in told
@@ -143,7 +146,8 @@ def test_restart_policies_and_the_cause_of_a_crash_loop(lab: Lab, namespace: str
     lab.apply(
         pod("once", "exit 0", restartPolicy="Never"),
         pod("patient", "[ -e /scratch/tried ] && exit 0; touch /scratch/tried; exit 1", restartPolicy="OnFailure",
-            volumes=[{"name": "scratch", "emptyDir": {}}], container={"volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}),
+            volumes=[{"name": "scratch", "emptyDir": {}}],
+             container={"volumeMounts": [{"name": "scratch", "mountPath": "/scratch"}]}),
         pod("crasher", crash),
         namespace=namespace,
     )  # fmt: skip

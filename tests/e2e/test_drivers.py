@@ -1,4 +1,6 @@
-"""A driver of volumes (CSI) as people install them: a DaemonSet with the kubelet's folders, a CSIDriver, and somebody who attaches."""
+"""A driver of volumes (CSI) as people install them: a DaemonSet with the kubelet's folders, a CSIDriver, and somebody
+who attaches.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`steer lab up --monitoring`: Prometheus finds everything, every panel of every dashboard has data, and pods follow what it measures."""
+"""`steer lab up --monitoring`: Prometheus finds everything, every panel of every dashboard has data, and pods follow
+what it measures.
+"""
 
 from __future__ import annotations
 

@@ -10,7 +10,10 @@ from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
 def test_pods_and_nodes_reach_pods_on_every_pair_of_hosts(lab: Lab, namespace: str) -> None:
     """With real packets, small ones and full ones, and without a translated source address between pods."""
-    script = "echo page of $(hostname) > /index.html; dd if=/dev/zero of=/large bs=1M count=4 2>/dev/null; httpd -f -vv -p 8080 -h / 2>&1"
+    script = (
+        "echo page of $(hostname) > /index.html; dd if=/dev/zero of=/large bs=1M count=4 2>/dev/null; "
+        "httpd -f -vv -p 8080 -h / 2>&1"
+    )
     serves = {"readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 1}}
     for node in lab.nodes:
         lab.apply(pod(f"on-{node}", script, node=node, container=serves), namespace=namespace)
@@ -20,7 +23,10 @@ def test_pods_and_nodes_reach_pods_on_every_pair_of_hosts(lab: Lab, namespace: s
         told = lab.in_pod(
             namespace,
             client.name,
-            f"ping -c 1 -W 30 {ip} | grep -c 'bytes from'; timeout 30 wget -q -O - http://{ip}:8080/; timeout 30 wget -q -O - http://{ip}:8080/large | wc -c",
+            (
+                f"ping -c 1 -W 30 {ip} | grep -c 'bytes from'; timeout 30 wget -q -O - http://{ip}:8080/; "
+                f"timeout 30 wget -q -O - http://{ip}:8080/large | wc -c"
+            ),
         )
         assert told.split("\n")[:3] == ["1", f"page of {server.name}", str(4 << 20)], f"{client.name} -> {server.name}"
 

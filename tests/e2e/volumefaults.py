@@ -2,7 +2,8 @@
 
     scripts/volume-faults ["a node is drained"]…
 
-A writer counts, and says a number when it is on the disk of its claim; a bystander on the same node does the same. Then, one after the other:
+A writer counts, and says a number when it is on the disk of its claim; a bystander on the same node does the same.
+Then, one after the other:
 
 - an agent is killed again and again while it sets up volumes
 - a node's power is cut while the writer writes
@@ -12,7 +13,8 @@ A writer counts, and says a number when it is on the disk of its claim; a bystan
 - a second pod asks for a claim of the mode ReadWriteOncePod
 - a node is lost, whose pod has its data on shared storage and asks to be moved fast
 
-Checked each time: no number that was said is missing, and the bystander's container is the one that it was (but on a node without power).
+Checked each time: no number that was said is missing, and the bystander's container is the one that it was (but on a
+node without power).
 """
 
 from __future__ import annotations
@@ -27,7 +29,10 @@ from typing import Any
 from steersman.types import Pod
 from tests.e2e.raised import Document, Lab, eventually, own_topology, pod, uptime
 
-COUNT = "i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep 0.05; do i=$((i+1)); echo $i >>/data/rows && sync -d /data/rows && echo $i; done"
+COUNT = (
+    "i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep 0.05; do i=$((i+1)); "
+    "echo $i >>/data/rows && sync -d /data/rows && echo $i; done"
+)
 MOVE_S = 20.0  # promised in docs/storage.md
 PODS = 6  # that are set up while the agent dies
 KILLS = 3

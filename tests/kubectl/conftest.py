@@ -1,9 +1,10 @@
 """One small lab for all of kubectl's scenarios, and the kubectl versions that they run with.
 
-The versions are whatever lies beside the `kubectl` on the PATH (`kubectl.1.27`, `kubectl.1.33`, …), the `kubectl` itself, and Debian's
-`kubernetes-client` as `scripts/setup --dev` unpacked it. The newest of them runs every scenario, the oldest those that are about kubectl's own words
-and streams, `verbs/` and `streams/`, and not about what the server does; with STEERSMAN_KUBECTL=all each version runs each scenario, with STEERSMAN_KUBECTL=1.29 that one does. With STEERSMAN_E2E_STORE=etcd the lab's control plane is on etcd
-(`tests/e2e/test_etcd_store.py` always runs a few there).
+The versions are whatever lies beside the `kubectl` on the PATH (`kubectl.1.27`, `kubectl.1.33`, …), the `kubectl`
+itself, and Debian's `kubernetes-client` as `scripts/setup --dev` unpacked it. The newest of them runs every scenario,
+the oldest those that are about kubectl's own words and streams, `verbs/` and `streams/`, and not about what the server
+does; with STEERSMAN_KUBECTL=all each version runs each scenario, with STEERSMAN_KUBECTL=1.29 that one does. With
+STEERSMAN_E2E_STORE=etcd the lab's control plane is on etcd (`tests/e2e/test_etcd_store.py` always runs a few there).
 """
 
 from __future__ import annotations

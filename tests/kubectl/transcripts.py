@@ -17,13 +17,16 @@ A scenario is a text file that reads like a page of documentation:
     [exit 1]
 
 - `#` begins a comment, until the first command; `<<< NAME` … `>>>` writes a file into the scenario's own folder.
-- `$ COMMAND` is a line of bash whose output (standard output and error as a terminal mixes them) is compared with the lines that follow;
-  `$~ COMMAND` is repeated until its output agrees, for at most `PATIENCE_S`. A trailing backslash continues the line.
+- `$ COMMAND` is a line of bash whose output (standard output and error as a terminal mixes them) is compared with the
+  lines that follow; `$~ COMMAND` is repeated until its output agrees, for at most `PATIENCE_S`. A trailing backslash
+  continues the line.
 - `$[>=1.29] COMMAND` is for these versions of kubectl only; `[<1.29]`, and `$~[>=1.29]`, too.
-- `$! COMMAND` is for kubectl itself: `steer`, which plays scenarios under its name (`test_steer`), has no such option or other words.
+- `$! COMMAND` is for kubectl itself: `steer`, which plays scenarios under its name (`test_steer`), has no such option
+  or other words.
 - `[exit N]` is the exit status that is expected instead of 0.
 - Runs of blanks count as one, and blanks at the end of a line not at all: columns are as wide as their widest cell.
-- `<AGE>`, `<IP>`, … stand for what differs from run to run (`PLACEHOLDERS`); `<ANY>` for anything within a line; a line `...` for any lines.
+- `<AGE>`, `<IP>`, … stand for what differs from run to run (`PLACEHOLDERS`); `<ANY>` for anything within a line; a line
+  `...` for any lines.
 - `$NS` (the scenario's namespace), `$IMAGE` (an image with a shell) and the like are replaced by the run's values, in commands
   (as environment variables) and in what is expected.
 

@@ -1,4 +1,6 @@
-"""Bare hosts and the plays of `ansible/`, run as a user runs them: `ansible-playbook` with an inventory, from a machine on the hosts' network."""
+"""Bare hosts and the plays of `ansible/`, run as a user runs them: `ansible-playbook` with an inventory, from a machine
+on the hosts' network.
+"""
 
 from __future__ import annotations
 

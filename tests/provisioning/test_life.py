@@ -1,4 +1,6 @@
-"""The life of a provisioned cluster: upgraded under load, grown, shrunk, given new certificates, put back to a backup. Run by scripts/check-ansible."""
+"""The life of a provisioned cluster: upgraded under load, grown, shrunk, given new certificates, put back to a backup.
+Run by scripts/check-ansible.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,10 @@ def test_an_upgrade_fails_no_request_and_restarts_no_container(site: Site, tmp_p
         unit = "steersman-control" if host.role == "control" else "steersman-node"
         runs = site.on(
             host,
-            f"readlink /opt/steersman/current; tr '\\0' '\\n' </proc/$(systemctl show -P MainPID {unit})/cmdline | grep bin/python3",
+            (
+                f"readlink /opt/steersman/current; tr '\\0' '\\n' </proc/$(systemctl show -P MainPID {unit})/cmdline "
+                "| grep bin/python3"
+            ),
         )
         assert runs.count(name) == 2, runs
     print(f"{sum(load.answered.values())} requests answered, {len(load.refused)} failed: {load.refused[:5]}")

@@ -1,4 +1,6 @@
-"""A cluster on bare hosts by one play: it works, a second run changes nothing, and what is wrong with a host is told before it is touched."""
+"""A cluster on bare hosts by one play: it works, a second run changes nothing, and what is wrong with a host is told
+before it is touched.
+"""
 
 from __future__ import annotations
 
@@ -85,7 +87,9 @@ def test_prometheus_finds_and_reaches_everything(site: Site) -> None:
 
 
 def test_units_are_hardened(site: Site) -> None:
-    """What systemd says of them, from 0 (sealed) to 10 (open). An agent mounts, makes namespaces and enters them: little can be taken from it."""
+    """What systemd says of them, from 0 (sealed) to 10 (open). An agent mounts, makes namespaces and enters them:
+    little can be taken from it.
+    """
     for host, unit, most in (
         (site.topology.controls[0], "steersman-control", 2.0),
         (site.topology.workers[0], "steersman-node", 9.6),

@@ -1,4 +1,6 @@
-"""Configuration files that were written for a released version are read as they were meant. Samples are only added to, never changed."""
+"""Configuration files that were written for a released version are read as they were meant. Samples are only added to,
+never changed.
+"""
 
 from __future__ import annotations
 

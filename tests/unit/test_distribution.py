@@ -1,4 +1,5 @@
-"""What `pip install` brings: one distribution, whole or the client alone, which takes no common name and asks nobody for a package of ours.
+"""What `pip install` brings: one distribution, whole or the client alone, which takes no common name and asks nobody
+for a package of ours.
 
 scripts/check-install installs it, in every way that there is, and raises a lab with it.
 """

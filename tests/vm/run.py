@@ -1,7 +1,8 @@
 """A cluster of virtual machines, from `vagrant up` to `vagrant destroy`: run by `scripts/check-vm`, within `tests/vm/host`.
 
-Every step is a promise; its verdict is printed with the seconds it took. Nothing here is told by Vagrant alone: machines are asked by SSH, the
-cluster by `steer` with the configuration that `vagrant up` left. Times are generous, because a machine's processor is emulated.
+Every step is a promise; its verdict is printed with the seconds it took. Nothing here is told by Vagrant alone:
+machines are asked by SSH, the cluster by `steer` with the configuration that `vagrant up` left. Times are generous,
+because a machine's processor is emulated.
 """
 
 from __future__ import annotations

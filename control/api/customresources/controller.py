@@ -2,8 +2,8 @@
 
 A definition that changed gets the names that are free and its conditions (`registry.custom.naming`), and so does each of its
 group that waits for a name; the others are left alone, for there may be hundreds. One that is being deleted has its objects
-deleted, and is let go when the last of them is gone. Objects may hold out for their finalizers; then the definition says so in its condition Terminating and
-waits for them to go.
+deleted, and is let go when the last of them is gone. Objects may hold out for their finalizers; then the definition
+says so in its condition Terminating and waits for them to go.
 """
 
 from __future__ import annotations

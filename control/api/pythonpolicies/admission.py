@@ -1,8 +1,9 @@
 """Functions of PythonPolicies that refuse or change writes, put before the webhooks and policies that Kubernetes knows.
 
 Each write looks whether the policies have changed, in the state that it is planned on, as it does for webhooks
-(`control.api.webhooks.admission`). A policy that fails decides nothing: the write goes on, with a warning that names the policy. One that
-fails three times in a row is switched off until its file is another one; its condition Working says so, also to the next leader.
+(`control.api.webhooks.admission`). A policy that fails decides nothing: the write goes on, with a warning that names
+the policy. One that fails three times in a row is switched off until its file is another one; its condition Working
+says so, also to the next leader.
 """
 
 from __future__ import annotations

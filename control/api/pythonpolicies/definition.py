@@ -1,4 +1,6 @@
-"""The kind PythonPolicy. Who may write its objects decides about everybody's writes: a right that no default role but cluster-admin has."""
+"""The kind PythonPolicy. Who may write its objects decides about everybody's writes: a right that no default role but
+cluster-admin has.
+"""
 
 from __future__ import annotations
 

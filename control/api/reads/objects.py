@@ -40,7 +40,8 @@ if TYPE_CHECKING:
 SHOWN = frozenset(("status", "scale", "ephemeralcontainers", "resize", "approval"))
 PAGE = 1_000  # objects read from the store at once: a few milliseconds, after which others get their turn
 WATCH_PAGE = 100  # of the state with which a watch begins: a cache and its subscribers need some 20 ms for so many pods
-# Lists of more objects are made beside the event loop: those that are encoded anew (kubectl asks for tables of 500), and the others.
+# Lists of more objects are made beside the event loop: those that are encoded anew (kubectl asks for tables of 500),
+# and the others.
 ENCODED, JOINED = 500, 5_000
 
 Page = tuple[Sequence[KeyValue], bool, int]  # objects, whether more follow, how many there are in all (0: not counted)

@@ -1,7 +1,7 @@
 """All that one kubectl command writes is one change, as with `steer`.
 
-kubectl names its session in a header of each request (KEP-859). The first write of a session stands for the change; the others get it as
-their cause. A session's requests share a connection, and so a member, so nobody else has to know.
+kubectl names its session in a header of each request (KEP-859). The first write of a session stands for the change; the
+others get it as their cause. A session's requests share a connection, and so a member, so nobody else has to know.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Undo: a change taken back by ordinary writes, so that every rule holds for them as for any other.
 
-The inverse is planned by `control.insight.undo`. Its first write stands for the others (they name it as their cause), so that undoing
-is a change like any other, which can be undone in turn.
+The inverse is planned by `control.insight.undo`. Its first write stands for the others (they name it as their cause),
+so that undoing is a change like any other, which can be undone in turn.
 """
 
 from __future__ import annotations

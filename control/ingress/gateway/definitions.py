@@ -1,7 +1,8 @@
 """The kinds of the Gateway API, for clusters that nobody brought them to.
 
-They have the names, defaults and bounds of the specification's standard channel, version 1.6, and `retry` of its experimental one. Who brings definitions of his own, by a chart or from
-the project, replaces these (`control.api.writes.builtin_definitions`); those that are there already are left alone.
+They have the names, defaults and bounds of the specification's standard channel, version 1.6, and `retry` of its
+experimental one. Who brings definitions of his own, by a chart or from the project, replaces these
+(`control.api.writes.builtin_definitions`); those that are there already are left alone.
 """
 
 from __future__ import annotations
@@ -526,7 +527,10 @@ def definitions() -> list[Schema]:
                     "subjectAltNames": many(names, 5),
                 },
                 {
-                    "rule": "has(self.caCertificateRefs) && size(self.caCertificateRefs) > 0 ? !has(self.wellKnownCACertificates) : has(self.wellKnownCACertificates)",
+                    "rule": (
+                        "has(self.caCertificateRefs) && size(self.caCertificateRefs) > 0 ? "
+                        "!has(self.wellKnownCACertificates) : has(self.wellKnownCACertificates)"
+                    ),
                     "message": "either caCertificateRefs or wellKnownCACertificates must be specified",
                 },
             ),

@@ -1,7 +1,7 @@
 """What each listener is: which routes may attach to it, its certificates, and why one is not served.
 
-The listeners of a Gateway come before those of its ListenerSets, and of these the older set's. All Gateways share the nodes' proxies and so their
-ports: one port carries HTTP, or TLS, or the connections of one TCP listener.
+The listeners of a Gateway come before those of its ListenerSets, and of these the older set's. All Gateways share the
+nodes' proxies and so their ports: one port carries HTTP, or TLS, or the connections of one TCP listener.
 """
 
 from __future__ import annotations

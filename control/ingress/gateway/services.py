@@ -1,6 +1,7 @@
 """Routes that are attached to Services: what becomes of requests between pods, in the mesh.
 
-Source: the Gateway API's GAMMA initiative (GEP-1294). Routes count for all clients of a Service, so they must be of its namespace.
+Source: the Gateway API's GAMMA initiative (GEP-1294). Routes count for all clients of a Service, so they must be of its
+namespace.
 """
 
 from __future__ import annotations

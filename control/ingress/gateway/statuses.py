@@ -1,7 +1,7 @@
 """What the objects are told about themselves, in the specification's words.
 
-Each function answers a whole status whose conditions have no times; `changed` adds them, joins what other controllers wrote, and leaves out
-what says nothing new.
+Each function answers a whole status whose conditions have no times; `changed` adds them, joins what other controllers
+wrote, and leaves out what says nothing new.
 """
 
 from __future__ import annotations

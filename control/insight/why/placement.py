@@ -1,7 +1,7 @@
 """Why a pod has no node, or just this one: the scheduler's own rules, applied again.
 
-Decisions of the scheduler are pure, so nothing of them is kept. For a pod that waits they are made on the present state; for one that
-has a node, on the state just before it got it, as far as history reaches.
+Decisions of the scheduler are pure, so nothing of them is kept. For a pod that waits they are made on the present
+state; for one that has a node, on the state just before it got it, as far as history reaches.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""What changed since it worked: the writes of an object and of all that it depends on, and which of them came just before it broke."""
+"""What changed since it worked: the writes of an object and of all that it depends on, and which of them came just
+before it broke.
+"""
 
 from __future__ import annotations
 

@@ -13,8 +13,9 @@ An empty node is a member without anything below: `{}` under a key says "this is
 set, for nobody owns "the whole object". A node is never empty in any other sense: the functions below leave an element out
 rather than keep it with nothing in it.
 
-Nodes are shared between sets and never changed in place. What is kept has its elements in alphabetical order (`ordered`), as Kubernetes
-writes them: programs compare objects, also those that went through a map of Go's, which sorts.
+Nodes are shared between sets and never changed in place. What is kept has its elements in alphabetical order
+(`ordered`), as Kubernetes writes them: programs compare objects, also those that went through a map of Go's, which
+sorts.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
 """CSI's steps on a node, in the order of its specification:
 
-    (attached by the control plane) ─► NodeStage, once a volume ─► NodePublish, once a pod ─► NodeExpand ─► … ─► NodeUnpublish ─► NodeUnstage
+    (attached by the control plane) ─► NodeStage, once a volume ─► NodePublish, once a pod
+    ─► NodeExpand ─► … ─► NodeUnpublish ─► NodeUnstage
 
-Each is noted before it is taken (`records`). One that was refused for good leaves nothing behind; one that was not answered is taken again, or
-undone when its pod ends. The agent makes the folder to stage in and the parent of the target, the driver the target. While a driver does not
-answer, the pods that use the same volume wait, and nobody else.
+Each is noted before it is taken (`records`). One that was refused for good leaves nothing behind; one that was not
+answered is taken again, or undone when its pod ends. The agent makes the folder to stage in and the parent of the
+target, the driver the target. While a driver does not answer, the pods that use the same volume wait, and nobody else.
 """
 
 from __future__ import annotations
@@ -181,7 +182,9 @@ class CSIPlugin(VolumePlugin):
     # --- while the pod runs ---
 
     def refresh(self, use: Use) -> None:
-        """Let a volume grow; a driver that wants it (requiresRepublish) is asked for it again, for what it shows may have changed."""
+        """Let a volume grow; a driver that wants it (requiresRepublish) is asked for it again, for what it shows may
+        have changed.
+        """
         wanted = request.wanted(use, self._kubelet)
         told = use.around.csi_drivers.get(wanted.driver)
         with self._records.turn(wanted.driver, wanted.handle):
@@ -263,7 +266,9 @@ class CSIPlugin(VolumePlugin):
 
 
 def remove_empty(place: Path, top: Path) -> None:
-    """Remove a folder that a volume was in, and those below `top` that are empty without it. What is mounted or holds anything stays."""
+    """Remove a folder that a volume was in, and those below `top` that are empty without it. What is mounted or holds
+    anything stays.
+    """
     try:
         with suppress(FileNotFoundError):
             place.rmdir() if place.is_dir() else place.unlink()

@@ -1,7 +1,8 @@
-"""Finds drivers by the sockets that they, or their registrars, open below the kubelet's `plugins_registry` (pluginregistration v1).
+"""Finds drivers by the sockets that they, or their registrars, open below the kubelet's `plugins_registry`
+(pluginregistration v1).
 
-A driver that restarts opens its socket anew. One that fails to introduce itself is told why, and asked again later; each has a task of its own,
-so one that hangs keeps no other from being found.
+A driver that restarts opens its socket anew. One that fails to introduce itself is told why, and asked again later;
+each has a task of its own, so one that hangs keeps no other from being found.
 """
 
 from __future__ import annotations

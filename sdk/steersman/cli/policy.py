@@ -98,7 +98,8 @@ def described(name: str, source: str, memory: int = MEMORY) -> list[Document]:
         raise click.ClickException(f"the policy cannot be loaded: {answer['error']}")
     if not answer["result"]:
         raise click.ClickException(
-            "the file has no function with a decorator of steersman.policies: validate, mutate, controller, node_filter or node_score"
+            "the file has no function with a decorator of steersman.policies: validate, mutate, controller, "
+            "node_filter or node_score"
         )
     found: list[Document] = answer["result"]
     return found

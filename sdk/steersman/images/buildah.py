@@ -63,7 +63,9 @@ class Buildah:
         options: Sequence[str],
         variables: Mapping[str, str] | None = None,
     ) -> None:
-        """Build a folder with a Dockerfile; `variables` are what its secrets may name. Its output is shown as it comes. Raises BuildError."""
+        """Build a folder with a Dockerfile; `variables` are what its secrets may name. Its output is shown as it comes.
+        Raises BuildError.
+        """
         tags = [word for name in names for word in ("--tag", str(name))]
         self._run(*BUILD, "--cert-dir", str(self._certificates), *tags, *options, context, variables=variables)
 

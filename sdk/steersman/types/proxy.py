@@ -1,7 +1,8 @@
 """Typed views of what the proxies on the nodes are told: ports, hosts, routes and where requests go.
 
-The control plane makes these documents from Ingresses and from the Gateway API's objects (`control/ingress`), and each node's agent turns
-them into its proxy's configuration (`node/envoy`). They name Services and Secrets; what is behind those each node knows by itself.
+The control plane makes these documents from Ingresses and from the Gateway API's objects (`control/ingress`), and each
+node's agent turns them into its proxy's configuration (`node/envoy`). They name Services and Secrets; what is behind
+those each node knows by itself.
 
     ProxyPorts   one document: every port with its chains, and the names of all hosts; a host that it does not name is gone
     ProxyHost    the routes of one domain in one table of routes, in the order in which they are tried
@@ -256,7 +257,9 @@ class ProxyPorts(KubeObject, frozen=True):
 
 
 class ProxyHost(KubeObject, frozen=True):
-    """The routes of one domain; `metadata.namespace` is the table, `metadata.name` the domain: "a.example", "*.example" or "*"."""
+    """The routes of one domain; `metadata.namespace` is the table, `metadata.name` the domain: "a.example", "*.example"
+    or "*".
+    """
 
     API_VERSION: ClassVar[str] = "steersman.io/v1"
     KIND: ClassVar[str] = "ProxyHost"

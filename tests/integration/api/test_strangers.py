@@ -94,7 +94,9 @@ async def asked(channel: grpc.aio.Channel, method: MethodDescriptor) -> Any:
 
 
 async def refusal_of(channel: grpc.aio.Channel, method: MethodDescriptor) -> grpc.aio.AioRpcError:
-    """Why a call is refused. A refusal that comes while a stream's first message is written is lost in gRPC's client: then once more."""
+    """Why a call is refused. A refusal that comes while a stream's first message is written is lost in gRPC's client:
+    then once more.
+    """
     for _ in range(10):
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await asked(channel, method)

@@ -1,4 +1,6 @@
-"""kopf, the operator framework, on a custom kind: it watches, keeps its progress in annotations, makes children, and holds by finalizers."""
+"""kopf, the operator framework, on a custom kind: it watches, keeps its progress in annotations, makes children, and
+holds by finalizers.
+"""
 
 from __future__ import annotations
 

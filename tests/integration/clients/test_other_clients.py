@@ -1,4 +1,6 @@
-"""kr8s, lightkube and kubernetes_asyncio: objects are made, found, waited for, changed, watched and deleted by each in its own way."""
+"""kr8s, lightkube and kubernetes_asyncio: objects are made, found, waited for, changed, watched and deleted by each in
+its own way.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The official Python client: typed and dynamic, its watches, patches, leases and reviews. It is synchronous, so it runs beside the member's loop."""
+"""The official Python client: typed and dynamic, its watches, patches, leases and reviews. It is synchronous, so it
+runs beside the member's loop.
+"""
 
 from __future__ import annotations
 

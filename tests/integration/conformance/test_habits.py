@@ -1,5 +1,5 @@
-"""What Kubernetes does alike for all kinds, and the kinds that are the exception: creation by update, updates without a revision, what
-becomes of dependents, generation. Source: test/integration/apiserver/apidefinitions of Kubernetes.
+"""What Kubernetes does alike for all kinds, and the kinds that are the exception: creation by update, updates without a
+revision, what becomes of dependents, generation. Source: test/integration/apiserver/apidefinitions of Kubernetes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Single kinds as conformance tests use them: apply, namespaces, quotas, limits, events, secrets, services, pods, budgets, certificates."""
+"""Single kinds as conformance tests use them: apply, namespaces, quotas, limits, events, secrets, services, pods,
+budgets, certificates.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A pod that fits nowhere takes the place of one that matters less. The node is a name with room for one pod: nobody runs anything."""
+"""A pod that fits nowhere takes the place of one that matters less. The node is a name with room for one pod: nobody
+runs anything.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A real Envoy on this machine's loopback, told by the agent's part what Ingresses ask for; its backends are servers of the test."""
+"""A real Envoy on this machine's loopback, told by the agent's part what Ingresses ask for; its backends are servers of
+the test.
+"""
 
 from __future__ import annotations
 

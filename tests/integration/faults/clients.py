@@ -206,7 +206,8 @@ class Watcher:
             )
         if (name in self.shown) != (event.kind != pb.WatchEvent.ADDED):
             raise BrokenPromiseError(
-                f"{self.name} was told {event.kind} of {name} at {revision}, which it {'knew' if name in self.shown else 'did not know'}"
+                f"{self.name} was told {event.kind} of {name} at {revision}, "
+                f"which it {'knew' if name in self.shown else 'did not know'}"
             )
         others = self.story.setdefault(revision, (name, value, deleted))
         if others != (name, value, deleted):

@@ -1,8 +1,9 @@
-"""Four hosts, three of them with a member: network namespaces on one bridge, disks that can run full, processes that can be killed.
+"""Four hosts, three of them with a member: network namespaces on one bridge, disks that can run full, processes that
+can be killed.
 
-The hosts meet on a bridge in a namespace of its own, where the clients run too. Links are cut by nftables in the receiving host. A
-disk is a tmpfs of bounded size, so it can be filled, and outlives the processes; what a power cut does to unsynced bytes is the
-simulation's business (`tests/sim`).
+The hosts meet on a bridge in a namespace of its own, where the clients run too. Links are cut by nftables in the
+receiving host. A disk is a tmpfs of bounded size, so it can be filled, and outlives the processes; what a power cut
+does to unsynced bytes is the simulation's business (`tests/sim`).
 """
 
 from __future__ import annotations

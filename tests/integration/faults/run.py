@@ -2,12 +2,14 @@
 
     python -m tests.integration.faults.run --seconds 60 --seed 1
 
-One fault at a time is begun, lasts a few seconds, and is healed; some overlap with the next. Which, where and when follows from the
-seed; what the members make of it does not, so a seed that failed may pass the next time: the history is kept for a look.
+One fault at a time is begun, lasts a few seconds, and is healed; some overlap with the next. Which, where and when
+follows from the seed; what the members make of it does not, so a seed that failed may pass the next time: the history
+is kept for a look.
 
-Checked: every answer is explained by some order of the calls on its key (linearizable); every acknowledged write was told to every
-watcher, in order, once, and all were told the same; what every member shows in the end is what the watchers know; no member ended
-by itself; after healing, everyone serves again within `PATIENCE_S`. And what lasts by the clock lasts, whatever became of a member's clock:
+Checked: every answer is explained by some order of the calls on its key (linearizable); every acknowledged write was
+told to every watcher, in order, once, and all were told the same; what every member shows in the end is what the
+watchers know; no member ended by itself; after healing, everyone serves again within `PATIENCE_S`. And what lasts by
+the clock lasts, whatever became of a member's clock:
 a join token and a service account's token that were made at the start still count, and the past of that moment can be read.
 """
 

@@ -1,7 +1,8 @@
 """Documents made from the served schemas, and mutations of good ones, through every write: refused or stored, never an accident.
 
-An accident is any exception but an ApiError below 500. What is stored must be its own fixed point: sent back as it was read, it changes
-nothing. STEERSMAN_FUZZ_EXAMPLES sets how many examples each property tries (the default takes seconds).
+An accident is any exception but an ApiError below 500. What is stored must be its own fixed point: sent back as it was
+read, it changes nothing. STEERSMAN_FUZZ_EXAMPLES sets how many examples each property tries (the default takes
+seconds).
 """
 
 from __future__ import annotations

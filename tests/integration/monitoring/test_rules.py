@@ -1,6 +1,7 @@
 """Each alert fires when it should, after the time that it should, and keeps silent otherwise: by `promtool test rules`.
 
-A case is what Prometheus would have scraped, every 15 seconds, in promtool's notation: "1x9" is ten times 1, "0+5x9" begins at 0 and grows by 5.
+A case is what Prometheus would have scraped, every 15 seconds, in promtool's notation: "1x9" is ten times 1, "0+5x9"
+begins at 0 and grows by 5.
 """
 
 from __future__ import annotations

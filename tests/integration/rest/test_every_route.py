@@ -1,4 +1,6 @@
-"""Each route of each kind asks who may, and is told in the audit log: whoever has no rights gets nowhere, and everybody sees that they tried."""
+"""Each route of each kind asks who may, and is told in the audit log: whoever has no rights gets nowhere, and everybody
+sees that they tried.
+"""
 
 from __future__ import annotations
 

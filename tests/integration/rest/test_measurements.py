@@ -1,4 +1,6 @@
-"""custom.metrics.k8s.io and external.metrics.k8s.io, measured by a real Prometheus that watches itself as two pods, a node and a queue."""
+"""custom.metrics.k8s.io and external.metrics.k8s.io, measured by a real Prometheus that watches itself as two pods, a
+node and a queue.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A real member's disk: a known secret is nowhere in it, neither in the log nor in snapshots, and after a rotation nothing needs the old key."""
+"""A real member's disk: a known secret is nowhere in it, neither in the log nor in snapshots, and after a rotation
+nothing needs the old key.
+"""
 
 from pathlib import Path
 

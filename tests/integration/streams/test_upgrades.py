@@ -1,4 +1,6 @@
-"""exec and port-forward over real sockets, with a container's side in memory: both upgrades, slow, vanished and hostile clients."""
+"""exec and port-forward over real sockets, with a container's side in memory: both upgrades, slow, vanished and hostile
+clients.
+"""
 
 from __future__ import annotations
 

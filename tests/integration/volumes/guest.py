@@ -1,4 +1,6 @@
-"""Volumes that need more of a kernel than all have, project quotas and NFS. `scripts/check-kernel` runs them in a guest, whose NFS server they start."""
+"""Volumes that need more of a kernel than all have, project quotas and NFS. `scripts/check-kernel` runs them in a
+guest, whose NFS server they start.
+"""
 
 from __future__ import annotations
 

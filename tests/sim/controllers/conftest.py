@@ -1,4 +1,5 @@
-"""Simulated clusters in which the test says who acts when: controllers, scheduler and agents act one by one, in an order that may change, and
+"""Simulated clusters in which the test says who acts when: controllers, scheduler and agents act one by one, in an
+order that may change, and
 the clock moves only when nothing is left to do."""
 
 from __future__ import annotations

@@ -124,7 +124,8 @@ def told(found: pb.Forecast) -> dict[str, Counter[Any]]:
         (*of(one), *(TIME.sub("", f"{c.path}: {c.before} {c.after}") for c in one.changes)) for one in found.changed
     )
     lists["moved"] = Counter((of(move.old), of(move.new)) for move in found.moved)
-    # Of refusals only the controllers', for the caller hears of the others; and who is refused by what, not in which order and how often.
+    # Of refusals only the controllers', for the caller hears of the others; and who is refused by what, not in which
+    # order and how often.
     refused = ((SUFFIX.sub("-*", one.name), QUOTA.search(one.reason)) for one in found.refused if one.kind != "Pod")
     lists["refused"] = Counter({(name, quota[0]): 1 for name, quota in refused if quota is not None})
     return lists

@@ -332,7 +332,10 @@ class StoreTail:
                     )
                     self.world.check(
                         told == expected,
-                        f"a watch inside {self.member.name} was told {told} from {after} to {batch.revision}; there was {expected}",
+                        (
+                            f"a watch inside {self.member.name} was told {told} from {after} to {batch.revision}; "
+                            f"there was {expected}"
+                        ),
                     )
                     after = batch.revision
             except (CompactedError, TooSlowError):

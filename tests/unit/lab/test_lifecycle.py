@@ -1,4 +1,6 @@
-"""`steer cluster create|list|describe|resize|delete`: clusters of virtual machines, with a `vagrant` that only keeps a list of machines; misuse."""
+"""`steer cluster create|list|describe|resize|delete`: clusters of virtual machines, with a `vagrant` that only keeps a
+list of machines; misuse.
+"""
 
 from __future__ import annotations
 

@@ -37,7 +37,9 @@ def deleted(pod: dict[str, Any]) -> dict[str, Any]:
 
 
 async def live(root: Path, make: Any, trap: Trap) -> Node:
-    """Everything that happens to pods, to the victim and to its neighbours side by side, while something is wrong with the victim."""
+    """Everything that happens to pods, to the victim and to its neighbours side by side, while something is wrong with
+    the victim.
+    """
     node = Node(root, trap)
     await node.start()
     try:
@@ -66,7 +68,9 @@ async def live(root: Path, make: Any, trap: Trap) -> Node:
 
 
 async def test_whatever_fails_about_one_pod_leaves_its_neighbours_alone(tmp_path: Path, pod: Any) -> None:
-    """Every operation on a pod in turn, found by watching one live undisturbed. All may fail, and all but the agent's own records hang."""
+    """Every operation on a pod in turn, found by watching one live undisturbed. All may fail, and all but the agent's
+    own records hang.
+    """
     watched = Trap()
     (tmp_path / "undisturbed").mkdir()
     await live(tmp_path / "undisturbed", pod, watched)

@@ -4,7 +4,10 @@ from steersman.manifests import manifests
 
 
 def test_manifests_are_read_from_yaml_json_and_lists() -> None:
-    text = 'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n---\n---\n{"apiVersion": "v1", "kind": "List", "items": [{"apiVersion": "v1", "kind": "Secret"}]}\n'
+    text = (
+        'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n---\n---\n{"apiVersion": "v1", "kind": "List", '
+        '"items": [{"apiVersion": "v1", "kind": "Secret"}]}\n'
+    )
     assert [document["kind"] for document in manifests(text)] == ["ConfigMap", "Secret"]
 
 

@@ -79,7 +79,8 @@ async def test_every_flipped_byte_and_every_missing_end_is_noticed(tmp_path):
 @pytest.mark.parametrize(
     ("header", "problem"),
     [({"records": 4}, "announces 4 records and holds 3"), ({"keys": 2}, "announces 2 keys and holds 1"),
-     ({"revision": 4}, "is of revision 4, but its newest change is of 3"), ({"format": 2}, "has format 2, this version reads 1: upgrade")],
+     ({"revision": 4}, "is of revision 4, but its newest change is of 3"),
+      ({"format": 2}, "has format 2, this version reads 1: upgrade")],
 )  # fmt: skip
 async def test_what_is_announced_must_be_there(tmp_path, header, problem):
     file = await saved(tmp_path / "s", parts(**header))

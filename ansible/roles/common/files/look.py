@@ -3,7 +3,8 @@
 One run of a bare Python instead of Ansible's facts and a module for each question: slow machines need seconds for every start.
 
 usage: look.py ADDRESS NOW ETC DATA HOME PORTS PACKAGES SERVICES READERS
-    NOW: seconds since 1970 by the clock of who asks; PORTS, PACKAGES, SERVICES: lists with commas; READERS: JSON, unit -> files it reads
+    NOW: seconds since 1970 by the clock of who asks; PORTS, PACKAGES, SERVICES: lists with commas; READERS: JSON, unit
+    -> files it reads
 """
 
 from __future__ import annotations
@@ -87,7 +88,8 @@ def missing(packages: list[str]) -> list[str]:
 
 
 def units(wanted: list[str], readers: dict[str, list[str]]) -> tuple[list[str], list[str]]:
-    """Those of the units that do not run, or would not after a reboot; and those that run and read their files before these changed.
+    """Those of the units that do not run, or would not after a reboot; and those that run and read their files before
+    these changed.
 
     The second are what an interrupted run left to be done.
     """

@@ -113,7 +113,9 @@ def _validate_pod_term(term: Mapping[str, Any], path: str, errors: ErrorList) ->
 
 
 def _validate_label_keys(holder: Mapping[str, Any], path: str, names: tuple[str, ...], errors: ErrorList) -> None:
-    """Check the keys whose values come from the pod's own labels. They are in the selector once the pod is made, and only once."""
+    """Check the keys whose values come from the pod's own labels. They are in the selector once the pod is made, and
+    only once.
+    """
     selector, matched = holder.get("labelSelector"), holder.get("matchLabelKeys", ())
     for name in names:
         if holder.get(name) and selector is None:

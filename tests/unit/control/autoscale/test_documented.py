@@ -1,4 +1,5 @@
-"""The figures that Kubernetes publishes, one after the other: its documentation of the algorithm, KEP-853's user stories, KEP-4951,
+"""The figures that Kubernetes publishes, one after the other: its documentation of the algorithm, KEP-853's user
+stories, KEP-4951,
 and what its own controller is known to answer for pods that are silent or not ready."""
 
 from __future__ import annotations

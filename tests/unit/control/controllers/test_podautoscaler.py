@@ -69,7 +69,9 @@ def test_a_metric_that_cannot_be_had_changes_nothing_and_is_told() -> None:
     why = "failed to get cpu utilization: unable to get metrics for resource cpu: no metrics returned"
     assert {event.reason: event.message for event in events} == {
         "FailedGetResourceMetric": why,
-        "FailedComputeMetricsReplicas": f"invalid metrics (1 invalid out of 1), first error is: failed to get cpu resource metric value: {why}",
+        "FailedComputeMetricsReplicas": (
+            f"invalid metrics (1 invalid out of 1), first error is: failed to get cpu resource metric value: {why}"
+        ),
     }
     (active,) = (one for one in status["conditions"] if one["type"] == "ScalingActive")
     assert active["message"] == f"the HPA was unable to compute the replica count: {why}"

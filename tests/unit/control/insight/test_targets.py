@@ -1,4 +1,6 @@
-"""What Prometheus is told to scrape: the addresses and labels that its documentation gives for each role of Kubernetes' discovery."""
+"""What Prometheus is told to scrape: the addresses and labels that its documentation gives for each role of Kubernetes'
+discovery.
+"""
 
 from __future__ import annotations
 
@@ -142,7 +144,8 @@ def test_a_pod_without_an_address_is_not_scraped() -> None:
 
 def test_endpoints_have_the_labels_of_their_service_and_pod_and_the_pods_other_ports() -> None:
     subset = {
-        "addresses": [{"ip": "10.244.0.9", "nodeName": "node-1", "targetRef": {"kind": "Pod", "name": "web-1", "namespace": "shop"}}],
+        "addresses": [{"ip": "10.244.0.9", "nodeName": "node-1",
+         "targetRef": {"kind": "Pod", "name": "web-1", "namespace": "shop"}}],
         "notReadyAddresses": [{"ip": "fd00::1", "hostname": "old"}],
         "ports": [{"name": "http", "port": 8080, "protocol": "TCP"}],
     }  # fmt: skip

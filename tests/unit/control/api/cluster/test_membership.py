@@ -38,7 +38,8 @@ LEADER = one("a", "leader")
     [
         ((LEADER, one("b"), one("c")), "c", None),
         ((LEADER, one("b"), one("c", reachable=False)), "c", None),
-        ((LEADER, one("b"), one("c", reachable=False)), "b", "without b there would be 2 voters, and a majority of 2 must be well, but only 1"),
+        ((LEADER, one("b"), one("c", reachable=False)), "b", ("without b there would be 2 voters, and a majority of 2 must be "
+        "well, but only 1")),
         ((LEADER, one("b"), one("c", problem="disk full")), "b", "mend or remove c first"),
         ((LEADER, one("b", "learner", reachable=False)), "b", None),
         ((LEADER, one("b", "learner")), "a", "a is the last voter: add and promote another member first"),
@@ -60,7 +61,8 @@ def test_a_member_may_go_when_a_majority_stays_well(members, name, refusal):
         ((LEADER, one("b", "learner", match=0)), "b is not connected to the leader"),
         ((LEADER, one("b", "learner", problem="disk full")), "b reports a problem: disk full"),
         ((LEADER, one("c", reachable=False), one("b", "learner")), None),
-        ((LEADER, one("c", reachable=False), one("d", reachable=False), one("b", "learner")), "with b voting there would be 4 voters"),
+        ((LEADER, one("c", reachable=False), one("d", reachable=False), one("b", "learner")),
+         "with b voting there would be 4 voters"),
     ],
 )  # fmt: skip
 def test_a_learner_may_vote_when_it_is_there_and_a_majority_is_well(members, refusal):

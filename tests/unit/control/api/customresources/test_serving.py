@@ -393,7 +393,10 @@ async def test_versions_without_conversion_differ_in_name_and_schema(cluster: Cl
         ),
         (
             lambda d: _spec(d).update({"x-kubernetes-validations": [{"rule": "self.nope == 1"}]}),
-            "x-kubernetes-validations[0].rule: Invalid value: \"self.nope == 1\": compilation failed: ERROR: <input>:1:5: undefined field 'nope'",
+            (
+                'x-kubernetes-validations[0].rule: Invalid value: "self.nope == 1": compilation failed: ERROR: '
+                "<input>:1:5: undefined field 'nope'"
+            ),
         ),
         (
             lambda d: _spec(d).update({"x-kubernetes-validations": [{"rule": "self.image"}]}),

@@ -31,7 +31,8 @@ def test_the_more_exact_rule_counts():
     spec = """
 rules:
 - {matches: [{path: {value: /}}], backendRefs: [{name: web, port: 80}]}
-- {matches: [{path: {type: Exact, value: /one}}, {headers: [{name: Version, value: two}]}], backendRefs: [{name: other, port: 80}]}
+- matches: [{path: {type: Exact, value: /one}}, {headers: [{name: Version, value: two}]}]
+  backendRefs: [{name: other, port: 80}]
 """
     cluster = Cluster(gateway(HTTP), route(spec))
     asked = cluster.ask("http://a.example/one"), cluster.ask("http://a.example/x", version="two")

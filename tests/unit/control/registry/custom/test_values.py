@@ -34,7 +34,8 @@ def problems(schema: dict[str, Any], value: Any) -> list[tuple[str, str]]:
     ("schema", "value", "told"),
     [
         (SOURCE, {"claim": "c"}, []),
-        (SOURCE, {}, [("<nil>", '"a" must validate one and only one schema (oneOf). Found none valid'), ("a.claim", "Required value")]),
+        (SOURCE, {}, [("<nil>", ('"a" must validate one and only one schema (oneOf). '
+        'Found none valid')), ("a.claim", "Required value")]),
         (SOURCE, {"claim": "c", "content": "long"},
          [("<nil>", '"a" must validate one and only one schema (oneOf). Found 2 valid alternatives')]),
         (POLICY, {"deny": True}, [("<nil>", '"a" must validate at least one schema (anyOf)'), ("a.ingress", "Required value")]),
