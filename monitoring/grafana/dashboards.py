@@ -297,7 +297,7 @@ WORKLOADS: Final = (
         stacked=True,
     ),
     graph(
-        "Deployments: pods available of those requested",
+        "Deployments: pods available of those desired",
         {
             "{{namespace}}/{{deployment}}": (
                 f"kube_deployment_status_replicas_available{{{IN}}} / (kube_deployment_spec_replicas{{{IN}}} > 0)"

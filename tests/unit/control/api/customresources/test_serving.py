@@ -434,13 +434,13 @@ async def test_one_more_definition_has_none_of_another_group_looked_at_again(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked_at: list[str] = []
-    settle = DefinitionController._settle
+    settle = DefinitionController._reconcile
 
     async def noted(self: DefinitionController, key: str) -> bool:
         looked_at.append(key.rpartition("/")[2])
         return await settle(self, key)
 
-    monkeypatch.setattr(DefinitionController, "_settle", noted)
+    monkeypatch.setattr(DefinitionController, "_reconcile", noted)
     await cluster.define(definition())
     other = definition()
     other["metadata"]["name"], other["spec"]["group"] = "crontabs.other.example.com", "other.example.com"
