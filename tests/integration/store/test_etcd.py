@@ -449,7 +449,8 @@ async def test_after_a_rotation_nothing_in_etcd_needs_the_old_key_and_no_value_c
     second = await opened(etcd, address, "m1", cipher=ValueCipher((old,), SystemEntropy()))
     await until(lambda: second.leader)
     keys = [f"/core/secrets/default/s{number}" for number in range(250)]
-    await leader.commit([Txn((Put(key, DOCUMENT, splice=SPLICE),)) for key in keys])
+    for first in range(0, len(keys), 10):  # all at once, a busy etcd would let the last ones wait past their time
+        await leader.commit([Txn((Put(key, DOCUMENT, splice=SPLICE),)) for key in keys[first : first + 10]])
     await commit(leader, Put("/core/configmaps/default/c", b"plain"))
     await commit(leader, Put("/core/secrets/default/gone", b"{}"))
     await commit(leader, Delete("/core/secrets/default/gone", value=b"{}"))
