@@ -16,6 +16,8 @@ import struct
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 
+from steersman.cancellation import cancel_and_wait
+
 log = logging.getLogger(__name__)
 
 ETH_P_ARP = 0x0806
@@ -69,9 +71,7 @@ class Announcements:
         """Have these addresses, as soon as they are free, and no others."""
         for address in [address for address in (*self._tasks, *self.held) if address not in wanted]:
             if task := self._tasks.pop(address, None):
-                task.cancel()
-                with suppress(asyncio.CancelledError):
-                    await task
+                await cancel_and_wait(task)
             if address in self.held:
                 self.held.discard(address)
                 await self._release(address)

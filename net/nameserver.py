@@ -26,6 +26,7 @@ from net.dns_control import Names, Settings, Sockets, greeting, receive, send
 from net.links import NetworkError
 from net.netns import NamespaceThread
 from net.view import HostNetwork
+from steersman.cancellation import cancel_and_wait
 from steersman.version import VERSION
 
 log = logging.getLogger(__name__)
@@ -91,9 +92,7 @@ class Nameserver:
             send(self._process, b"")
             await self._process.drain()
         if self._task:
-            self._task.cancel()
-            with suppress(asyncio.CancelledError):
-                await self._task
+            await cancel_and_wait(self._task)
         for channel in (self._outdated, *(self._sockets or ())):
             if channel:
                 channel.close()

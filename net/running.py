@@ -7,7 +7,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
-from contextlib import suppress
 
 from net import conntrack
 from net.links import HostLinks, NetworkError
@@ -20,6 +19,7 @@ from net.plan import (
 )
 from net.view import HostNetwork
 from net.watch import DriftWatch, open_sockets
+from steersman.cancellation import cancel_and_wait
 from steersman.logs import fields
 
 log = logging.getLogger(__name__)
@@ -141,9 +141,7 @@ class Running:
         """Stop watching."""
         for task in (self._task, self._forgetting, self._reviewing):
             if task:
-                task.cancel()
-                with suppress(asyncio.CancelledError):
-                    await task
+                await cancel_and_wait(task)
         self._task = self._forgetting = self._reviewing = None
         if self._watch:
             self._watch.close()

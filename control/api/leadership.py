@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import suppress
 from typing import Protocol
+
+from steersman.cancellation import cancel_and_wait
 
 log = logging.getLogger("control.leadership")
 
@@ -55,7 +56,7 @@ class Leadership:
                 if wanted != term:
                     if leading is not None:
                         log.info("member %s no longer leads", self.name)
-                        await _cancelled(leading)
+                        await cancel_and_wait(leading)
                         leading = None
                     if wanted:
                         log.info("member %s leads term %d", self.name, wanted)
@@ -64,7 +65,7 @@ class Leadership:
                 await changed.wait()
         finally:
             if leading is not None:
-                await _cancelled(leading)
+                await cancel_and_wait(leading)
 
     async def follow(self, views: AsyncIterator[LeaderView]) -> None:
         """Keep current from Raft's observations until cancelled."""
@@ -75,9 +76,3 @@ class Leadership:
     def changed(self) -> asyncio.Event:
         """Set at the next observation: take it, look at the present one, then wait, and nothing is missed."""
         return self._changed
-
-
-async def _cancelled(work: asyncio.Future[None]) -> None:
-    work.cancel()
-    with suppress(asyncio.CancelledError):
-        await work

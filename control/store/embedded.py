@@ -22,7 +22,6 @@ NoLeaderError.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 
 from prometheus_client import CollectorRegistry
@@ -68,6 +67,7 @@ from control.store.interface import (
 from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Version, validate
 from control.store.watch import Watcher
+from steersman.cancellation import cancel_and_wait
 from steersman.clock import Clock, Entropy
 
 GIB = 1 << 30
@@ -191,9 +191,7 @@ class EmbeddedStore(Store):
         self._group_commit.close(stopping)
         self._applied.hub.close(stopping)
         if self._idle is not None:
-            self._idle.cancel()
-            with contextlib.suppress(asyncio.CancelledError):
-                await self._idle
+            await cancel_and_wait(self._idle)
         await self.raft.stop()
 
     # Store

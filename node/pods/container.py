@@ -17,7 +17,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable
-from contextlib import suppress
 from typing import Protocol, TypeVar
 
 from node import probes
@@ -34,6 +33,7 @@ from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiti
 from node.pods.status import default_waiting_state, is_sidecar
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
+from steersman.cancellation import cancel_and_wait
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container, Pod
 
@@ -345,13 +345,13 @@ class ContainerWorker:
                 await self.stop(self.pod.grace)
             return await ending
         finally:
-            attending.cancel()
             ending.cancel()
-            with suppress(asyncio.CancelledError):
-                await attending
-            if self._prober is not None:
-                await self._prober.close()
-                self._prober = None
+            try:
+                await cancel_and_wait(attending)
+            finally:
+                if self._prober is not None:
+                    await self._prober.close()
+                    self._prober = None
 
     def _probe_address(self) -> str:
         return "127.0.0.1" if self.pod.pod.spec.host_network else self.pod.local.ip

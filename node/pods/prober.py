@@ -8,12 +8,12 @@ restarted goes on with what was established before.
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from typing import Protocol
 
 from node import probes
 from node.pods.host import PodHost
 from node.pods.state import ContainerLocal
+from steersman.cancellation import cancel_and_wait
 from steersman.types.core import Container, Probe
 
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
@@ -120,10 +120,4 @@ class Prober:
         await self._end([task for _, task in self._tasks])
 
     async def _end(self, tasks: list[asyncio.Task[None]]) -> None:
-        current = asyncio.current_task()
-        for task in tasks:
-            task.cancel()
-        for task in tasks:
-            if task is not current:
-                with suppress(asyncio.CancelledError):
-                    await task
+        await asyncio.gather(*map(cancel_and_wait, tasks))

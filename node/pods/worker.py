@@ -36,6 +36,7 @@ from node.pods.status import default_waiting_state, is_sidecar, pod_status
 from node.runtime import interface as rt
 from node.tokens import ServiceAccountTokens, TokenError, projected_tokens
 from node.volumes.interface import VolumeError, VolumeWaits, mounted
+from steersman.cancellation import cancel_and_wait
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Pod
 
@@ -197,9 +198,8 @@ class PodWorker:
         finally:
             stop.cancel()
             if not task.done():
-                task.cancel()
-                with suppress(asyncio.CancelledError, Exception):
-                    await task
+                with suppress(Exception):
+                    await cancel_and_wait(task)
 
     async def pause(self, seconds: float) -> None:
         if seconds <= 0:

@@ -1,11 +1,23 @@
-"""Whether a task is to end: gRPC raises CancelledError also for calls that ended, which is no reason to stop."""
+"""Ending tasks. gRPC raises CancelledError also for calls that ended, which is no reason to stop."""
 
 from __future__ import annotations
 
 import asyncio
+from typing import Any
 
 
 def is_cancelled() -> bool:
     """Whether somebody ends the present task; outside of tasks nothing speaks against it."""
     task = asyncio.current_task()
     return task is None or task.cancelling() > 0
+
+
+async def cancel_and_wait(task: asyncio.Future[Any]) -> None:
+    """End a task, and raise what it failed with.
+
+    A caller that is cancelled meanwhile ends, too. Suppressing CancelledError around `await task` would let it go on.
+    """
+    task.cancel()
+    await asyncio.wait((task,))
+    if not task.cancelled():
+        task.result()

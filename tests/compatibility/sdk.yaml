@@ -44,6 +44,7 @@ steersman.cache.RESUME_BACKOFF_S: value
 steersman.cache.Selector: steersman.selectors.Selector
 steersman.cache.SystemEntropy: steersman.clock.SystemEntropy
 steersman.cancellation: module
+steersman.cancellation.cancel_and_wait: async (task)
 steersman.cancellation.is_cancelled: ()
 steersman.changes: module
 steersman.changes.ABSENT: value

@@ -43,6 +43,7 @@ from control.store.interface import Cause, Delete, KeyValue, Put, StoreError
 from control.store.keys import SortedKeys
 from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Mvcc, Version
+from steersman.cancellation import cancel_and_wait
 from steersman.clock import Clock
 
 log = logging.getLogger("control.store.etcd")
@@ -377,9 +378,8 @@ class Follower:
             if not future.done():
                 future.set_exception(error)
         if self._following is not None:
-            self._following.cancel()
-            with contextlib.suppress(asyncio.CancelledError, StoreError, CompactedAway):
-                await self._following
+            with contextlib.suppress(StoreError, CompactedAway):
+                await cancel_and_wait(self._following)
 
 
 def _checked(response: rpc.WatchResponse) -> rpc.WatchResponse:
