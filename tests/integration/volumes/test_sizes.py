@@ -140,10 +140,10 @@ def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk
 
 def test_a_file_system_that_a_killed_agent_froze_goes_on(disk: Disk) -> None:
     place = disk.plugin.set_up(disk.use("16Mi"))
-    if os.fork() == 0:
+    if (agent := os.fork()) == 0:
         with copies._frozen(place, disk.notes):
             os._exit(0)
-    os.wait()
+    os.waitpid(agent, 0)
     copies.thaw(disk.notes)
     (place / "row").write_text("written")
 
