@@ -106,10 +106,8 @@ def _static(port: int, route: dict[str, Any], folder: Path, headers: Mapping[str
 
 
 def _start(configuration: dict[str, Any]) -> subprocess.Popen[bytes]:
-    program = find(Path())
-    assert program is not None, "Envoy is missing: run scripts/setup --dev"
     text = json.dumps(configuration)
-    command = [str(program), "--config-yaml", text, "--disable-hot-restart", "--concurrency", "2", "--log-level", "off"]
+    command = [str(find()), "--config-yaml", text, "--disable-hot-restart", "--concurrency", "2", "--log-level", "off"]
     return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 import aiohttp
 
 from node.assignments import Assignments, Difference
-from node.envoy.process import EnvoyMissingError, EnvoyProcess, find, install
+from node.envoy.process import EnvoyProcess, find
 from node.isolation import Sleep
 from steersman.clock import Clock
 from steersman.types.proxy import PORTS, ProxyPorts
@@ -119,10 +119,10 @@ class Proxy:
             try:
                 if not self.process.pid:
                     self._joined(False)
-                    self.process.start(find(self._folder) or await install(self._folder))
+                    self.process.start(find())
                 await self.process.turn_log()
                 self._problem = ""
-            except (EnvoyMissingError, OSError) as error:
+            except OSError as error:
                 self._report_problem("ProxyMissing", str(error))
             await self._sleep(LOOK_S)
 

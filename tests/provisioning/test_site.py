@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.e2e.raised import eventually
 from tests.provisioning.plays import PLAY_S, ROOT, Site
 
 pytestmark = pytest.mark.timeout(3 * PLAY_S)
@@ -80,6 +81,14 @@ def test_an_application_is_deployed_and_left_alone_when_nothing_changed(site: Si
     missing = site.play("deploy-app.yml", app=str(Path("/no/such/app")))
     assert missing.code != 0
     assert "there is no /no/such/app" in missing.said
+
+
+def test_an_ingress_is_served_with_what_the_release_holds(site: Site) -> None:
+    site.steer("apply", "-f", str(ROOT / "examples" / "guestbook"))
+    site.steer("create", "ingress", "guestbook", "--rule", "guestbook.example/*=frontend:80")
+    ask = f"curl -s -m 5 -H 'Host: guestbook.example' http://{site.topology.workers[0].address}/ || true"
+    eventually(lambda: "Welcome" in site.on(site.topology.controls[0], ask), "the guestbook opens", every=0.5)
+    site.steer("delete", "ingress", "guestbook")
 
 
 def test_prometheus_finds_and_reaches_everything(site: Site) -> None:
