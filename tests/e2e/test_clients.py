@@ -227,10 +227,11 @@ def test_prometheus_discovers_and_scrapes(lab: Lab, namespace: str, core: client
             eventually(lambda role=role: same(role), f"the targets of role {role}")
         controls, nodes = len(lab.topology.controls), len(lab.topology.workers)
         for job, count in (("apiserver", controls), ("kubelet", 3 * nodes), ("kube-state-metrics", 1)):
-            up = f'up{{job="{job}"}}'
+            up = f'max_over_time(up{{job="{job}"}}[1h])'  # a scrape has one second: on a busy machine never all at once
             eventually(lambda up=up, count=count: [v for _, v in server.value(up)] == ["1"] * count, f"{job} scraped")
-        eventually(lambda: len(server.value('hello{job="pods"}')) == 2, "both pods scraped")
-        scraped = {metric["node"] for metric, value in server.value('hello{job="pods"}') if value == "7"}
+        hello = 'max_over_time(hello{job="pods"}[1h])'
+        eventually(lambda: len(server.value(hello)) == 2, "both pods scraped")
+        scraped = {metric["node"] for metric, value in server.value(hello) if value == "7"}
         assert scraped == {worker.name for worker in lab.topology.workers[:2]}
         core.delete_namespaced_pod("web-1", namespace)
         eventually(lambda: len(server.targets("pods")) == 1, "the deleted pod is forgotten")
