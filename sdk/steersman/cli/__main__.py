@@ -6,6 +6,7 @@ also while the rest is loaded.
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 
@@ -15,8 +16,11 @@ def main() -> None:
     interrupt = signal.getsignal(signal.SIGINT)
     if interrupt is not signal.SIG_IGN:  # as in what a script runs in the background
         signal.signal(signal.SIGINT, lambda *_: os._exit(130))
+    gc.disable()  # what is loaded stays: the collector need not look at it, neither now nor when the process ends
     from steersman.cli.main import main as run  # noqa: PLC0415 - see above
 
+    gc.freeze()
+    gc.enable()
     signal.signal(signal.SIGINT, interrupt)
     run()
 
