@@ -44,7 +44,6 @@ BUFFERED = 1 << 20  # bytes of log read ahead of a slow reader
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 QUEUED = 64  # frames of input that wait for a slow process
 FIRST_SIZE_S = 0.25  # for a terminal's size to follow the request for it: kubectl sends it at once, some clients never
-LINGER_S = 5.0  # how long to wait for the other side to take the last frame
 
 LOOPBACK = ("127.0.0.1", "::1")
 STREAMS: dict[str, Stream | None] = {"": None, "All": None, "Stdout": "stdout", "Stderr": "stderr"}
@@ -138,11 +137,21 @@ class _Peer:
         return None
 
     async def finish(self) -> None:
-        """Nothing more will be sent; wait until the other side has taken everything."""
+        """Nothing more will be sent; wait until the other side has taken everything, or is gone.
+
+        However long that takes: megabytes may still wait for a slow client, and would be lost with the call.
+        """
         await self._call.done_writing()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(LINGER_S):
-                await self.gone.wait()
+        discarding = asyncio.create_task(self._discard())
+        try:
+            await self.gone.wait()
+        finally:
+            discarding.cancel()
+
+    async def _discard(self) -> None:
+        """Input that nobody takes any more must not hold up the reader."""
+        while True:
+            await self._frames.get()
 
 
 class StreamServer:

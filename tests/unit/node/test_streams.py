@@ -1,0 +1,39 @@
+"""The end of a stream on a node."""
+
+import asyncio
+
+import grpc.aio
+
+from node.streams import QUEUED, Frame, _Peer
+
+
+class Call:
+    """A client that still sends input, and takes the last output when it is told to."""
+
+    def __init__(self) -> None:
+        self.input = 3 * QUEUED
+        self.all_sent, self.taken = asyncio.Event(), asyncio.Event()
+
+    async def read(self):
+        if self.input:
+            self.input -= 1
+            return Frame(stdin=b"x")
+        self.all_sent.set()
+        await self.taken.wait()
+        return grpc.aio.EOF
+
+    async def done_writing(self) -> None:
+        pass
+
+
+async def test_a_stream_ends_when_a_slow_client_has_taken_all(monkeypatch):
+    call, loop = Call(), asyncio.get_running_loop()
+    finishing = asyncio.create_task(_Peer(call).finish())
+    await call.all_sent.wait()
+    now = loop.time
+    monkeypatch.setattr(loop, "time", lambda: now() + 3600)
+    for _ in range(10):
+        await asyncio.sleep(0)
+    assert not finishing.done()
+    call.taken.set()
+    await finishing
