@@ -45,6 +45,7 @@ from tests.sim.linearizability import History
 
 WRITERS, WATCHERS = 4, 3
 LEAST_FAULTS = 8  # however long they take on a slow machine
+LEAST_WRITES = 50  # more than these are acknowledged meanwhile
 CHECK_S = 30.0  # for calls that must succeed once everything is healed
 LONGEST_FAULT_S = 4.0
 CLOCK_JUMPS_S = (
@@ -96,7 +97,7 @@ class Run:
         watchers = [Watcher(f"v{n}", self.client(), self.story) for n in range(WATCHERS)]
         tasks = [asyncio.ensure_future(one.run()) for one in (*writers, *watchers)]
         try:
-            faults = asyncio.ensure_future(self.faulty())
+            faults = asyncio.ensure_future(self.faulty(writers))
             await asyncio.wait((faults, *tasks), return_when=asyncio.FIRST_COMPLETED)
             if not faults.done():
                 faults.cancel()
@@ -135,14 +136,18 @@ class Run:
 
     # --- faults
 
-    async def faulty(self) -> None:
+    async def faulty(self, writers: list[Writer]) -> None:
         faults = [self.kill, self.kill, self.pause, self.isolate, self.cut, self.cut_one_way, self.fill]
         if self.site.hosts[0].shim.exists():
             faults += [self.disk_fails, self.disk_slow, self.clock_jumps]
         kinds = [*faults, self.hand_over, self.save, self.replace]
         kinds = [kind for kind in kinds if not self.only or kind.__name__ in self.only]
         deck: list[Any] = []
-        while self.now() < self.seconds or sum(self.faults.values()) < LEAST_FAULTS:
+        while (
+            self.now() < self.seconds
+            or sum(self.faults.values()) < LEAST_FAULTS
+            or sum(len(writer.acknowledged) for writer in writers) <= LEAST_WRITES
+        ):
             if not deck:
                 deck = self.dice.sample(kinds, len(kinds))
                 if not self.only and self.dice.random() < 0.5:
