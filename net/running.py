@@ -14,9 +14,7 @@ from net.nameserver import Nameserver
 from net.netns import NamespaceThread
 from net.networkpolicies import NetworkPolicies, PolicySnapshot
 from net.nft import TableSyncer
-from net.plan import (
-    Underlay,
-)
+from net.plan import Underlay
 from net.view import HostNetwork
 from net.watch import DriftWatch, open_sockets
 from steersman.cancellation import cancel_and_wait

@@ -28,7 +28,8 @@ def is_built_in(resource: Resource, document: Mapping[str, Any]) -> bool:
     if resource is not DEFINITIONS or document.get("spec", {}).get("group") != GROUP:
         return False
     entries = document["metadata"].get("managedFields", ())
-    return [one["manager"] for one in entries if "f:versions" in one["fieldsV1"].get("f:spec", ())] == [MANAGER]
+    owners = [one.get("manager") for one in entries if "f:versions" in one.get("fieldsV1", {}).get("f:spec", ())]
+    return owners == [MANAGER]
 
 
 async def is_replaceable(store: Store, resource: Resource, document: Mapping[str, Any]) -> bool:

@@ -424,7 +424,9 @@ class Create(Change):
 
     async def _in_place_of(self, resource: Resource, name: str, taken: ApiError) -> Plan:
         """Replace the object that has the name, if it is one that gives way. Raises ApiError."""
-        current = await self._present(resource, self._placed, name)
+        current = await self._context.store.get(resource.key(self._placed, name))
+        if current is None:
+            raise taken
         old = registry.decode_stored(current.value)
         if not await builtin_definitions.is_replaceable(self._context.store, resource, old):
             raise taken
