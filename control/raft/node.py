@@ -14,7 +14,7 @@ other members. Once a second it tries whether the disk takes the log again, and 
 crash, keeping the state machine, which has only ever applied what was durable. A state machine that raises, or a disk
 that has lost what it acknowledged, halts the member for good: going on would make it differ from the others.
 
-Before a disk is so full that the member halts, its log lives on a reserve (see `wal`, `room`): the member says so,
+Before a disk is so full that the member halts, its log lives on a reserve (see `wal`, `disk_space`): the member says so,
 hands leadership to one with room, and tries to make some by a snapshot. A leader that counts no majority with room
 tells the store (`crowded`), which then takes removals only.
 
@@ -52,9 +52,10 @@ from control.raft.interface import (
 from control.raft.job_thread import Jobs, JobThread
 from control.raft.messages import Entry, EntryKind, InstallSnapshot, Membership, Message, SnapshotMeta, size
 from control.raft.metrics import RaftMetrics
+from control.raft.network import NetworkTransport
 from control.raft.proposals import Proposals
 from control.raft.status import describe, disk_space_message, explain
-from control.raft.transport import GrpcTransport, Transport
+from control.raft.transport import Transport
 from control.raft.wal import NO_ROOM, Wal
 from steersman.clock import Clock, Entropy
 from steersman.logs import fields
@@ -88,7 +89,7 @@ class RaftNode:
         self._entropy = entropy
         self._files: Files = files or OsFiles(config.data_dir / "raft")
         self._wal = Wal(self._files, config.segment_bytes)
-        self._transport = transport or GrpcTransport(config, entropy, self.metrics)
+        self._transport = transport or NetworkTransport(config, entropy, self.metrics)
         self._log_thread = thread("raft-log")
         self._snapshot_thread = thread("raft-snapshot")
         self._lock: Closeable | None = None

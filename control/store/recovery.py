@@ -5,7 +5,7 @@ the lost members stay lost. What can be done without that decision is done first
 member's log, `most_advanced` picks among several the one that would win an election, `assess` says what is safe, what
 is kept and what may be lost. Then `begin` makes a folder from which a member starts as the first of a new cluster: one
 snapshot, no log, and a new cluster id, by which the old members' messages are refused should they come back
-(`control.raft.transport`).
+(`control.raft.servicer`).
 
 What is certain. An acknowledged write is on a majority of the voters. Of V voters with majorities of M, any V - M + 1
 logs have every acknowledged write in at least one of them, and then the most advanced has it too (the argument of

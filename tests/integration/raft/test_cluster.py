@@ -1,4 +1,4 @@
-"""Three members over real gRPC with mutual TLS and real disks, in this process."""
+"""Three members over real sockets with mutual TLS and real disks, in this process."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ import pytest
 
 from control.raft import transport_pb2 as pb
 from control.raft import transport_pb2_grpc as rpc
+from control.raft.channels import channel_credentials
 from control.raft.interface import TlsFiles
 from control.raft.node import NotLeaderError, RaftConfig, RaftNode
-from control.raft.transport import channel_credentials
 from steersman.clock import SystemClock, SystemEntropy
 from tests.integration.raft.conftest import Authority, Lab, Register
 from tests.patience import PATIENCE_S

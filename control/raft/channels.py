@@ -1,0 +1,85 @@
+"""gRPC between members, with mutual TLS: for snapshots, and for the messages of members that know no `stream`."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+
+import grpc
+import grpc.aio
+
+from control.raft.interface import TlsFiles
+from steersman.cancellation import is_cancelled
+
+OPTIONS = [
+    ("grpc.max_send_message_length", -1),  # batches are bounded by what the core sends
+    ("grpc.max_receive_message_length", -1),
+    ("grpc.keepalive_time_ms", 2000),  # a peer that vanished without a word is noticed in 4 s
+    ("grpc.keepalive_timeout_ms", 2000),
+    ("grpc.http2.ping_timeout_ms", 2000),  # gRPC heeds this one; without it, a frozen peer is noticed in a minute
+    ("grpc.keepalive_permit_without_calls", 1),
+    ("grpc.http2.max_pings_without_data", 0),
+]
+SERVER_OPTIONS = [
+    *OPTIONS,
+    ("grpc.http2.min_ping_interval_without_data_ms", 1000),
+    ("grpc.http2.max_ping_strikes", 0),
+    ("grpc.so_reuseport", 0),  # two processes on one port would share the members' streams
+]
+
+
+def open_channel(address: str, name: str, tls: TlsFiles) -> grpc.aio.Channel:
+    """A new connection to a member. Raises OSError when the certificates cannot be read."""
+    options = [
+        *OPTIONS,
+        ("grpc.ssl_target_name_override", name),
+        ("grpc.use_local_subchannel_pool", 1),  # a new channel is a new connection, without an old one's pauses
+    ]
+    return grpc.aio.secure_channel(address, channel_credentials(tls), options=options)
+
+
+def channel_credentials(tls: TlsFiles) -> grpc.ChannelCredentials:
+    """Read the files of a client."""
+    return grpc.ssl_channel_credentials(tls.ca.read_bytes(), tls.key.read_bytes(), tls.certificate.read_bytes())
+
+
+def server_credentials(tls: TlsFiles) -> grpc.ServerCredentials:
+    """Read the files of a server, again at every connection; clients must show a certificate.
+
+    gRPC is told of a configuration only when it is another one: each replaces what other handshakes may be using at
+    that moment, in other threads, and gRPC has been seen to crash on that.
+    """
+
+    def read() -> tuple[bytes, bytes, bytes]:
+        return tls.key.read_bytes(), tls.certificate.read_bytes(), tls.ca.read_bytes()
+
+    def configuration(files: tuple[bytes, bytes, bytes]) -> grpc.ServerCertificateConfiguration:
+        key, certificate, ca = files
+        return grpc.ssl_server_certificate_configuration([(key, certificate)], root_certificates=ca)
+
+    present = [read()]
+    one_at_a_time = threading.Lock()
+
+    def changed() -> grpc.ServerCertificateConfiguration | None:
+        with one_at_a_time:
+            try:
+                found = read()
+            except OSError:  # being replaced just now: the old ones serve
+                return None
+            if found == present[0]:
+                return None
+            present[0] = found
+            return configuration(found)
+
+    return grpc.dynamic_ssl_server_credentials(configuration(present[0]), changed, require_client_authentication=True)
+
+
+def reason_of(error: BaseException) -> str:
+    """Say why a call ended; whatever it was, the connection is tried again.
+
+    A call that gRPC cancelled raises CancelledError into whoever awaits it. Only when the task itself is being
+    cancelled does that mean "stop": then it is raised again.
+    """
+    if isinstance(error, asyncio.CancelledError) and is_cancelled():
+        raise error
+    return (error.details() if isinstance(error, grpc.aio.AioRpcError) else str(error)) or type(error).__name__

@@ -1,0 +1,188 @@
+"""The transport of a running member: one port, mutual TLS.
+
+Each member keeps one connection to every other and writes batches to it (`peer`); the answers come on the connections
+that the others keep in turn (`servicer`). Snapshots travel in gRPC calls of their own, so that they do not hold up
+heartbeats, and resume where they were cut. A client insists that the server's certificate is valid for the member's name.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Mapping, Sequence
+
+import grpc.aio
+import msgspec
+
+from control.raft import transport_pb2 as pb
+from control.raft import transport_pb2_grpc as rpc
+from control.raft import wire
+from control.raft.channels import SERVER_OPTIONS, open_channel, reason_of, server_credentials
+from control.raft.files import File
+from control.raft.interface import RaftConfig
+from control.raft.messages import Append, InstallSnapshot, Message
+from control.raft.metrics import RaftMetrics
+from control.raft.peer import Peer
+from control.raft.servicer import Servicer
+from control.raft.stream import Listener
+from control.raft.transport import Receiver
+from steersman.clock import Entropy
+from steersman.logs import fields
+
+logger = logging.getLogger(__name__)
+
+SNAPSHOT_TIMEOUT_S = 60.0  # for one chunk, and for the check at the end
+SNAPSHOT_CHUNK_BYTES = 512 << 10
+
+
+class NetworkTransport:
+    """The transport of a running member."""
+
+    def __init__(self, config: RaftConfig, entropy: Entropy, metrics: RaftMetrics) -> None:
+        if config.tls is None:
+            raise ValueError("members speak mutual TLS only: RaftConfig.tls is missing")
+        self.config = config
+        self.tls = config.tls
+        self.entropy = entropy
+        self.metrics = metrics
+        self.address = config.advertise or config.members.get(config.name) or config.listen
+        self.own_problem = ""
+        self.receiver: Receiver
+        self._problems: dict[str, str] = {}
+        self._peers: dict[str, Peer] = {}
+        self._members: set[str] = set()
+        self._listener: Listener | None = None
+        self._server: grpc.aio.Server | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._last_append: tuple[Append | None, pb.Message] = (None, pb.Message())
+
+    async def start(self, receiver: Receiver) -> None:
+        self.receiver = receiver
+        servicer = Servicer(self.config.name, receiver, self._heard)
+        socket = f"steersman-raft-{self.config.listen}"  # abstract: it is this network namespace's, as the port is
+        self._server = grpc.aio.server(options=SERVER_OPTIONS)
+        rpc.add_RaftTransportServicer_to_server(servicer, self._server)
+        self._listener = Listener(self.tls, servicer.serve, f"\0{socket}")
+        try:
+            await self._listener.start(self.config.listen)
+            self._server.add_secure_port(f"unix-abstract:{socket}", server_credentials(self.tls))
+        except (OSError, RuntimeError) as error:
+            await self._listener.stop()
+            raise OSError(f"cannot listen for members on {self.config.listen}: {error}") from error
+        await self._server.start()
+
+    async def stop(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, *(peer.stop() for peer in self._peers.values()), return_exceptions=True)
+        self._peers.clear()
+        if self._listener is not None:
+            await self._listener.stop()
+        if self._server is not None:
+            await self._server.stop(grace=0)
+
+    def send(self, messages: Sequence[Message]) -> None:
+        for message in messages:
+            peer = self._peers.get(message.to)
+            if peer is not None:
+                peer.send(message)
+
+    def send_snapshot(self, message: InstallSnapshot, file: File) -> None:
+        task = asyncio.get_running_loop().create_task(self._send_snapshot(message, file))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    def set_members(self, addresses: Mapping[str, str]) -> None:
+        self._members = set(addresses)
+        for name in [name for name in self._peers if addresses and name not in addresses]:
+            self._discard(name)
+        for name, address in addresses.items():
+            self._connect(name, address)
+
+    def dismiss(self, peer: Peer) -> None:
+        """A guest is gone: when it speaks again, it is answered again."""
+        if self._peers.get(peer.name) is peer:
+            del self._peers[peer.name]
+
+    def announce(self, problem: str) -> None:
+        if problem or self.own_problem:
+            self.own_problem = problem
+            for peer in self._peers.values():
+                peer.poke()
+
+    def reachable(self, name: str) -> bool:
+        peer = self._peers.get(name)
+        return peer is not None and peer.connected
+
+    def problem(self, name: str) -> str:
+        return self._problems.get(name, "")
+
+    def _heard(self, name: str, address: str, problem: str) -> None:
+        """A member spoke. One of which the log here says nothing is answered at its `address` as long as it is there.
+
+        It may be a leader, or a candidate, that was added after the end of the log here. Who did not answer it would
+        never get the entries that say so (dissertation §4.2).
+        """
+        if name not in self._members and address:
+            self._connect(name, address, guest=True)
+        self._problems[name] = problem
+        peer = self._peers.get(name)
+        if peer is not None:
+            peer.hurry()
+
+    def encoded(self, message: Message) -> pb.Message:
+        """A message as it travels; entries that go to several members are written once."""
+        if not isinstance(message, Append) or not message.entries:
+            return wire.encode(message)
+        last, encoded = self._last_append
+        if last is None or msgspec.structs.replace(last, to=message.to) != message:
+            encoded = wire.encode(message)
+            self._last_append = message, encoded
+        return encoded
+
+    def _connect(self, name: str, address: str, *, guest: bool = False) -> None:
+        known = self._peers.get(name)
+        if known is not None and known.address == address:
+            known.guest = guest
+            return
+        if name == self.config.name:
+            return
+        if known is not None:
+            self._discard(name)
+        self._peers[name] = Peer(self, name, address, guest=guest)
+
+    def _discard(self, name: str) -> None:
+        task = asyncio.get_running_loop().create_task(self._peers.pop(name).stop())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _send_snapshot(self, message: InstallSnapshot, file: File) -> None:
+        arrived = False
+        peer = self._peers.get(message.to)
+        try:
+            if peer is not None:
+                await self._stream_snapshot(peer, message, file)
+                arrived = True
+        except (Exception, asyncio.CancelledError) as error:
+            why = reason_of(error)
+            logger.warning("a snapshot did not arrive %s", fields(to=message.to, index=message.meta.index, error=why))
+        finally:
+            file.close()
+        self.receiver.snapshot_sent(message.to, arrived=arrived)
+
+    async def _stream_snapshot(self, peer: Peer, message: InstallSnapshot, file: File) -> None:
+        header = wire.encode_header(message, self.receiver.cluster_id)
+        async with open_channel(peer.address, peer.name, self.tls) as channel:
+            stub = rpc.RaftTransportStub(channel)
+            offset = (await stub.SnapshotProgress(header, timeout=SNAPSHOT_TIMEOUT_S)).offset
+            if offset > file.size():
+                offset = 0
+            call = stub.InstallSnapshot()
+            await call.write(pb.SnapshotChunk(header=header, offset=offset))
+            while data := await asyncio.to_thread(file.read, offset, SNAPSHOT_CHUNK_BYTES):
+                async with asyncio.timeout(SNAPSHOT_TIMEOUT_S):
+                    await call.write(pb.SnapshotChunk(offset=offset, data=data))
+                offset += len(data)
+            await call.done_writing()
+            async with asyncio.timeout(SNAPSHOT_TIMEOUT_S):
+                await call

@@ -1,0 +1,238 @@
+"""The messages to one other member.
+
+A message is never waited for: the queue is bounded, what does not fit or cannot be sent is dropped and the core is
+told, and Raft sends again what matters. A connection that fails is given up, and another is tried with growing pauses.
+It is a `stream`, or a gRPC call where the other member is of a version that knows none.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Any, NamedTuple, Protocol
+
+from control.raft import stream
+from control.raft import transport_pb2 as pb
+from control.raft import transport_pb2_grpc as rpc
+from control.raft.channels import open_channel, reason_of
+from control.raft.interface import RaftConfig, TlsFiles
+from control.raft.messages import Append, Message, size
+from control.raft.metrics import RaftMetrics
+from control.raft.transport import Receiver
+from steersman.clock import Entropy
+from steersman.logs import fields
+
+logger = logging.getLogger(__name__)
+
+CONNECT_TIMEOUT_S = 2.0
+WRITE_TIMEOUT_S = 2.0  # a peer that takes nothing for so long has been replaced as leader, or will not be missed
+RECONNECT_MIN_S = 0.05
+RECONNECT_MAX_S = 1.0  # a member that comes back is found within a second
+MAX_QUEUED_MESSAGES = 4096
+MAX_BATCH_BYTES = 2 << 20
+MESSAGE_OVERHEAD_BYTES = 64
+# Of the event loop, that a commit index waits for the entries that those who waited for it bring: under load they share
+# a message.
+WAITING_TURNS = 12
+WAITING_S = 0.01  # at most: heartbeats wait behind it, and the turns of a busy loop are long
+
+
+class Network(Protocol):
+    """What a peer needs of the transport that it belongs to."""
+
+    config: RaftConfig
+    tls: TlsFiles
+    entropy: Entropy
+    metrics: RaftMetrics
+    receiver: Receiver
+    address: str
+    own_problem: str
+
+    def encoded(self, message: Message) -> pb.Message:
+        """A message as it travels."""
+        ...
+
+    def dismiss(self, peer: Peer) -> None:
+        """A guest is gone."""
+        ...
+
+
+class Peer:
+    """The stream to one other member; to a guest, which is none as far as the log here says, only while it lasts."""
+
+    def __init__(self, transport: Network, name: str, address: str, *, guest: bool = False) -> None:
+        self.name = name
+        self.guest = guest
+        self.address = address
+        self.connected = False
+        self._transport = transport
+        self._queue: deque[Message] = deque()
+        self._queued_bytes = 0
+        self._waiting = False  # between attempts: what is sent now is dropped
+        self._wake = asyncio.Event()
+        self._retry = asyncio.Event()
+        self._poked = True  # say hello: who we are, what is wrong
+        self._last_error = ""
+        self._task = asyncio.get_running_loop().create_task(self._run())
+
+    async def stop(self) -> None:
+        """Close the stream."""
+        self._task.cancel()
+        await asyncio.gather(self._task, return_exceptions=True)
+
+    def send(self, message: Message) -> None:
+        """Queue a message, or drop it."""
+        length = _bytes(message)
+        limit = 2 * self._transport.config.max_inflight_bytes
+        if self._waiting or len(self._queue) >= MAX_QUEUED_MESSAGES or self._queued_bytes + length > limit:
+            self._drop(1)
+            return
+        self._queue.append(message)
+        self._queued_bytes += length
+        self._wake.set()
+
+    def poke(self) -> None:
+        """Send a batch even if there is no message: it says whether something is wrong here."""
+        self._poked = True
+        self._wake.set()
+
+    def hurry(self) -> None:
+        """The member was heard from: try to connect at once."""
+        if self._waiting:
+            self._retry.set()
+
+    def _drop(self, count: int) -> None:
+        self._transport.metrics.dropped_messages.labels(self.name).inc(count)
+        asyncio.get_running_loop().call_soon(self._transport.receiver.unreachable, self.name)
+
+    async def _run(self) -> None:
+        pause = RECONNECT_MIN_S
+        while True:
+            try:
+                await self._session()
+            except (Exception, asyncio.CancelledError) as error:
+                why = reason_of(error)
+                if self.connected or why != self._last_error:
+                    logger.info("no connection %s", fields(member=self.name, address=self.address, error=why))
+                self._last_error = why
+            if self.guest:
+                self._transport.dismiss(self)
+                return
+            if self.connected:
+                pause = RECONNECT_MIN_S
+            self.connected = False
+            self._waiting = True
+            self._retry.clear()
+            if self._queue:
+                self._drop(len(self._queue))
+                self._queue.clear()
+                self._queued_bytes = 0
+            try:
+                async with asyncio.timeout(pause * (0.5 + self._transport.entropy.jitter())):
+                    await self._retry.wait()
+            except TimeoutError:
+                pass
+            pause = min(2 * pause, RECONNECT_MAX_S)
+            self._waiting = False
+
+    async def _session(self) -> None:
+        async with _link(self.address, self.name, self._transport.tls) as link:
+            link.ended.add_done_callback(lambda _: self._wake.set())
+            self._poked = True
+            while not link.ended.done():
+                if not self._queue and not self._poked:
+                    self._wake.clear()
+                    await self._wake.wait()
+                    continue
+                if all(map(_can_wait, self._queue)):
+                    await _some_turns()
+                await link.write(self._next_batch())
+                if not self.connected:
+                    logger.info("connected %s", fields(member=self.name, address=self.address, by=link.protocol))
+                    self.connected = True
+                    self._last_error = ""
+            await link.ended
+
+    def _next_batch(self) -> pb.Batch:
+        total, messages = 0, []
+        while self._queue and total < MAX_BATCH_BYTES:
+            message = self._queue.popleft()
+            total += _bytes(message)
+            messages.append(self._transport.encoded(message))
+        self._queued_bytes -= total
+        self._poked = False
+        return pb.Batch(
+            sender=self._transport.config.name,
+            sender_address=self._transport.address,
+            cluster_id=self._transport.receiver.cluster_id,
+            problem=self._transport.own_problem,
+            messages=messages,
+        )
+
+
+class _Link(NamedTuple):
+    """A connection; `ended` raises what ended it."""
+
+    protocol: str
+    write: Callable[[pb.Batch], Awaitable[None]]
+    ended: asyncio.Future[Any]
+
+
+@asynccontextmanager
+async def _link(address: str, name: str, tls: TlsFiles) -> AsyncIterator[_Link]:
+    async with AsyncExitStack() as closing:
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            try:
+                link = await _by_stream(address, name, tls, closing)
+            except stream.NotGreetedError:
+                link = await _by_grpc(address, name, tls, closing)
+        try:
+            yield link
+        finally:
+            link.ended.cancel()
+            await asyncio.gather(link.ended, return_exceptions=True)
+
+
+async def _by_stream(address: str, name: str, tls: TlsFiles, closing: AsyncExitStack) -> _Link:
+    connection = await stream.connect(address, name, tls)
+    closing.callback(connection.close)
+
+    async def refusal() -> None:
+        raise ConnectionError((await connection.read()).decode(errors="replace"))
+
+    return _Link("stream", lambda batch: connection.write(batch.SerializeToString()), asyncio.create_task(refusal()))
+
+
+async def _by_grpc(address: str, name: str, tls: TlsFiles, closing: AsyncExitStack) -> _Link:
+    """The call is written to explicitly: a request iterator would go on eating the queue after its call is dead."""
+    call = rpc.RaftTransportStub(await closing.enter_async_context(open_channel(address, name, tls))).Deliver()
+    await call.wait_for_connection()
+
+    async def write(batch: pb.Batch) -> None:
+        async with asyncio.timeout(WRITE_TIMEOUT_S):
+            await call.write(batch)
+
+    return _Link("gRPC", write, asyncio.ensure_future(call))
+
+
+async def _some_turns() -> None:
+    loop = asyncio.get_running_loop()
+    ends = loop.time() + WAITING_S
+    for _ in range(WAITING_TURNS):
+        await asyncio.sleep(0)
+        if loop.time() >= ends:
+            return
+
+
+def _bytes(message: Message) -> int:
+    if isinstance(message, Append):
+        return MESSAGE_OVERHEAD_BYTES + sum(map(size, message.entries))
+    return MESSAGE_OVERHEAD_BYTES
+
+
+def _can_wait(message: Message) -> bool:
+    """Whether nobody waits for a message: it only tells how far is committed."""
+    return isinstance(message, Append) and not message.entries

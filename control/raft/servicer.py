@@ -1,0 +1,132 @@
+"""What other members send: messages, on a `stream` or by gRPC, and snapshots.
+
+Only members speak here: a certificate signed by the cluster's CA with the common name `system:member:NAME`, which must
+be the sender of what it sends.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Any
+
+import grpc
+
+from control.raft import transport_pb2 as pb
+from control.raft import transport_pb2_grpc as rpc
+from control.raft import wire
+from control.raft.interface import LogDamagedError
+from control.raft.stream import Stream
+from control.raft.transport import Receiver
+from steersman.logs import fields
+
+logger = logging.getLogger(__name__)
+
+MEMBER_PREFIX = "system:member:"
+
+Context = Any  # grpc.aio.ServicerContext: grpc has no types, and its stubs want another name for it
+
+
+class _RefusedError(Exception):
+    def __init__(self, code: grpc.StatusCode, message: str) -> None:
+        super().__init__(message)
+        self.code = code
+
+
+class Servicer(rpc.RaftTransportServicer):
+    """Of the member `name`; `heard` is told of each batch's sender, its address, and what is wrong with it."""
+
+    def __init__(self, name: str, receiver: Receiver, heard: Callable[[str, str, str], None]) -> None:
+        self._name = name
+        self._receiver = receiver
+        self._heard = heard
+        self._incoming: set[tuple[int, int]] = set()  # snapshots that a call is delivering now
+
+    async def serve(self, stream: Stream) -> None:
+        """Take batches until the stream ends (OSError), or its sender is refused."""
+        names = stream.common_names
+        if len(names) != 1 or not names[0].startswith(MEMBER_PREFIX):  # before a byte of theirs is kept
+            await stream.refuse(f"members only: a member's certificate has the common name {MEMBER_PREFIX}NAME")
+            return
+        try:
+            while True:
+                self._take(pb.Batch.FromString(await stream.read()), names)
+        except _RefusedError as refused:
+            await stream.refuse(str(refused))
+
+    async def Deliver(self, request_iterator: AsyncIterator[pb.Batch], context: Context) -> pb.Delivered:  # noqa: N802 - gRPC's name
+        names = _common_names(context)
+        try:
+            async for batch in request_iterator:
+                self._take(batch, names)
+        except _RefusedError as refused:
+            await context.abort(refused.code, str(refused))
+        return pb.Delivered()
+
+    def _take(self, batch: pb.Batch, names: Sequence[str]) -> None:
+        sender = batch.sender
+        self._admit(names, sender, batch.cluster_id)
+        if refusal := self._receiver.stranger(sender):
+            raise _RefusedError(grpc.StatusCode.FAILED_PRECONDITION, refusal)
+        self._heard(sender, batch.sender_address, batch.problem)
+        messages = []
+        for message in batch.messages:
+            try:
+                messages.append(wire.decode(message, sender, self._name))
+            except ValueError as error:  # a newer member's: as good as lost
+                logger.warning("a message was not understood %s", fields(sender=sender, error=str(error)))
+        if messages:
+            self._receiver.receive(messages)
+
+    async def SnapshotProgress(self, request: pb.SnapshotHeader, context: Context) -> pb.SnapshotOffset:  # noqa: N802
+        await self._admit_call(context, request.sender, request.cluster_id)
+        meta = wire.decode_header(request, self._name).meta
+        return pb.SnapshotOffset(offset=await self._receiver.incoming_size(meta))
+
+    async def InstallSnapshot(  # noqa: N802
+        self, request_iterator: AsyncIterator[pb.SnapshotChunk], context: Context
+    ) -> pb.SnapshotReceived:
+        first = await anext(request_iterator)
+        await self._admit_call(context, first.header.sender, first.header.cluster_id)
+        message = wire.decode_header(first.header, self._name)
+        key = (message.meta.index, message.meta.term)
+        if key in self._incoming:
+            await context.abort(grpc.StatusCode.ABORTED, "this snapshot is arriving already")
+        self._incoming.add(key)
+        try:
+            if first.offset > await self._receiver.incoming_size(message.meta):
+                await context.abort(grpc.StatusCode.OUT_OF_RANGE, "the snapshot's beginning is missing")
+            async for chunk in request_iterator:
+                await self._receiver.receive_snapshot(message.meta, chunk.offset, chunk.data)
+            await self._receiver.finish_snapshot(message)
+        except (OSError, LogDamagedError) as error:
+            await context.abort(grpc.StatusCode.DATA_LOSS, f"{self._name} cannot take the snapshot: {error}")
+        finally:
+            self._incoming.discard(key)
+        return pb.SnapshotReceived()
+
+    async def _admit_call(self, context: Context, sender: str, cluster_id: str) -> None:
+        try:
+            self._admit(_common_names(context), sender, cluster_id)
+        except _RefusedError as refused:
+            await context.abort(refused.code, str(refused))
+
+    def _admit(self, names: Sequence[str], sender: str, cluster_id: str) -> None:
+        """Refuse whoever is no member, speaks for another, or belongs to another cluster."""
+        if names != [MEMBER_PREFIX + sender]:
+            shown = ", ".join(names) or "none"
+            raise _RefusedError(
+                grpc.StatusCode.PERMISSION_DENIED,
+                f"members only: the certificate of {sender} must have the common name {MEMBER_PREFIX}{sender}, not {shown}",
+            )
+        own = self._receiver.cluster_id
+        if own and cluster_id and own != cluster_id:
+            raise _RefusedError(
+                grpc.StatusCode.FAILED_PRECONDITION,
+                f"{sender} belongs to cluster {cluster_id}, {self._name} to cluster {own}: it cannot join this one "
+                f"with its old data",
+            )
+
+
+def _common_names(context: Context) -> list[str]:
+    return [name.decode() for name in context.auth_context().get("x509_common_name", ())]

@@ -1,0 +1,227 @@
+"""Messages between two members on a TLS connection of their own, each behind its length.
+
+A message on a gRPC stream costs each end a tenth of a millisecond and more, most of it for passing it between threads,
+and a write is six such messages. Here one costs a system call (ADR 020).
+
+    client: GREETING    server: GREETING    both: TLS handshake    client: messages …    server: why it refuses, if it does
+
+The greeting tells these connections from gRPC's, which begin with TLS and share the port: `Listener` passes them on
+untouched. A member of an older version hangs up on it.
+
+Each end sends an empty message when it had nothing to say for a second, and gives the connection up when it has heard
+nothing for `SILENT_S`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final
+
+from control.raft.interface import TlsFiles
+
+logger = logging.getLogger(__name__)
+
+GREETING: Final = b"steersman-raft/1\n"
+LENGTH_BYTES: Final = 4
+SILENT_S: Final = 4  # counted second by second: when this process stands still, the other end is not to blame
+HANDSHAKE_S: Final = 10.0  # for a client to get through greeting and handshake
+LINGER_S: Final = 2.0  # for a client to read why it is refused
+CHUNK_BYTES: Final = 256 << 10
+
+Reader, Writer = asyncio.StreamReader, asyncio.StreamWriter
+
+
+class NotGreetedError(ConnectionError):
+    """The other end hung up on the greeting: it speaks gRPC only."""
+
+
+class Stream:
+    """One end of a connection. `close` it."""
+
+    def __init__(self, reader: Reader, writer: Writer) -> None:
+        self._reader = reader
+        self._writer = writer
+        self._silent_s = 0
+        self._spoke = False
+        self._timer = asyncio.get_running_loop().call_later(1, self._tick)
+
+    @property
+    def common_names(self) -> list[str]:
+        """Of the other end's certificate."""
+        subject = self._writer.get_extra_info("peercert")["subject"]
+        return [value for part in subject for name, value in part if name == "commonName"]
+
+    async def read(self) -> bytes:
+        """The next message. Raises OSError."""
+        try:
+            while True:
+                length = int.from_bytes(await self._reader.readexactly(LENGTH_BYTES))
+                self._silent_s = 0
+                if length:
+                    return await self._reader.readexactly(length)
+        except asyncio.IncompleteReadError:
+            raise ConnectionError("the connection was closed") from None
+
+    async def write(self, message: bytes) -> None:
+        """Send a message; waits while the other end is far behind. Raises OSError."""
+        if self._writer.is_closing():
+            raise self._reader.exception() or ConnectionError("the connection was closed")
+        self._send(message)
+        await self._writer.drain()
+
+    async def refuse(self, why: str) -> None:
+        """Say why, and wait until the other end hangs up: a connection that is reset loses what was not read."""
+        with suppress(OSError):  # TimeoutError is one
+            async with asyncio.timeout(LINGER_S):
+                await self.write(why.encode())
+                while await self._reader.read(CHUNK_BYTES):
+                    pass
+
+    def close(self) -> None:
+        """Hang up; what is on its way may be lost."""
+        self._timer.cancel()
+        _abort(self._writer)
+
+    def _send(self, message: bytes) -> None:
+        self._spoke = True
+        self._writer.write(len(message).to_bytes(LENGTH_BYTES) + message)
+
+    def _tick(self) -> None:
+        self._silent_s += 1
+        if self._silent_s > SILENT_S or self._writer.is_closing():
+            self._reader.set_exception(ConnectionError(f"nothing was heard for {SILENT_S} s"))
+            self.close()
+            return
+        if not self._spoke:
+            self._send(b"")
+        self._spoke = False
+        self._timer = asyncio.get_running_loop().call_later(1, self._tick)
+
+
+async def connect(address: str, name: str, tls: TlsFiles) -> Stream:
+    """A stream to the member `name` at host:port. Raises NotGreetedError, other OSErrors."""
+    host, port = _split(address)
+    context = _context(ssl.PROTOCOL_TLS_CLIENT, tls)
+    reader, writer = await asyncio.open_connection(host, port, limit=CHUNK_BYTES)
+    try:
+        writer.write(GREETING)
+        if not await _is_greeted(reader):
+            raise NotGreetedError(f"{name} speaks gRPC only")
+        await writer.start_tls(context, server_hostname=name)
+    except BaseException:
+        _abort(writer)
+        raise
+    return Stream(reader, writer)
+
+
+async def _is_greeted(reader: Reader, begun: bytes = b"") -> bool:
+    try:
+        return begun + await reader.readexactly(len(GREETING) - len(begun)) == GREETING
+    except (asyncio.IncompleteReadError, ConnectionResetError):
+        return False
+
+
+class Listener:
+    """A member's Raft port.
+
+    Args:
+        serve: reads a stream until it ends or is refused.
+        grpc_socket: the Unix socket of the server that gRPC's connections are passed on to.
+    """
+
+    def __init__(self, tls: TlsFiles, serve: Callable[[Stream], Awaitable[None]], grpc_socket: str) -> None:
+        self._tls = tls
+        self._serve = serve
+        self._grpc_socket = grpc_socket
+        self._server: asyncio.Server | None = None
+        self._connections: set[asyncio.Task[None]] = set()
+
+    async def start(self, address: str) -> None:
+        """Listen on host:port. Raises OSError."""
+        host, port = _split(address)
+        everywhere = host in ("", "::")  # of both families
+        self._server = await asyncio.start_server(
+            self._accepted, None if everywhere else host, port, reuse_address=True, limit=CHUNK_BYTES
+        )
+
+    async def stop(self) -> None:
+        """Stop listening, and hang up on everybody."""
+        if self._server is not None:
+            self._server.close()
+        for task in self._connections:
+            task.cancel()
+        await asyncio.gather(*self._connections, return_exceptions=True)
+
+    def _accepted(self, reader: Reader, writer: Writer) -> None:
+        task = asyncio.create_task(self._connection(reader, writer))
+        self._connections.add(task)
+        task.add_done_callback(self._connections.discard)
+        task.add_done_callback(lambda _: _abort(writer))
+
+    async def _connection(self, reader: Reader, writer: Writer) -> None:
+        try:
+            async with asyncio.timeout(HANDSHAKE_S):
+                first = await reader.read(1)
+            if first == GREETING[:1]:
+                await self._greet(first, reader, writer)
+            elif first:
+                await self._pass_on(first, reader, writer)
+        except OSError as error:
+            logger.debug("a connection to the Raft port ended: %s", error)
+        except Exception:
+            logger.exception("a connection to the Raft port failed")
+
+    async def _greet(self, first: bytes, reader: Reader, writer: Writer) -> None:
+        async with asyncio.timeout(HANDSHAKE_S):
+            if not await _is_greeted(reader, first):
+                return
+            context = _context(ssl.PROTOCOL_TLS_SERVER, self._tls)
+            writer.write(GREETING)
+            await writer.start_tls(context)
+        stream = Stream(reader, writer)
+        try:
+            await self._serve(stream)
+        finally:
+            stream.close()
+
+    async def _pass_on(self, first: bytes, reader: Reader, writer: Writer) -> None:
+        inner_reader, inner_writer = await asyncio.open_unix_connection(self._grpc_socket, limit=CHUNK_BYTES)
+        inner_writer.write(first)
+        try:
+            await asyncio.gather(_copy(reader, inner_writer), _copy(inner_reader, writer))
+        finally:
+            _abort(inner_writer)
+
+
+async def _copy(reader: Reader, writer: Writer) -> None:
+    with suppress(OSError):
+        while (data := await reader.read(CHUNK_BYTES)) and not writer.is_closing():
+            writer.write(data)
+            await writer.drain()
+    writer.close()
+
+
+def _abort(writer: Writer) -> None:
+    with suppress(AttributeError):  # asyncio's, of a transport with TLS that is closed already
+        writer.transport.abort()
+
+
+def _context(side: ssl._SSLMethod, tls: TlsFiles) -> ssl.SSLContext:
+    """From the files as they are now, so that a renewed certificate needs no restart. Raises OSError."""
+    context = ssl.SSLContext(side)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.load_verify_locations(tls.ca)
+    context.load_cert_chain(tls.certificate, tls.key)
+    return context
+
+
+def _split(address: str) -> tuple[str, int]:
+    host, _, port = address.rpartition(":")
+    if not port.isdecimal():
+        raise OSError(f"{address!r} is not host:port")
+    return host.strip("[]"), int(port)

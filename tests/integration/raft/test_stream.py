@@ -1,0 +1,111 @@
+"""The connections that carry messages between members, and how they share a port with gRPC."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from dataclasses import replace
+
+import grpc.aio
+import pytest
+
+from control.raft import stream
+from control.raft import transport_pb2 as pb
+from control.raft.channels import server_credentials
+from tests.integration.raft.conftest import Authority, Lab
+from tests.integration.raft.test_cluster import start_all, write
+from tests.patience import PATIENCE_S
+
+VOTE = pb.Message(term=99, vote_request=pb.VoteRequest(last_index=9999, last_term=99, transfer=True))
+
+
+async def refusal(lab: Lab, tls, batch: pb.Batch) -> str:
+    connection = await stream.connect(lab.addresses["control-1"], "control-1", tls)
+    try:
+        await connection.write(batch.SerializeToString())
+        return (await connection.read()).decode()
+    finally:
+        connection.close()
+
+
+async def test_only_members_of_this_cluster_are_heard(raft_lab: Lab) -> None:
+    await start_all(raft_lab)
+    forged, issue = pb.Batch(sender="control-2", messages=[VOTE]), raft_lab.authority.issue
+    assert "members only" in await refusal(raft_lab, issue("system:node:node-1", "node-1"), forged)
+    another = issue("system:member:control-3", "control-3-again")
+    assert "must have the common name system:member:control-2" in await refusal(raft_lab, another, forged)
+    elsewhere = pb.Batch(sender="control-2", cluster_id="another", messages=[VOTE])
+    member = issue("system:member:control-2", "control-2-again")
+    assert "belongs to cluster another" in await refusal(raft_lab, member, elsewhere)
+    stranger = Authority(raft_lab.folder, "foreign").issue("system:member:control-2", "stranger")
+    with pytest.raises(OSError):  # noqa: PT011 - TLS 1.3 tells a client by an alert or by hanging up
+        await refusal(raft_lab, replace(stranger, ca=raft_lab.authority.path), forged)
+    assert raft_lab.nodes["control-1"].term < 99
+
+
+async def test_a_server_must_be_the_member_that_was_meant(raft_lab: Lab) -> None:
+    node = await raft_lab.start("control-1")
+    with pytest.raises(OSError, match="not valid for 'control-2'"):
+        await stream.connect(raft_lab.addresses["control-1"], "control-2", node.config.tls)
+
+
+async def test_a_member_of_an_older_version_is_known_by_its_hanging_up(raft_lab: Lab) -> None:
+    tls, server = raft_lab.authority.issue("system:member:control-1", "control-1"), grpc.aio.server()
+    server.add_secure_port(raft_lab.addresses["control-1"], server_credentials(tls))
+    await server.start()
+    try:
+        with pytest.raises(stream.NotGreetedError):
+            await stream.connect(raft_lab.addresses["control-1"], "control-1", tls)
+    finally:
+        await server.stop(0)
+
+
+async def test_members_that_speak_grpc_only_agree_all_the_same(raft_lab: Lab, monkeypatch) -> None:
+    async def not_greeted(*_) -> None:
+        raise stream.NotGreetedError
+
+    monkeypatch.setattr(stream, "connect", not_greeted)
+    await start_all(raft_lab)
+    await write(raft_lab, b"by gRPC")
+    await asyncio.gather(*(node.barrier(PATIENCE_S) for node in raft_lab.nodes.values()))
+    assert all(b"by gRPC" in machine.history for machine in raft_lab.machines.values())
+
+
+async def test_a_connection_lasts_while_the_other_end_lives_and_no_longer(raft_lab: Lab, monkeypatch) -> None:
+    monkeypatch.setattr(stream, "SILENT_S", 3)
+    tls, accepted = raft_lab.authority.issue("system:member:control-1", "control-1"), asyncio.Queue()
+
+    async def echo(connection: stream.Stream) -> None:
+        accepted.put_nowait(connection)
+        while True:
+            await connection.write(await connection.read())
+
+    listener = stream.Listener(tls, echo, "")
+    await listener.start(raft_lab.addresses["control-1"])
+    frozen, living = [await stream.connect(raft_lab.addresses["control-1"], "control-1", tls) for _ in range(2)]
+    try:
+        (await accepted.get())._timer.cancel()  # as in a process that is stopped: its kernel keeps the connection
+        answer = asyncio.ensure_future(living.read())
+        with pytest.raises(ConnectionError, match="nothing was heard"):
+            await frozen.read()
+        large = os.urandom(5 << 20)
+        await living.write(large)
+        assert await answer == large
+    finally:
+        frozen.close()
+        living.close()
+        await listener.stop()
+
+
+@pytest.mark.parametrize(
+    "garbage", [b"GET / HTTP/1.1\r\n\r\n", b"steersman-raft/9\n", stream.GREETING + b"no TLS here"]
+)
+async def test_garbage_is_hung_up_on(raft_lab: Lab, garbage: bytes) -> None:
+    await raft_lab.start("control-1")
+    reader, writer = await asyncio.open_connection(*raft_lab.addresses["control-1"].split(":"))
+    if garbage.startswith(stream.GREETING):
+        writer.write(stream.GREETING)
+        await reader.readexactly(len(stream.GREETING))
+    writer.write(garbage.removeprefix(stream.GREETING))
+    assert len(await reader.read()) < 100  # an alert, at most
+    writer.close()
