@@ -93,17 +93,23 @@ ABOUT: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
 
 
 @lru_cache(1024)
-def _about(steps: tuple[Step, ...], operation: str, plural: str, group: str, by_agent: bool) -> tuple[Step, ...]:
+def _about(
+    steps: tuple[Step, ...], operation: str, plural: str, group: str, subresource: str, by_agent: bool
+) -> tuple[Step, ...]:
     """Those of the steps that have something to decide about such requests."""
+    if (plural, group, subresource) == (*_PODS, "status"):
+        return (noderestriction.admit,) if by_agent else ()
     idle = set() if by_agent else {noderestriction.admit}
     if operation == UPDATE:
         idle.add(namespacelifecycle.admit)
     return tuple(step for step in steps if step not in idle and (step not in ABOUT or (plural, group) in ABOUT[step]))
 
 
-def concerned(steps: tuple[Step, ...], operation: str, resource: Resource, user: str) -> tuple[Step, ...]:
+def concerned(
+    steps: tuple[Step, ...], operation: str, resource: Resource, user: str, subresource: str = ""
+) -> tuple[Step, ...]:
     """The steps of `MUTATING` or `VALIDATING` that a user's request is put before: of most writes, one or none."""
-    return _about(steps, operation, resource.plural, resource.group, user.startswith(NODE_PREFIX))
+    return _about(steps, operation, resource.plural, resource.group, subresource, user.startswith(NODE_PREFIX))
 
 
 def admit(request: Request, view: View) -> None:
@@ -112,7 +118,11 @@ def admit(request: Request, view: View) -> None:
     Raises:
         ApiError: the first refusal.
     """
-    run(concerned(MUTATING, request.operation, request.resource, request.user), request, view)
+    run(
+        concerned(MUTATING, request.operation, request.resource, request.caller.user, request.subresource),
+        request,
+        view,
+    )
 
 
 def validate(request: Request, view: View) -> None:
@@ -121,7 +131,11 @@ def validate(request: Request, view: View) -> None:
     Raises:
         ApiError: the first refusal.
     """
-    run(concerned(VALIDATING, request.operation, request.resource, request.user), request, view)
+    run(
+        concerned(VALIDATING, request.operation, request.resource, request.caller.user, request.subresource),
+        request,
+        view,
+    )
 
 
 __all__ = [

@@ -199,7 +199,10 @@ class ApiContext:
 
     def webhooks_for(self, resource: Resource) -> DynamicAdmission | None:
         """The webhooks and policies to ask about writes of a resource; None: there are none."""
-        return next((one for one in self.dynamic_admission if one.concerns(resource)), None)
+        for admitter in self.dynamic_admission:
+            if admitter.concerns(resource):
+                return admitter
+        return None
 
 
 def cause_of(options: pb.WriteOptions, caller: Caller) -> Cause:

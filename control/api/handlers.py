@@ -7,7 +7,7 @@ forward them (`grpc.forwarding`).
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Sequence
 from functools import partial
 from typing import Any
 
@@ -121,9 +121,9 @@ class Handlers:
                 return acted
         return await self._engine.execute(self._create(request, caller, resource))
 
-    async def create_stored(
+    def create_stored(
         self, data: bytes, resource: Resource, namespace: str, options: pb.WriteOptions, caller: Caller
-    ) -> pb.WriteResponse:
+    ) -> Awaitable[pb.WriteResponse]:
         """As `create`, of a document whose kind is known and stored: without a message, which would cost as much as
         reading it.
 
@@ -131,7 +131,7 @@ class Handlers:
         """
         create = Create(self.context, self._allocator, data, namespace, options, caller, resource)
         create.bare = True
-        return await self._engine.execute(create)
+        return self._engine.execute(create)
 
     async def create_together(self, requests: Sequence[pb.CreateRequest], caller: Caller) -> None:
         """Carry out creations or bindings of different objects, all of them or none. Raises ApiError, the first refusal."""

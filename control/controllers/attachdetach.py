@@ -131,9 +131,10 @@ def _tell_users(view: View, volume: PersistentVolume, node: str, plan: Plan) -> 
 
 def _claims(pod: Pod) -> Iterable[str]:
     """The claims that a pod on a node uses: an index."""
-    if not pod.spec.node_name or pod.finished:
+    claims = claims_of(pod) if pod.spec.node_name else ()
+    if not claims or pod.finished:
         return ()
-    return tuple(f"{pod.namespace}/{one.name}" for one in claims_of(pod))
+    return [f"{pod.namespace}/{one.name}" for one in claims]
 
 
 class AttachDetachController(Controller[str, View]):
@@ -166,7 +167,8 @@ class AttachDetachController(Controller[str, View]):
                 enqueue(volume.name, self._volumes.revision)
 
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
-            before, after = (set(_claims(pod)) if pod is not None else set() for pod in (old, new))
+            before = set(_claims(old) if old is not None else ())
+            after = set(_claims(new) if new is not None else ())
             for key in before ^ after:
                 claim = self._claims.get(*key.split("/", 1))
                 if claim is not None and claim.spec.volume_name:

@@ -43,17 +43,22 @@ class Dependents(Generic[K]):
 
     def watch(self, enqueue: Enqueue) -> None:
         """Enqueue the controller of each dependent that changes; of one without any, those that could adopt it."""
+        kind = self._owners.kind
 
         def changed(old: K | None, new: K | None) -> None:
-            cause = new.metadata.revision if new is not None else self.cache.revision
-            for obj in (old, new):
-                owner = obj.metadata.controller if obj is not None else None
-                if obj is not None and owner is not None and is_kind(owner, self._owners.kind):
-                    enqueue((obj.namespace, owner.name), cause)
-            if new is not None and new.metadata.controller is None and not new.deleting:
+            before = old.metadata.controller if old is not None else None
+            after = new.metadata.controller if new is not None else None
+            if old is not None and before is not None and before != after and is_kind(before, kind):
+                enqueue((old.namespace, before.name), new.metadata.revision if new else self.cache.revision)
+            if new is None:
+                return
+            if after is not None:
+                if is_kind(after, kind):
+                    enqueue((new.namespace, after.name), new.metadata.revision)
+            elif not new.deleting:
                 for candidate in self._owners.list(new.namespace):
                     if selector_of(candidate).matches(new.metadata.labels):
-                        enqueue((candidate.namespace, candidate.name), cause)
+                        enqueue((candidate.namespace, candidate.name), new.metadata.revision)
 
         self.cache.subscribe(changed)
 

@@ -181,10 +181,11 @@ class DisruptionController(Controller[NamespacedName, View]):
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             pod = new or old
             assert pod is not None
-            if old is not None and new is not None and _facts(old) == _facts(new):
+            budgets = self._budgets.list(pod.namespace)
+            if not budgets or (old is not None and new is not None and _facts(old) == _facts(new)):
                 return
             cause = new.metadata.revision if new else self._pods.revision
-            for budget in self._budgets.list(pod.namespace):
+            for budget in budgets:
                 selector = from_label_selector(budget.spec.selector)
                 if any(selector.matches(one.metadata.labels) for one in (old, new) if one is not None):
                     enqueue((budget.namespace, budget.name), cause)

@@ -215,11 +215,11 @@ class GarbageCollector(Controller[Key, View]):
                 self._gone(one, old, enqueue)
                 return
             meta = new.metadata
-            if (old is None and not self._owners_stay(new)) or (
-                old is not None and meta.owner_references != old.metadata.owner_references
-            ):
+            if old is None:
+                if not self._owners_stay(new):
+                    enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
+            elif meta.owner_references != old.metadata.owner_references:
                 enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
-            if old is not None:
                 kept = {ref.uid for ref in meta.owner_references}
                 lost = [ref for ref in old.metadata.owner_references if ref.uid not in kept]
                 self._tell_waiting(lost, new.namespace, meta.revision, enqueue)

@@ -170,7 +170,7 @@ class Informers:
         kept = self._kept.setdefault(kind, [])
 
         def skip(obj: pb.Object) -> bool:
-            return _collectable(obj.json) is None and not any(keep(obj) for keep in kept)
+            return _collectable(obj.json) is None and not (kept and any(keep(obj) for keep in kept))
 
         cache: Cache[Any] = Cache(
             self._client,
@@ -186,9 +186,9 @@ class Informers:
         return informer
 
 
-def _owners(obj: KubeObject) -> tuple[str, ...]:
+def _owners(obj: KubeObject) -> list[str]:
     """The index "owners": by the uid of every owner."""
-    return tuple(ref.uid for ref in obj.metadata.owner_references)
+    return [ref.uid for ref in obj.metadata.owner_references]
 
 
 def _metadata_view(info: pb.KindInfo) -> type[PartialObject]:

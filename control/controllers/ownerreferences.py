@@ -30,8 +30,9 @@ def controller_reference(owner: KubeObject) -> dict[str, Any]:
 
 def is_kind(reference: OwnerReference, kind: type[KubeObject]) -> bool:
     """Whether a reference names an object of a kind, in whichever version."""
-    group = kind.API_VERSION.rpartition("/")[0]
-    return reference.kind == kind.KIND and reference.api_version.rpartition("/")[0] == group
+    if reference.kind != kind.KIND:
+        return False
+    return reference.api_version.rpartition("/")[0] == kind.API_VERSION.rpartition("/")[0]
 
 
 def controlled_by(obj: KubeObject, owner: KubeObject) -> bool:

@@ -25,8 +25,8 @@ class PodState(NamedTuple):
 
 
 def state_of(pod: Pod) -> PodState:
-    labels = tuple(sorted(pod.metadata.labels.items()))
-    return PodState(labels, pod.active, pod.deleting and not pod.finished, pod.ready, pod.ready_since)
+    labels, deleting, finished = tuple(sorted(pod.metadata.labels.items())), pod.deleting, pod.finished
+    return PodState(labels, not (deleting or finished), deleting and not finished, pod.ready, pod.ready_since)
 
 
 def count(pods: Iterable[Pod]) -> Mapping[PodState, int]:
@@ -47,12 +47,21 @@ class PodCounts:
         return dict(self._counts.get((owner.uid, times), {}))
 
     def _changed(self, old: Pod | None, new: Pod | None) -> None:
-        for pod, step in ((old, -1), (new, 1)):
-            owner = pod.metadata.controller if pod is not None else None
-            if pod is not None and owner is not None and is_kind(owner, self._kind):
-                state = state_of(pod)
-                self._add((owner.uid, True), state, step)
-                self._add((owner.uid, False), state._replace(ready_since=""), step)
+        before, after = self._counted(old), self._counted(new)
+        if before == after:
+            return
+        for counted, step in ((before, -1), (after, 1)):
+            if counted is not None:
+                owner, state = counted
+                self._add((owner, True), state, step)
+                self._add((owner, False), state._replace(ready_since="") if state.ready_since else state, step)
+
+    def _counted(self, pod: Pod | None) -> tuple[str, PodState] | None:
+        """The uid of the owner for which a pod counts, and as what; None: it counts for none of this kind."""
+        owner = pod.metadata.controller if pod is not None else None
+        if pod is None or owner is None or not is_kind(owner, self._kind):
+            return None
+        return owner.uid, state_of(pod)
 
     def _add(self, key: tuple[str, bool], state: PodState, step: int) -> None:
         counts = self._counts.get(key) or self._counts.setdefault(key, Counter())

@@ -7,6 +7,7 @@ leaves it alone (a status that the agent itself reported, an image list of anoth
 
 from __future__ import annotations
 
+import sys
 from typing import ClassVar, Self
 
 import msgspec
@@ -279,13 +280,18 @@ class PodDocument(Document, frozen=True):
             raw=_without_managed_fields(raw),
             essence=_pod_essence(pod),
             node_name=pod.spec.node_name,
-            config_maps=tuple(f"{pod.namespace}/{name}" for name in sorted(config_map_names(pod))),
-            secrets=tuple(f"{pod.namespace}/{name}" for name in sorted(secret_names(pod))),
-            claims=tuple(f"{pod.namespace}/{name}" for name in sorted(claim_names(pod))),
+            config_maps=_keys(pod, config_map_names(pod)),
+            secrets=_keys(pod, secret_names(pod)),
+            claims=_keys(pod, claim_names(pod)),
             finished=pod.finished,
             account=pod.spec.service_account_name or "default",
             peer=None if pod.spec.host_network or pod.finished else _peer(pod),
         )
+
+
+def _keys(pod: Pod, names: set[str]) -> tuple[str, ...]:
+    """Of objects in a pod's namespace. Thousands of pods name the same few, and share one string for each."""
+    return tuple(sys.intern(f"{pod.namespace}/{name}") for name in sorted(names)) if names else ()
 
 
 _members = msgspec.json.Decoder(dict[str, msgspec.Raw])

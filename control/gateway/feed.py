@@ -24,6 +24,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Iterable
+from operator import attrgetter
 from typing import Any, Final
 
 from control.gateway.documents import (
@@ -80,9 +81,9 @@ RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
 NAMED: Final[dict[str, type[Document]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
 REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # what a pod names, by kind
-    "ConfigMap": lambda pod: pod.config_maps,
-    "Secret": lambda pod: pod.secrets,
-    "PersistentVolumeClaim": lambda pod: pod.claims,
+    "ConfigMap": attrgetter("config_maps"),
+    "Secret": attrgetter("secrets"),
+    "PersistentVolumeClaim": attrgetter("claims"),
 }
 # What all nodes are told costs a message to each. So in a cluster of many there is a pause after each telling, in which
 # the next changes gather: a tenth of a second with 100 nodes. Nodes that join can wait for longer, because the
@@ -356,14 +357,14 @@ class Feeds:
                 feed.mark(marks)
 
     def _with_references(self, pod: PodDocument) -> list[Mark]:
-        claims = [claim for key in pod.claims if (claim := self.claims.get(*key.split("/", 1))) is not None]
-        return [
-            ("Pod", pod.key),
-            *(("ConfigMap", key) for key in pod.config_maps),
-            *(("Secret", key) for key in pod.secrets),
-            *(("PersistentVolumeClaim", key) for key in pod.claims),
-            *(mark for claim in claims for mark in self._with_secrets(claim.volume_name)),
-        ]
+        marks = [("Pod", pod.key)]
+        for kind, keys in (("ConfigMap", pod.config_maps), ("Secret", pod.secrets)):
+            marks += [(kind, key) for key in keys]
+        for key in pod.claims:
+            marks.append(("PersistentVolumeClaim", key))
+            if (claim := self.claims.get(*key.split("/", 1))) is not None:
+                marks += self._with_secrets(claim.volume_name)
+        return marks
 
     def _with_secrets(self, volume: str) -> list[Mark]:
         """A volume, if there is a name, and the Secrets that it needs on its nodes."""

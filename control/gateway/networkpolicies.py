@@ -80,6 +80,8 @@ class PolicyScope:
     def _pod_changed(self, old: PodDocument | None, new: PodDocument | None) -> None:
         if old is not None and new is not None and (old.node_name, old.peer) == (new.node_name, new.peer):
             return
+        if not self._policies and not self._documents:  # most clusters never had a policy
+            return
         self._place((new or old).key, new)  # type: ignore[union-attr]
 
     def _place(self, key: str, pod: PodDocument | None) -> None:

@@ -254,13 +254,13 @@ def _host_ports(containers: Iterable[Container]) -> frozenset[HostPort]:
 
 def claims_of(pod: Pod) -> tuple[ClaimName, ...]:
     """The claims that a pod names."""
-    return tuple(
-        ClaimName(f"{pod.name}-{volume.name}", ephemeral=True)
-        if volume.persistent_volume_claim is None
-        else ClaimName(volume.persistent_volume_claim.claim_name)
-        for volume in pod.spec.volumes
-        if volume.persistent_volume_claim is not None or volume.ephemeral is not None
-    )
+    claims = []
+    for volume in pod.spec.volumes:
+        if volume.persistent_volume_claim is not None:
+            claims.append(ClaimName(volume.persistent_volume_claim.claim_name))
+        elif volume.ephemeral is not None:
+            claims.append(ClaimName(f"{pod.name}-{volume.name}", ephemeral=True))
+    return tuple(claims)
 
 
 def _spreads(pod: Pod, when_unsatisfiable: str) -> tuple[Spread, ...]:

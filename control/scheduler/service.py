@@ -183,10 +183,7 @@ class Scheduler:
                 self._requeue(ClusterEvent.POD_REMOVED)
         elif new.spec.node_name:
             self._forget(new.uid)
-            fresh = new.uid not in self.nodes.pods
-            if fresh or old is None or _placing_differs(old, new):
-                self.nodes.place(pod_info(new), new.spec.node_name)
-                self._requeue(ClusterEvent.POD_PLACED if fresh else ClusterEvent.POD_REMOVED)
+            self._bound_pod_changed(old, new)
         elif new.deleting or new.spec.scheduling_gates or new.spec.scheduler_name not in self._profiles:
             if new.uid in self._claimants:
                 self.nodes.remove(new.uid)
@@ -198,6 +195,23 @@ class Scheduler:
         else:
             self.queue.add(pod_info(new))
             self._wake.set()
+
+    def _bound_pod_changed(self, old: Pod | None, new: Pod) -> None:
+        """Count a pod on its node, unless it counts there as it is."""
+        node, known = new.spec.node_name, self.nodes.pods.get(new.uid)
+        if known is not None and old is not None:
+            row, counted = known
+            if old.spec.node_name and not _placing_differs(old, new) and counted.requests == pod_requests(new):
+                return  # requests change with the status while a pod is resized
+            assumed = not old.spec.node_name and (self.nodes.names[row], counted.revision) == (
+                node,
+                old.metadata.revision,
+            )
+            if assumed and not _placing_differs(replace(old, spec=replace(old.spec, node_name=node)), new):
+                self._requeue(ClusterEvent.POD_PLACED)
+                return
+        self.nodes.place(pod_info(new), node)
+        self._requeue(ClusterEvent.POD_PLACED if known is None else ClusterEvent.POD_REMOVED)
 
     def _claim_changed(self, old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
         if new is not None and (old is None or new.spec.volume_name != old.spec.volume_name):
@@ -488,12 +502,7 @@ def _same_labels(old: Pod, new: Pod) -> bool:
 
 
 def _placing_differs(old: Pod, new: Pod) -> bool:
-    return (
-        old.spec != new.spec
-        or old.deleting != new.deleting
-        or not _same_labels(old, new)
-        or pod_requests(old) != pod_requests(new)  # a resize goes on
-    )
+    return old.spec != new.spec or old.deleting != new.deleting or not _same_labels(old, new)
 
 
 def _node_event(old: Node | None, new: Node) -> ClusterEvent:

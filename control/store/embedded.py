@@ -3,7 +3,7 @@
 Mechanism. `commit` encodes transactions into a command and proposes it; every member applies the committed commands to
 its own state machine (`AppliedState`), in the log's order, so revisions are the same everywhere. Whoever proposed gets
 the results of the apply. Reads and watches are answered from the member's own state; `barrier` before a read makes it
-linearizable. Concurrent commits share log entries (`grouping`).
+linearizable. Concurrent commits share log entries (`group_commit`).
 
 Secrets (`encryption`): with a cipher, what it covers is encrypted before it is proposed and opened when it is applied,
 so the log, the snapshots and the members' messages hold ciphertext, the state plaintext. A value whose key this member

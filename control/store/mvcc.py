@@ -151,8 +151,9 @@ class Mvcc:
         else:
             created = old.kv.create_revision
             key = old.kv.key
-            self.live_bytes -= _size(old.kv)
-            self.history_bytes += _size(old.kv) + VERSION_BYTES
+            replaced = _size(old.kv)
+            self.live_bytes -= replaced
+            self.history_bytes += replaced + VERSION_BYTES
         version = Version(KeyValue(key, value, created, revision), False, cause, self.time, old)
         self._latest[key] = version
         self.live_bytes += _size(version.kv)
@@ -325,7 +326,7 @@ class Mvcc:
         """Begin a snapshot of the state as of now, history included; the chunks may be taken later, by another thread.
         With `after` history begins only behind that revision.
 
-        `seal` makes of each value what is written; `restore` is given its inverse.
+        `encrypt` makes of each value what is written; `restore` is given its inverse.
         """
         compacted = max(self.compacted, after)
         changes = self.changes(compacted)

@@ -20,6 +20,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 
 from control.store.interface import CompactedError, Event, EventBatch, StoreError, TooSlowError
 from control.store.mvcc import Mvcc, Version
@@ -152,15 +153,14 @@ class Watcher:
         if found.revision <= self._position or not (self._exact or found.key.startswith(self._prefix)):
             return
         self._buffer.append(found)
-        if self._forward is None:
-            self.wake()
-        elif len(self._buffer) == 1:
-            self._hub.flush_soon(self)
-
-    def settle(self) -> None:
-        """After whole revisions were offered: go back to history when the buffer is too long."""
         if len(self._buffer) > BUFFER_EVENTS:
-            self.retreat()
+            self._hub.overflowing[self] = None
+        elif len(self._buffer) > 1:
+            pass  # the first one saw to it that they are taken
+        elif self._forward is None:
+            self.wake()
+        else:
+            self._hub.flush_soon(self)
 
     def retreat(self) -> None:
         """Drop what was not delivered and read it from history when the reader comes."""
@@ -209,6 +209,7 @@ class WatchHub:
         self.published = state.revision  # live watchers were offered everything up to it
         self._folders: dict[str, dict[Watcher, None]] = {}  # live watchers, in the order they came
         self._count = 0
+        self.overflowing: dict[Watcher, None] = {}  # they go back to history when whole revisions were offered
         self._unflushed: deque[Watcher] = deque()
         self._closed: StoreError | None = None
         self.check: Callable[[Sequence[Event]], None] | None = None  # may refuse what is to be delivered, by StoreError
@@ -230,19 +231,18 @@ class WatchHub:
         if not self._count:
             return
         folders = self._folders
-        touched: dict[Watcher, None] = {}
         for changed in self.state.changes(after):
             for version in changed:
                 made: Event | None = None
-                for folder in _folders(version.kv.key):
+                key = version.kv.key
+                for folder in _folders(key[: key.rfind("/") + 1]):
                     watchers = folders.get(folder)
                     if watchers:
                         made = made or event(version)
                         for watcher in watchers:
                             watcher.offer(made)
-                        touched.update(watchers)
-        for watcher in touched:
-            watcher.settle()
+        while self.overflowing:
+            self.overflowing.popitem()[0].retreat()
 
     def flush_soon(self, watcher: Watcher) -> None:
         """Flush a watcher when all was offered that is applied in this turn of the event loop."""
@@ -304,11 +304,12 @@ def event(version: Version) -> Event:
     )
 
 
-def _folders(key: str) -> list[str]:
-    """The folders that hold `key`: "" for watchers of everything, then one per slash."""
+@lru_cache(maxsize=1024)
+def _folders(folder: str) -> tuple[str, ...]:
+    """A folder and those that hold it: "" for watchers of everything, then one per slash."""
     found = [""]
-    at = key.find("/")
+    at = folder.find("/")
     while at >= 0:
-        found.append(key[: at + 1])
-        at = key.find("/", at + 1)
-    return found
+        found.append(folder[: at + 1])
+        at = folder.find("/", at + 1)
+    return tuple(found)

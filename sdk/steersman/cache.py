@@ -221,17 +221,18 @@ class Cache(Generic[K]):
             obj = self._decode(event.object)
             if obj is None:
                 continue
-            old = self._objects.get(obj.key)
+            key = obj.key
+            old = self._objects.get(key)
             if event.kind == pb.WatchEvent.DELETED:
                 if old is not None:
-                    self._remove(obj.key)
+                    self._remove(key)
                     changes.append((old, None))
                 elif self.skip is not None:
                     changes.append((obj, None))
             elif skipped:
-                self._remove(obj.key)
+                self._remove(key)
                 changes.append((old, obj))
-            elif self._put(obj.key, old, obj):
+            elif self._put(key, old, obj):
                 changes.append((old, obj))
         self._advance(response.revision)
         self._tell(changes)
@@ -250,25 +251,24 @@ class Cache(Generic[K]):
         except Exception:
             log.exception("%s %s makes no sense and is left out", self.kind.KIND, key)
             return False
-        if old is not None:
-            self._unindex(key, old)
         self._objects[key] = obj
-        self._namespaces.setdefault(obj.namespace, {})[key] = obj
+        self._namespaces.setdefault(obj.metadata.namespace, {})[key] = obj
         for name, values in found:
+            index = self._indexes[name]
+            for value in self._functions[name](old) if old is not None else ():
+                if value not in values:
+                    _discard(index, value, key)
             for value in values:
-                self._indexes[name].setdefault(value, {})[key] = obj
+                index.setdefault(value, {})[key] = obj
         return True
 
     def _remove(self, key: str) -> K:
         obj = self._objects.pop(key)
-        self._unindex(key, obj)
-        return obj
-
-    def _unindex(self, key: str, obj: K) -> None:
         _discard(self._namespaces, obj.namespace, key)
         for name, function in self._functions.items():
             for value in function(obj):
                 _discard(self._indexes[name], value, key)
+        return obj
 
     def _advance(self, revision: int) -> None:
         self.revision = max(self.revision, revision)

@@ -11,33 +11,39 @@ from steersman.types.core import Pod, Volume
 
 def config_map_names(pod: Pod) -> set[str]:
     """The ConfigMaps that a pod names, in its own namespace."""
-    names = {volume.config_map.name for volume in pod.spec.volumes if volume.config_map}
-    names |= {source["configMap"].get("name", "") for source in _projected(pod) if "configMap" in source}
+    names = set()
+    for volume in pod.spec.volumes:
+        if volume.config_map:
+            names.add(volume.config_map.name)
+        if volume.projected:
+            names.update(_projected(volume.projected, "configMap"))
     for container in (*pod.spec.init_containers, *pod.spec.containers):
-        names |= {s.config_map_ref.name for s in container.env_from if s.config_map_ref}
-        names |= {
-            v.value_from.config_map_key_ref.name
-            for v in container.env
-            if v.value_from is not None and v.value_from.config_map_key_ref is not None
-        }
+        for source in container.env_from:
+            if source.config_map_ref:
+                names.add(source.config_map_ref.name)
+        for variable in container.env:
+            if variable.value_from is not None and variable.value_from.config_map_key_ref is not None:
+                names.add(variable.value_from.config_map_key_ref.name)
     return names - {""}
 
 
 def secret_names(pod: Pod) -> set[str]:
     """The Secrets that a pod names, in its own namespace, those for pulling images among them."""
-    names = {volume.secret.secret_name for volume in pod.spec.volumes if volume.secret}
-    names |= {reference.name for reference in pod.spec.image_pull_secrets}
-    names |= {source["secret"].get("name", "") for source in _projected(pod) if "secret" in source}
-    names |= {
-        (volume.csi.get("nodePublishSecretRef") or {}).get("name", "") for volume in pod.spec.volumes if volume.csi
-    }
+    names = {reference.name for reference in pod.spec.image_pull_secrets}
+    for volume in pod.spec.volumes:
+        if volume.secret:
+            names.add(volume.secret.secret_name)
+        if volume.projected:
+            names.update(_projected(volume.projected, "secret"))
+        if volume.csi:
+            names.add((volume.csi.get("nodePublishSecretRef") or {}).get("name", ""))
     for container in (*pod.spec.init_containers, *pod.spec.containers):
-        names |= {s.secret_ref.name for s in container.env_from if s.secret_ref}
-        names |= {
-            v.value_from.secret_key_ref.name
-            for v in container.env
-            if v.value_from is not None and v.value_from.secret_key_ref is not None
-        }
+        for source in container.env_from:
+            if source.secret_ref:
+                names.add(source.secret_ref.name)
+        for variable in container.env:
+            if variable.value_from is not None and variable.value_from.secret_key_ref is not None:
+                names.add(variable.value_from.secret_key_ref.name)
     return names - {""}
 
 
@@ -53,7 +59,6 @@ def claim_names(pod: Pod) -> set[str]:
     return {claim_name(pod.name, volume) for volume in pod.spec.volumes} - {""}
 
 
-def _projected(pod: Pod) -> list[dict[str, Any]]:
-    return [
-        source for volume in pod.spec.volumes if volume.projected for source in volume.projected.get("sources") or ()
-    ]
+def _projected(projected: dict[str, Any], kind: str) -> list[str]:
+    """The names in a projected volume's sources of one kind."""
+    return [source[kind].get("name", "") for source in projected.get("sources") or () if kind in source]

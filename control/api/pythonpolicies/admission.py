@@ -132,7 +132,9 @@ class PythonPolicies:
 
     def concerns(self, resource: Resource) -> bool:
         """Whether anything may have to be asked about this kind."""
-        return bool(self._about(resource, "validate", "mutate")) or self._following.concerns(resource)
+        if self.present() and self._about(resource, "validate", "mutate"):
+            return True
+        return self._following.concerns(resource)
 
     async def mutate(self, request: Request, view: View, answers: dict[bytes, Any]) -> None:
         """Let policies, then webhooks, change the object. Raises ApiError."""

@@ -64,6 +64,10 @@ class ObjectReader:
     def __init__(self, context: ApiContext) -> None:
         self._context = context
         self.history = HistoryReader(context)
+        self._kinds: tuple[Sequence[Resource], pb.KindsResponse] = (
+            (),
+            pb.KindsResponse(),
+        )  # as last answered, and of what
 
     async def get(self, request: pb.GetRequest, caller: Caller) -> pb.ObjectResponse:
         """Read one object, now or as of a revision."""
@@ -271,7 +275,10 @@ class ObjectReader:
 
     async def kinds(self, _request: pb.KindsRequest, _caller: Caller) -> pb.KindsResponse:
         """The kinds that are served; anyone who was authenticated may ask."""
-        return pb.KindsResponse(kinds=map(_kind_info, self._context.registry.resources))
+        resources = self._context.registry.resources
+        if self._kinds[0] is not resources:
+            self._kinds = resources, pb.KindsResponse(kinds=map(_kind_info, resources))
+        return self._kinds[1]
 
     async def schema(self, request: pb.SchemaRequest, _caller: Caller) -> pb.SchemaResponse:
         """A kind's schema and those that it refers to; anyone who was authenticated may ask."""

@@ -171,15 +171,15 @@ class WriteHandlers:
         body = joined(f"{resource.kind}List", resource.api_version, listing, (documents,))
         return responses.of_bytes(request, query, body, representation)
 
-    async def _lead(
+    def _lead(
         self,
         method: str,
         asked: Message | Callable[[], Message],
         target: Target,
         query: Query,
         local: Callable[[Any, Caller], Awaitable[Any]],
-    ) -> Any:
-        return await self._link.call("Objects", method, asked, target.caller, local, timeout(query))
+    ) -> Awaitable[Any]:
+        return self._link.call("Objects", method, asked, target.caller, local, timeout(query))
 
     def _note(self, request: Request, target: Target, query: Query, response: pb.WriteResponse) -> None:
         self._sessions.note(request.headers, target.caller, response, dry_run="dryRun" in query)

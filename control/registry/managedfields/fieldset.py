@@ -31,6 +31,9 @@ SELF: Final = "."
 LEAF: Final[Fields] = {}  # shared: nobody changes nodes
 _KINDS: Final = ("f:", "k:", "v:", "i:")
 
+_encode_sorted = msgspec.json.Encoder(order="sorted").encode
+_decode = msgspec.json.Decoder().decode
+
 
 def union(left: Fields, right: Fields) -> Fields:
     """All that is in either set."""
@@ -41,7 +44,7 @@ def union(left: Fields, right: Fields) -> Fields:
 
 def ordered(fields: Fields) -> Fields:
     """The same set, its elements in order."""
-    return {element: ordered(fields[element]) for element in sorted(fields)} if fields else fields
+    return _decode(_encode_sorted(fields)) if fields else fields  # a tenth of what a walk costs
 
 
 def _union(left: Fields, right: Fields) -> Fields:

@@ -598,7 +598,10 @@ class Pod(KubeObject, frozen=True):
     status: PodStatus = field(default_factory=PodStatus)
 
     def condition(self, kind: str) -> Condition | None:
-        return next((c for c in self.status.conditions if c.type == kind), None)
+        for condition in self.status.conditions:
+            if condition.type == kind:
+                return condition
+        return None
 
     @property
     def ready(self) -> bool:

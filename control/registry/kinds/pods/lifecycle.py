@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from control.registry.codec import copy
 from control.registry.context import Context
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
@@ -169,17 +168,15 @@ def bind(pod: Mapping[str, Any], binding: Mapping[str, Any], context: Context) -
         )
     if why := _not_bindable(metadata, spec, target["name"]):
         raise why
-    bound = copy(dict(pod))
-    bound["spec"]["nodeName"] = target["name"]
     annotations = (binding.get("metadata") or {}).get("annotations")
     if annotations:
-        bound["metadata"].setdefault("annotations", {}).update(annotations)
-    bound.setdefault("status", {}).pop("nominatedNodeName", None)
-    conditions = bound["status"].setdefault("conditions", [])
-    conditions[:] = [condition for condition in conditions if condition["type"] != "PodScheduled"]
+        metadata = {**metadata, "annotations": {**metadata.get("annotations", {}), **annotations}}
+    status = dict(pod.get("status", {}))
+    status.pop("nominatedNodeName", None)
+    conditions = status["conditions"] = [one for one in status.get("conditions", ()) if one["type"] != "PodScheduled"]
     seen = {"observedGeneration": metadata["generation"]} if "generation" in metadata else {}
     conditions.append({"type": "PodScheduled", "status": "True", "lastTransitionTime": context.timestamp, **seen})
-    return bound
+    return {**pod, "metadata": metadata, "spec": {**spec, "nodeName": target["name"]}, "status": status}
 
 
 def _not_bindable(metadata: Mapping[str, Any], spec: Mapping[str, Any], node: str) -> ApiError | None:
