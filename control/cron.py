@@ -48,16 +48,16 @@ class Schedule:
     starred: tuple[bool, bool] = (False, False)  # day of month, day of week
     every: int = 0
 
-    def after(self, moment: dt.datetime) -> dt.datetime | None:
+    def after(self, when: dt.datetime) -> dt.datetime | None:
         """The first moment after this one, in its zone; None: there is none within five years."""
         if self.every:
-            return moment.replace(microsecond=0) + dt.timedelta(seconds=self.every)
+            return when.replace(microsecond=0) + dt.timedelta(seconds=self.every)
         months = self.fields[3]
-        day, began = moment.date(), moment.timestamp()
+        day, began = when.date(), when.timestamp()
         last = day + dt.timedelta(days=366 * SEARCH_YEARS)
         while day <= last:
             if day.month in months and self._on(day):
-                for found in self._times(day, moment.tzinfo):
+                for found in self._times(day, when.tzinfo):
                     if found.timestamp() > began:
                         return found
             day += dt.timedelta(days=1)
@@ -95,17 +95,17 @@ class Schedule:
         if midnight.utcoffset() == (midnight + dt.timedelta(days=1)).utcoffset():
             return found
         both = {one.timestamp(): one for first in found for one in (first.replace(fold=1), first) if _exists(one)}
-        return iter([both[moment] for moment in sorted(both)])
+        return iter([both[when] for when in sorted(both)])
 
     def _on(self, day: dt.date) -> bool:
         in_month, in_week = day.day in self.fields[2], day.isoweekday() % 7 in self.fields[4]
         return (in_month and in_week) if any(self.starred) else (in_month or in_week)
 
 
-def _exists(moment: dt.datetime) -> bool:
+def _exists(when: dt.datetime) -> bool:
     """Whether a zone's clocks show this time: they do not when an hour change skips it."""
-    back = moment.astimezone(dt.UTC).astimezone(moment.tzinfo)
-    return back.replace(tzinfo=None) == moment.replace(tzinfo=None)
+    back = when.astimezone(dt.UTC).astimezone(when.tzinfo)
+    return back.replace(tzinfo=None) == when.replace(tzinfo=None)
 
 
 def parse(line: str) -> Schedule:

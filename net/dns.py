@@ -145,22 +145,22 @@ class DnsServer:
         """The answer to what the resolvers know. One that does not come is a failure: the client may try again."""
         query, record = question.query, question.record
         if question.target:  # a name of the cluster leads there: the client gets both
-            asked = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
-            asked.add_ar(EDNS0(udp_len=EDNS_LIMIT))
-            query = bytes(asked.pack())
+            lookup = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
+            lookup.add_ar(EDNS0(udp_len=EDNS_LIMIT))
+            query = bytes(lookup.pack())
         found = await self._upstream.ask(query, stream=stream)
         if found is None:
             return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
         if not question.target:
             return _counted(found, found[3] & 0xF)
         try:
-            told = DNSRecord.parse(found)
+            response = DNSRecord.parse(found)
         except (DNSError, ValueError, UnicodeError, IndexError, struct.error):
             return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
         reply = record.reply(ra=1, aa=0)
-        reply.header.rcode, reply.header.tc = told.header.rcode, told.header.tc
-        reply.add_answer(*resource_records(question.known), *told.rr)
-        return _counted(pack(reply, record, stream=stream), told.header.rcode)
+        reply.header.rcode, reply.header.tc = response.header.rcode, response.header.tc
+        reply.add_answer(*resource_records(question.known), *response.rr)
+        return _counted(pack(reply, record, stream=stream), response.header.rcode)
 
     # --- transports ------------------------------------------------------------------------------------------------
 

@@ -33,7 +33,7 @@ from steersman.clock import SystemClock
 
 log = logging.getLogger("net.dns")
 
-TELL_S: Final = 1.0  # between metrics, while there are questions
+REPORT_S: Final = 1.0  # between metrics, while there are questions
 LOOK_S: Final = 0.1  # between looks whether an agent may come: one that answers names itself wants the address soon
 
 
@@ -80,14 +80,14 @@ class DnsProcess:
     async def _follow(self, agent: socket.socket) -> bool:
         """Take in what an agent tells; whether that is the end, and not just the agent's."""
         reader, writer = await asyncio.open_unix_connection(sock=agent)
-        telling = asyncio.create_task(_tell_metrics(writer))
+        reporting = asyncio.create_task(_report_metrics(writer))
         try:
             while message := await receive(reader):
                 await self._learn(msgspec.json.decode(message, type=Names))
         except (OSError, asyncio.IncompleteReadError):
             return False
         finally:
-            telling.cancel()
+            reporting.cancel()
             writer.close()
         return True
 
@@ -104,15 +104,15 @@ class DnsProcess:
             await self._server.start(*self._sockets)
 
 
-async def _tell_metrics(writer: asyncio.StreamWriter) -> None:
-    told = b""
+async def _report_metrics(writer: asyncio.StreamWriter) -> None:
+    sent = b""
     while True:
         text = generate_latest(metrics.DNS)
-        if text != told:
+        if text != sent:
             send(writer, text)
             await writer.drain()
-            told = text
-        await asyncio.sleep(TELL_S)
+            sent = text
+        await asyncio.sleep(REPORT_S)
 
 
 def main() -> None:

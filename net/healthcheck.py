@@ -75,12 +75,12 @@ class HealthChecks:
         """What is told of a Service, and how many endpoints that are."""
         namespace, _, name = key.partition("/")
         endpoints = self._checks[key].endpoints
-        told = {
+        body = {
             "service": {"namespace": namespace, "name": name},
             "localEndpoints": endpoints,
             "serviceProxyHealthy": True,
         }
-        return endpoints, json.dumps(told, indent="\t").encode()
+        return endpoints, json.dumps(body, indent="\t").encode()
 
     async def _serve(self, key: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:

@@ -48,5 +48,5 @@ class RelayedMetrics(Collector):
         return text_string_to_metric_families(self.text)
 
 
-DNS_TOLD = RelayedMetrics()
-REGISTRY.register(DNS_TOLD)
+DNS_RELAYED = RelayedMetrics()
+REGISTRY.register(DNS_RELAYED)

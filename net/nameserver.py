@@ -84,7 +84,7 @@ class Nameserver:
         if self._process and self._knows:
             send(self._process, msgspec.json.encode(names))
         else:
-            self._tell_all()
+            self._send_all()
 
     async def stop(self, *, leave: bool) -> None:
         """End the agent's part; the process answers on, unless it is not to be left."""
@@ -176,14 +176,14 @@ class Nameserver:
         process.setblocking(False)
         reader, self._process = await asyncio.open_unix_connection(sock=process)
         try:
-            self._tell_all()
+            self._send_all()
             while True:
-                metrics.DNS_TOLD.text = (await receive(reader)).decode()
+                metrics.DNS_RELAYED.text = (await receive(reader)).decode()
         finally:
             self._process.close()
             self._process, self._knows = None, False
 
-    def _tell_all(self) -> None:
+    def _send_all(self) -> None:
         names = self._names()
         if self._process is None or names is None:
             return

@@ -82,7 +82,7 @@ class DriftWatch:
         self._loop.add_reader(rules, self._read, rules, rules_changed, on_rules)
 
     @staticmethod
-    def _read(channel: socket.socket, matters: Callable[[bytes], bool], tell: Callable[[], None]) -> None:
+    def _read(channel: socket.socket, matters: Callable[[bytes], bool], notify: Callable[[], None]) -> None:
         found = False
         try:
             while data := channel.recv(1 << 16):
@@ -94,7 +94,7 @@ class DriftWatch:
                 raise
             found = True
         if found:
-            tell()
+            notify()
 
     def close(self) -> None:
         """Stop listening."""

@@ -233,7 +233,9 @@ class Agent:
             self.assignments, self._host.volumes, self._host.events, self._host.in_thread, clock, sleep
         )
         self.workers = PodWorkers(self._host, self.reporter)
-        self.proxy = Proxy(config.data_dir / "envoy", config.name, self.assignments, clock, self._tell_of_proxy, sleep)
+        self.proxy = Proxy(
+            config.data_dir / "envoy", config.name, self.assignments, clock, self._record_proxy_event, sleep
+        )
         self.mesh = Mesh(
             config.data_dir / "envoy",
             (config.name, config.address),
@@ -245,7 +247,7 @@ class Agent:
             clock,
             self.proxy.outdated,
         )
-        self.proxy.member, self.proxy.on_mesh = self.mesh.member, lambda: self._spawn(self._tell_of_mesh())
+        self.proxy.member, self.proxy.on_mesh = self.mesh.member, lambda: self._spawn(self._report_mesh())
         self._housekeeping = Housekeeping(self._host, self.workers, self.network)
         self._streams = StreamServer(runtime, self.workers.find, logs_root, clock, self.pages)
         self._images = ImageCollector(
@@ -384,7 +386,7 @@ class Agent:
         self._save_lease()
         self.assignments.begin()
         self.workers.report_all()
-        self._csi.tell()
+        self._csi.report()
 
     def changes(self, changes: node_pb2.Changes) -> None:
         difference = self.assignments.apply(changes)
@@ -405,7 +407,7 @@ class Agent:
             self._housekeeping.ask()
             self.sampler.session_began()
 
-    def _tell_of_proxy(self, reason: str, message: str) -> None:
+    def _record_proxy_event(self, reason: str, message: str) -> None:
         self._host.events.node(reason, message, warning=True)
 
     def status_ack(self, ack: node_pb2.StatusAck) -> None:
@@ -431,7 +433,7 @@ class Agent:
     def disconnected(self) -> None:
         log.info("the session ended")
 
-    async def _tell_of_mesh(self) -> None:
+    async def _report_mesh(self) -> None:
         """The proxy serves the mesh by now, or does no more: first packets are led there, then others are told."""
         self.network.outdated()
         self.proxy.outdated()
@@ -513,13 +515,13 @@ class Agent:
         if changed:
             self.reporter.node_changed(msgspec.json.encode(status))
         for condition in status["conditions"]:
-            self._tell_condition(condition["type"], condition["reason"])
+            self._record_condition(condition["type"], condition["reason"])
 
-    def _tell_condition(self, kind: str, reason: str) -> None:
+    def _record_condition(self, kind: str, reason: str) -> None:
         """An event when a condition has another reason than before. That a node is not ready yet is none."""
         if self._conditions.get(kind, "KubeletNotReady") != reason:
-            told = f"Node{reason.removeprefix('Kubelet')}"
-            self._host.events.node(told, f"Node {self.config.name} status is now: {told}")
+            event_reason = f"Node{reason.removeprefix('Kubelet')}"
+            self._host.events.node(event_reason, f"Node {self.config.name} status is now: {event_reason}")
         self._conditions[kind] = reason
 
     def _runtime_connection(self, connected: bool) -> None:

@@ -17,6 +17,6 @@ def run(*command: str, ends: Container[int] = (0,)) -> str:
     except FileNotFoundError:
         raise FileNotFoundError(f"this host has no program {command[0]}") from None
     if done.returncode not in ends:
-        told = " ".join((done.stderr or done.stdout).split())
-        raise OSError(f"{command[0]}: {told.removeprefix(f'{command[0]}: ') or f'exit code {done.returncode}'}")
+        output = " ".join((done.stderr or done.stdout).split())
+        raise OSError(f"{command[0]}: {output.removeprefix(f'{command[0]}: ') or f'exit code {done.returncode}'}")
     return done.stdout

@@ -56,7 +56,7 @@ class CSI:
         data_dir: Path,
         boot: str,
         reporter: Reporter,
-        told_of: Mapping[str, CSIDriver],
+        csi_drivers: Mapping[str, CSIDriver],
         look: Callable[[], None],
         refresh: Callable[[str], None],
         retry: Callable[[], None],
@@ -64,7 +64,7 @@ class CSI:
         sleep: Sleep,
     ) -> None:
         self._reporter = reporter
-        self._told_of = told_of
+        self._csi_drivers = csi_drivers
         self._look = look
         self._in_thread = in_thread
         self._refresh = refresh
@@ -75,14 +75,14 @@ class CSI:
         self._registration = Registration(
             kubelet / "plugins_registry", self._drivers, self._drivers_changed, in_thread, sleep
         )
-        self._told = set(self._records.in_use())
-        self._heard = threading.Condition()
+        self._acknowledged = set(self._records.in_use())
+        self._status_changed = threading.Condition()
         self._loop: asyncio.AbstractEventLoop | None = None
         self.tokens: tokens.ServiceAccountTokens | None = None
         self.plugin = CSIPlugin(
             kubelet, self._drivers, self._records, AgentAccess(node, self._token, self._announce, self._grown)
         )
-        reporter.on_node_told = self.status_stored
+        reporter.on_node_acknowledged = self.status_stored
 
     async def run(self) -> None:
         """Register drivers until cancelled."""
@@ -97,15 +97,15 @@ class CSI:
         while True:
             await self._sleep(RECOUNT_S)
             for driver in self._drivers.all():
-                told = self._told_of.get(driver.name)
-                period = told.spec.node_allocatable_update_period_seconds if told is not None else None
+                csi_driver = self._csi_drivers.get(driver.name)
+                period = csi_driver.spec.node_allocatable_update_period_seconds if csi_driver is not None else None
                 waited[driver.name] += int(RECOUNT_S)
                 if period is None or waited[driver.name] < period:
                     continue
                 waited[driver.name] = 0
                 try:
                     if self._drivers.update(await self._in_thread(recounted, driver)):
-                        self.tell()
+                        self.report()
                 except DriverError as error:
                     log.warning("driver %s does not say how many volumes it can attach: %s", driver.name, error)
 
@@ -119,17 +119,17 @@ class CSI:
     def in_use(self) -> list[str]:
         """For the node's `status.volumesInUse`."""
         found = self._records.in_use()
-        with self._heard:
-            self._told.intersection_update(found)
+        with self._status_changed:
+            self._acknowledged.intersection_update(found)
         return found
 
     # --- what the control plane is told ---
 
     def _drivers_changed(self) -> None:
-        self.tell()
+        self.report()
         self._retry()
 
-    def tell(self) -> None:
+    def report(self) -> None:
         """Report the drivers, when it is known which there are."""
         if self._registration.complete:
             found = [
@@ -143,22 +143,22 @@ class CSI:
     def status_stored(self, status_json: bytes) -> None:
         """The control plane has this status of the node."""
         status: dict[str, Any] = msgspec.json.decode(status_json)
-        with self._heard:
-            self._told = set(status.get("volumesInUse") or ())
-            self._heard.notify_all()
+        with self._status_changed:
+            self._acknowledged = set(status.get("volumesInUse") or ())
+            self._status_changed.notify_all()
 
     def _announce(self, name: str) -> None:
         """In a thread: wait until a volume is known to be in use here. Raises NotReadyYetError."""
-        with self._heard:
-            if name in self._told:
+        with self._status_changed:
+            if name in self._acknowledged:
                 return
             self._soon(self._look)
-            if not self._heard.wait_for(lambda: name in self._told, ASK_S):
+            if not self._status_changed.wait_for(lambda: name in self._acknowledged, ASK_S):
                 raise NotReadyYetError("the control plane does not know yet that the volume is in use here")
 
     def _grown(self, claim: PersistentVolumeClaim, size: str) -> None:
-        told = node_pb2.GrownClaim(namespace=claim.namespace, name=claim.name, uid=claim.uid, capacity=size)
-        self._soon(lambda: self._reporter.claim_grown(told))
+        grown = node_pb2.GrownClaim(namespace=claim.namespace, name=claim.name, uid=claim.uid, capacity=size)
+        self._soon(lambda: self._reporter.claim_grown(grown))
 
     def _soon(self, work: Callable[[], None]) -> None:
         if self._loop is not None:

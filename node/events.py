@@ -65,15 +65,15 @@ class EventRecorder:
         self._record(reference, "default", reason, message, warning=warning)
 
     def _record(self, reference: dict[str, str], namespace: str, reason: str, message: str, *, warning: bool) -> None:
-        told = (reference["kind"], reference["uid"], reference.get("fieldPath", ""), reason, message)
-        moment = self._clock.now()
-        now = rfc3339(moment)
-        seen = self._seen.get(told)
+        key = (reference["kind"], reference["uid"], reference.get("fieldPath", ""), reason, message)
+        when = self._clock.now()
+        now = rfc3339(when)
+        seen = self._seen.get(key)
         if seen is None:
-            self._stamp = max(self._stamp + 1, nanoseconds(moment))
-            seen = self._seen[told] = _Seen(f"{reference['name']}.{self._stamp:016x}", now, 0)
+            self._stamp = max(self._stamp + 1, nanoseconds(when))
+            seen = self._seen[key] = _Seen(f"{reference['name']}.{self._stamp:016x}", now, 0)
         seen.count += 1
-        self._seen.move_to_end(told)
+        self._seen.move_to_end(key)
         if len(self._seen) > REMEMBERED:
             self._seen.popitem(last=False)
         self._sink(

@@ -27,20 +27,20 @@ class Housekeeping:
         self._host = host
         self._workers = workers
         self._network = network
-        self._asked = asyncio.Event()
+        self._requested = asyncio.Event()
 
     def ask(self) -> None:
-        self._asked.set()
+        self._requested.set()
 
     async def run(self) -> None:
         """Clean up until cancelled."""
         while True:
-            waiter = asyncio.ensure_future(self._asked.wait())
+            waiter = asyncio.ensure_future(self._requested.wait())
             timer = asyncio.ensure_future(self._host.sleep(PERIOD_S))
             await asyncio.wait({waiter, timer}, return_when=asyncio.FIRST_COMPLETED)
             waiter.cancel()
             timer.cancel()
-            self._asked.clear()
+            self._requested.clear()
             if self._host.assignments.synced:
                 await self.clean()
 

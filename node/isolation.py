@@ -59,13 +59,13 @@ async def in_thread(function: Callable[..., T], *args: Any) -> T:
             set_outcome(outcome)
 
     def work() -> None:
-        told: tuple[Callable[[Any], None], object]
+        outcome: tuple[Callable[[Any], None], object]
         try:
-            told = future.set_result, function(*args)
+            outcome = future.set_result, function(*args)
         except Exception as error:
-            told = future.set_exception, error
+            outcome = future.set_exception, error
         with suppress(RuntimeError):  # the loop is closed: nobody waits any more
-            loop.call_soon_threadsafe(settle, *told)
+            loop.call_soon_threadsafe(settle, *outcome)
 
     Thread(target=work, name=getattr(function, "__name__", "work"), daemon=True).start()
     return await future

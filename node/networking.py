@@ -74,7 +74,7 @@ class Networking:
         self._network: PodNetworking | None = None
         self._outdated = asyncio.Event()
         self._looks = itertools.count(1)
-        self._told = self._done = 0  # changes, and how many of them clients are led by
+        self._changes = self._done = 0  # changes, and how many of them clients are led by
         self._turn = asyncio.Condition()
         self._broken = asyncio.Event()
 
@@ -151,24 +151,24 @@ class Networking:
 
     def outdated(self) -> None:
         """Nodes, Services, EndpointSlices, Namespaces, or what NetworkPolicies look at changed."""
-        self._told += 1
+        self._changes += 1
         self._outdated.set()
 
     async def in_line(self) -> None:
         """Wait until clients are led as was told by now, but not for ever: a network that is out of order must not hold
         up pods.
         """
-        told = self._told
-        if self._done >= told or self._network is None:
+        changes = self._changes
+        if self._done >= changes or self._network is None:
             return
         with suppress(TimeoutError):
             async with asyncio.timeout(PATIENCE_S), self._turn:
-                await self._turn.wait_for(lambda: self._done >= told)
+                await self._turn.wait_for(lambda: self._done >= changes)
 
-    async def _followed(self, told: int) -> None:
+    async def _followed(self, changes: int) -> None:
         """Let go on who waits for these changes."""
         async with self._turn:
-            self._done = told
+            self._done = changes
             self._turn.notify_all()
 
     def _view(self) -> NetworkView:
@@ -197,14 +197,14 @@ class Networking:
         while True:
             await self._outdated.wait()
             self._outdated.clear()
-            told = self._told
+            changes = self._changes
             try:
                 if self._network is not None:
                     await self._network.sync(self._view())
-                    await self._followed(told)
+                    await self._followed(changes)
                     continue
             except Exception:
                 log.exception("the pod network could not follow; trying again")
-                await self._followed(told)
+                await self._followed(changes)
             await self._sleep(RETRY_S)
             self._outdated.set()

@@ -189,8 +189,8 @@ class NodeStatus:
         """
         conditions = _conditions(self._facts, load, problem)
         if meshed:
-            told = {"reason": "ProxyListens", "message": "the node's proxy serves the mesh"}
-            conditions.append({"type": "MeshReady", "status": "True", **told})
+            details = {"reason": "ProxyListens", "message": "the node's proxy serves the mesh"}
+            conditions.append({"type": "MeshReady", "status": "True", **details})
         for condition in conditions:
             known = self._since.get(condition["type"])
             if known is None or known[0] != condition["status"]:

@@ -97,7 +97,7 @@ class PodWorkers(Mapping[str, PodWorker]):
                     self._begin(PodWorker(self._host, pod, documents[pod.key]))
             case Update(pod=pod):
                 worker = self._workers[pod.uid]
-                if worker.asked is not pod:
+                if worker.desired is not pod:
                     worker.update(pod, documents[pod.key])
             case Kill(uid=uid, reason=reason):
                 worker = self._workers[uid]
@@ -140,7 +140,7 @@ class PodWorkers(Mapping[str, PodWorker]):
     def _begin(self, worker: PodWorker) -> None:
         self._workers[worker.pod.uid] = worker
         if worker.pod.deleting:
-            worker.update(worker.asked, worker.document)
+            worker.update(worker.desired, worker.document)
         task = asyncio.create_task(self._run(worker), name=f"pod {worker.pod.key}")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -161,7 +161,7 @@ class PodWorkers(Mapping[str, PodWorker]):
                     self.follow()
                 return
             await self._host.sleep(backoff.setup_delay(failures))
-            before, worker = worker, PodWorker(self._host, worker.asked, worker.document, worker.local)
+            before, worker = worker, PodWorker(self._host, worker.desired, worker.document, worker.local)
             self._workers[worker.pod.uid] = worker
             if before.stopping:
                 worker.stop(before.grace)

@@ -225,8 +225,8 @@ async def _get(url: str, headers: Mapping[str, str]) -> _Answer:
     except OSError as error:
         raise ConnectionError(_dial_error(host, port, error)) from error
     own = {"host": parts.netloc, "user-agent": USER_AGENT, "accept": "*/*", "connection": "close"}
-    asked = f"{parts.path or '/'}?{parts.query}" if parts.query else parts.path or "/"
-    lines = [f"GET {asked} HTTP/1.1", *(f"{name}: {value}" for name, value in {**own, **headers}.items()), "", ""]
+    target = f"{parts.path or '/'}?{parts.query}" if parts.query else parts.path or "/"
+    lines = [f"GET {target} HTTP/1.1", *(f"{name}: {value}" for name, value in {**own, **headers}.items()), "", ""]
     try:
         writer.write("\r\n".join(lines).encode())
         words = (await reader.readline()).split(None, 2)

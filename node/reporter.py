@@ -51,7 +51,7 @@ class Reporter:
         self._dirty: dict[str, None] = {}
         self._urgent = asyncio.Event()
         self._any = asyncio.Event()
-        self._told: dict[str, tuple[bytes, bool]] = {}  # what the control plane acknowledged, by uid
+        self._acknowledged: dict[str, tuple[bytes, bool]] = {}  # what the control plane acknowledged, by uid
         self._flight: dict[str, tuple[bytes, bool]] = {}
         self._awaited = 0  # sequence of the report under way; 0: none
         self._free = asyncio.Event()
@@ -64,7 +64,9 @@ class Reporter:
         self._node_flight = b""
         self._drivers: node_pb2.CSIDrivers | None = None
         self._grown: dict[str, node_pb2.GrownClaim] = {}  # by uid
-        self.on_node_told: Callable[[bytes], None] = lambda _: None  # the control plane has this status of the node
+        self.on_node_acknowledged: Callable[[bytes], None] = lambda _: (
+            None
+        )  # the control plane has this status of the node
 
     # --- what is to be told ---
 
@@ -99,13 +101,13 @@ class Reporter:
     def forget(self, uid: str) -> None:
         """The pod is gone from here and from the API."""
         self._dirty.pop(uid, None)
-        self._told.pop(uid, None)
+        self._acknowledged.pop(uid, None)
 
     # --- sessions ---
 
     def begin(self, uids: list[str]) -> None:
         """A session is up: everything is told anew, because what the last one had under way is not known."""
-        self._told.clear()
+        self._acknowledged.clear()
         self._flight.clear()
         self._awaited = 0
         number, events = self._events_flight
@@ -124,12 +126,12 @@ class Reporter:
             self._events_flight = (0, [])
             self._events_ready.set()
         if ack.sequence == self._awaited:
-            self._told.update(self._flight)
+            self._acknowledged.update(self._flight)
             self._flight = {}
             self._awaited = 0
             self._free.set()
             if self._node_flight:
-                self.on_node_told(self._node_flight)
+                self.on_node_acknowledged(self._node_flight)
 
     # --- the tasks ---
 
@@ -167,7 +169,7 @@ class Reporter:
         report = node_pb2.StatusReport(node_status_json=node or b"")
         for uid in dirty:
             seen = self._observe(uid)
-            if seen is None or self._told.get(uid) == (seen.status, seen.terminated):
+            if seen is None or self._acknowledged.get(uid) == (seen.status, seen.terminated):
                 continue
             self._flight[uid] = (seen.status, seen.terminated)
             report.pods.add(

@@ -28,12 +28,12 @@ def effective_request(container: Container, resource: str) -> Decimal:
     return _request(container.resources, resource)
 
 
-def _limit(said: ResourceRequirements, resource: str) -> Decimal:
-    return quantity.parse(said.limits.get(resource, "0"))
+def _limit(requirements: ResourceRequirements, resource: str) -> Decimal:
+    return quantity.parse(requirements.limits.get(resource, "0"))
 
 
-def _request(said: ResourceRequirements, resource: str) -> Decimal:
-    return quantity.parse(said.requests.get(resource, said.limits.get(resource, "0")))
+def _request(requirements: ResourceRequirements, resource: str) -> Decimal:
+    return quantity.parse(requirements.requests.get(resource, requirements.limits.get(resource, "0")))
 
 
 def qos_class(pod: Pod) -> str:
@@ -42,14 +42,14 @@ def qos_class(pod: Pod) -> str:
     """
     whole = pod.spec.resources
     every = [one.resources for one in (*pod.spec.containers, *pod.spec.init_containers)]
-    said = [
+    amounts = [
         (_request(one, resource), _limit(one, resource))
         for one in ([whole] if whole.requests or whole.limits else every)
         for resource in ("cpu", "memory")
     ]
-    if not any(request or limit for request, limit in said):
+    if not any(request or limit for request, limit in amounts):
         return BEST_EFFORT
-    return GUARANTEED if all(limit and request == limit for request, limit in said) else BURSTABLE
+    return GUARANTEED if all(limit and request == limit for request, limit in amounts) else BURSTABLE
 
 
 def resources(pod: Pod, container: Container, node_memory: int) -> Resources:

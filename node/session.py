@@ -145,7 +145,7 @@ class ControlPlane:
         self._clock = clock
         self._sleep = sleep
         self._outbox: Outbox | None = None
-        self._heard = -math.inf  # when the leader said anything last
+        self._last_message = -math.inf  # when the leader said anything last
         self._period_s = 1.0  # between two heartbeats
         self._sequence = 0
 
@@ -164,19 +164,19 @@ class ControlPlane:
 
     async def run(self) -> None:
         """Hold sessions until cancelled."""
-        told: dict[str, str] = {}  # in this search, of each member: why there is no session with it
+        reasons: dict[str, str] = {}  # in this search, of each member: why there is no session with it
         try:
             while True:
                 target, channel = await self.dial()
                 welcomed, leader, problem, retry_after = await self._session(target, channel)
                 if is_cancelled():  # which gRPC may tell as a call that failed
                     raise asyncio.CancelledError
-                if told.get(target) != problem:
+                if reasons.get(target) != problem:
                     log.info("no session with %s: %s", target, problem)
-                    told[target] = problem
+                    reasons[target] = problem
                 if welcomed:
                     await self._search.end(leader)
-                    told = {}
+                    reasons = {}
                     await self._sleep(self._spread_s * self._entropy.jitter())
                 else:
                     self._search.refused(target, leader, max(retry_after, self._spread_s / 2))
@@ -253,10 +253,10 @@ class ControlPlane:
             now, period = self._clock.monotonic(), self._period_s
             if now - wakes > LATE_SHARE * period:
                 began = now  # this agent did not get its turn: that is not the leader's silence
-            heard = max(self._heard, began)  # a slow leader is no silent one
-            given_up = heard + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
+            last_message = max(self._last_message, began)  # a slow leader is no silent one
+            given_up = last_message + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
             if now >= given_up:
-                raise TimeoutError(f"the leader said nothing for {now - heard:.1f} s")
+                raise TimeoutError(f"the leader said nothing for {now - last_message:.1f} s")
             if max(now, wakes) >= due:
                 due = now + period
                 self._sequence += 1
@@ -271,7 +271,7 @@ class ControlPlane:
 
     async def _read(self, call: Any) -> None:
         while (message := await call.read()) is not grpc.aio.EOF:
-            self._heard = self._clock.monotonic()
+            self._last_message = self._clock.monotonic()
             match message.WhichOneof("message"):
                 case "heartbeat_ack":
                     self.learn(message.heartbeat_ack.members)

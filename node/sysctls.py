@@ -31,7 +31,7 @@ SAFE: Final = frozenset(
 )
 
 
-def asked(pod: Pod) -> tuple[tuple[str, str], ...]:
+def requested(pod: Pod) -> tuple[tuple[str, str], ...]:
     """The parameters that a pod sets, their names with dots."""
     context = pod.spec.security_context
     return tuple((one["name"].replace("/", "."), one.get("value", "")) for one in context.sysctls) if context else ()
@@ -39,7 +39,7 @@ def asked(pod: Pod) -> tuple[tuple[str, str], ...]:
 
 def forbidden(pod: Pod) -> str:
     """Why a pod cannot run here; empty: it can."""
-    names = [name for name, _ in asked(pod) if name not in SAFE]
+    names = [name for name, _ in requested(pod) if name not in SAFE]
     return f'forbidden sysctl: "{names[0]}" not allowlisted' if names else ""
 
 

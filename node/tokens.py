@@ -68,10 +68,10 @@ def times(token: str) -> tuple[float, float]:
     """When a token was made and when it ends, as it says itself; zeros when it does not."""
     try:
         body = token.split(".")[1]
-        told = msgspec.json.decode(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), type=_Times)
+        times = msgspec.json.decode(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), type=_Times)
     except (IndexError, binascii.Error, msgspec.MsgspecError, ValueError):
         return 0.0, 0.0
-    return told.iat, told.exp
+    return times.iat, times.exp
 
 
 class ServiceAccountTokens:

@@ -142,8 +142,8 @@ class Driver(csi_pb2_grpc.IdentityServicer, csi_pb2_grpc.NodeServicer, registrat
     # --- Node ---
 
     def NodeGetCapabilities(self, request: Any, context: Any) -> csi.NodeGetCapabilitiesResponse:
-        told = [csi.NodeServiceCapability(rpc=Can(type=one)) for one in self.capabilities]
-        return csi.NodeGetCapabilitiesResponse(capabilities=told)
+        capabilities = [csi.NodeServiceCapability(rpc=Can(type=one)) for one in self.capabilities]
+        return csi.NodeGetCapabilitiesResponse(capabilities=capabilities)
 
     def NodeGetInfo(self, request: Any, context: Any) -> csi.NodeGetInfoResponse:
         topology = csi.Topology(segments=self.topology) if self.topology else None

@@ -155,10 +155,10 @@ def _refuses_more(new: LevelVersion, old: LevelVersion) -> bool:
 
 
 def _ignored(name: str, policy: Policy, labels: Mapping[str, str]) -> str:
-    said = {mode: getattr(policy, mode) for mode in ("enforce", "audit", "warn")}
+    levels = {mode: getattr(policy, mode) for mode in ("enforce", "audit", "warn")}
     message = ", ".join(
         f"{mode}={demand}"
-        for mode, demand in said.items()
+        for mode, demand in levels.items()
         if demand.level != PRIVILEGED and (f"{PREFIX}{mode}" in labels or f"{PREFIX}{mode}-version" in labels)
     )
     return f'namespace "{name}" is exempt from Pod Security, and the policy ({message}) will be ignored'

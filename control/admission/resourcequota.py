@@ -77,11 +77,11 @@ def _service_usage(spec: Mapping[str, Any]) -> Amounts:
 
 
 def _claim_usage(claim: Mapping[str, Any]) -> Amounts:
-    asked = quantity.parse(claim["spec"].get("resources", {}).get("requests", {}).get("storage", "0"))
-    counted = {STORAGE: asked}
+    requested = quantity.parse(claim["spec"].get("resources", {}).get("requests", {}).get("storage", "0"))
+    counted = {STORAGE: requested}
     name = class_of(claim)
     if name:
-        counted[f"{name}{STORAGE_CLASS_SUFFIX}{STORAGE}"] = asked
+        counted[f"{name}{STORAGE_CLASS_SUFFIX}{STORAGE}"] = requested
         counted[f"{name}{STORAGE_CLASS_SUFFIX}persistentvolumeclaims"] = ONE
     return counted
 
@@ -200,7 +200,7 @@ def charged(
     taken = _of(quota, resource, after, hard)
     given = _of(quota, resource, before, hard)
     names = sorted(name for name in {**taken, **given} if taken.get(name) != given.get(name))
-    if after is not None and before is None and (why := _unsaid(quota, resource, after)):
+    if after is not None and before is None and (why := _unspecified(quota, resource, after)):
         return _refused(resource, after, why)
     if not names:
         return None
@@ -227,7 +227,7 @@ def _of(
     return {name: amount for name, amount in usage(resource, document).items() if name in hard}
 
 
-def _unsaid(quota: Mapping[str, Any], resource: Resource, document: Mapping[str, Any]) -> str | None:
+def _unspecified(quota: Mapping[str, Any], resource: Resource, document: Mapping[str, Any]) -> str | None:
     """What a pod must say so that a quota can count it."""
     if resource.qualified != "pods" or not concerns(quota, resource, document):
         return None

@@ -24,12 +24,14 @@ def admit(request: Request, view: View) -> ApiError | None:
 
 
 def _overhead(spec: dict[str, Any], runtime: Mapping[str, Any]) -> str | None:
-    fixed, said = runtime.get("overhead", {}).get("podFixed"), spec.get("overhead")
+    fixed, declared = runtime.get("overhead", {}).get("podFixed"), spec.get("overhead")
     if not fixed:
-        if said:
+        if declared:
             return "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"
         return None
-    if said and {k: quantity.parse(v) for k, v in said.items()} != {k: quantity.parse(v) for k, v in fixed.items()}:
+    if declared and {k: quantity.parse(v) for k, v in declared.items()} != {
+        k: quantity.parse(v) for k, v in fixed.items()
+    }:
         return "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
     spec["overhead"] = dict(fixed)
     return None

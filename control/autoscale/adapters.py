@@ -47,8 +47,8 @@ class Adapters:
         Raises:
             UnusableMetricError: the adapter has no answer.
         """
-        asked = {"labelSelector": str(objects or ""), "metricLabelSelector": str(labels or "")}
-        items = await self._items(CUSTOM, f"{place}/{metric}", asked)
+        parameters = {"labelSelector": str(objects or ""), "metricLabelSelector": str(labels or "")}
+        items = await self._items(CUSTOM, f"{place}/{metric}", parameters)
         return None if items is None else {one["describedObject"]["name"]: _sample(one) for one in items}
 
     async def external(self, namespace: str, metric: str, labels: Selector | None) -> Sequence[int] | None:
@@ -56,9 +56,9 @@ class Adapters:
         items = await self._items(EXTERNAL, f"namespaces/{namespace}/{metric}", {"labelSelector": str(labels or "")})
         return None if items is None else [_sample(one).value for one in items]
 
-    async def _items(self, group: str, path: str, asked: Mapping[str, str]) -> list[dict[str, Any]] | None:
+    async def _items(self, group: str, path: str, parameters: Mapping[str, str]) -> list[dict[str, Any]] | None:
         path = quote(path, safe="/*")
-        query = urlencode({name: value for name, value in asked.items() if value})
+        query = urlencode({name: value for name, value in parameters.items() if value})
         what = f"unable to fetch metrics from {group.partition('.')[0]} metrics API"
         try:
             answer = await self._ask(group, VERSIONS[group], f"{path}?{query}" if query else path)

@@ -69,7 +69,7 @@ class ClusterSources:
         found = await self._adapters.of_objects(f"namespaces/{namespace}/pods/*", metric, selector, labels)
         if found is None:
             names = list(self._names(namespace, selector))
-            found = await self._asked().of_objects("pods", namespace, names, metric, labels)
+            found = await self._client().of_objects("pods", namespace, names, metric, labels)
         if not found:
             raise UnusableMetricError(
                 f"no metrics returned from custom metrics API: {metric} has no series of these pods"
@@ -85,7 +85,7 @@ class ClusterSources:
         place = f"namespaces/{name}/metrics" if own else f"namespaces/{namespace}/{resource}/{name}"
         found = await self._adapters.of_objects(place, metric, None, labels)
         if found is None:
-            found = await self._asked().of_objects(resource, "" if own else namespace, (name,), metric, labels)
+            found = await self._client().of_objects(resource, "" if own else namespace, (name,), metric, labels)
         if reference.name not in found:
             raise UnusableMetricError(
                 f"no metrics returned from custom metrics API: {metric} has no series of {reference.kind}/{reference.name}"
@@ -96,12 +96,12 @@ class ClusterSources:
         """The sum of an external metric's series; none are no zero."""
         found = await self._adapters.external(namespace, metric, labels)
         if found is None:
-            found = [series.value for series in await self._asked().external(namespace, metric, labels)]
+            found = [series.value for series in await self._client().external(namespace, metric, labels)]
         if not found:
             raise UnusableMetricError(f"no metrics returned from external metrics API: {metric} has no series")
         return sum(found)
 
-    def _asked(self) -> Prometheus:
+    def _client(self) -> Prometheus:
         if self._prometheus is None:
             raise UnusableMetricError(NOT_CONFIGURED)
         return self._prometheus

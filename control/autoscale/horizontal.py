@@ -25,7 +25,16 @@ from control.autoscale.behaviour import (
     still_counted,
     still_needed,
 )
-from control.autoscale.proposals import Measurement, Scale, asked_for, failed_for, name_of, propose, status_of, value_of
+from control.autoscale.proposals import (
+    Measurement,
+    Scale,
+    failed_for,
+    metric_key,
+    name_of,
+    propose,
+    status_of,
+    value_of,
+)
 from control.autoscale.replicas import Proposal, Tolerances, UnusableMetricError
 from steersman import quantity
 from steersman.types.autoscaling import HorizontalPodAutoscaler, HPAScalingRules
@@ -176,18 +185,18 @@ def rules_of(autoscaler: HorizontalPodAutoscaler) -> tuple[Rules, Rules]:
     return _rules(up, UP_WITHOUT_BEHAVIOUR if behaviour is None else DEFAULT_UP), _rules(down, DEFAULT_DOWN)
 
 
-def _rules(told: HPAScalingRules | None, default: Rules) -> Rules:
-    if told is None:
+def _rules(configured: HPAScalingRules | None, default: Rules) -> Rules:
+    if configured is None:
         return default
-    window = told.stabilization_window_seconds
+    window = configured.stabilization_window_seconds
     policies = tuple(
         Policy(policy.type, policy.value, dt.timedelta(seconds=policy.period_seconds))  # type: ignore[arg-type]
-        for policy in told.policies
+        for policy in configured.policies
     )
     return Rules(
         default.window if window is None else dt.timedelta(seconds=window),
         policies or default.policies,
-        told.select_policy,  # type: ignore[arg-type]
+        configured.select_policy,  # type: ignore[arg-type]
     )
 
 
@@ -208,19 +217,19 @@ def _proposals(
     now: dt.datetime,
 ) -> tuple[list[tuple[Proposal, str]], tuple[dict[str, Any], ...], tuple[Problem, ...]]:
     """What the metrics propose, by name; their entries in the status; what is wrong with those that propose nothing."""
-    found, told, problems = [], [], []
+    found, statuses, problems = [], [], []
     for metric, one in zip(autoscaler.spec.metrics, measured, strict=True):
         try:
             if one.problem:
-                raise UnusableMetricError(f"unable to get {asked_for(metric)}: {one.problem}")
+                raise UnusableMetricError(f"unable to get {metric_key(metric)}: {one.problem}")
             proposal = propose(metric, scale, one, tolerances_of(autoscaler), now)
         except UnusableMetricError as error:
             problems.append(Problem(f"FailedGet{metric.type}Metric", failed_for(metric, str(error)), value_of(metric)))
-            told.append(UNMEASURED)
+            statuses.append(UNMEASURED)
             continue
         found.append((proposal, name_of(metric)))
-        told.append(status_of(metric, proposal))
-    return found, tuple(told), tuple(problems)
+        statuses.append(status_of(metric, proposal))
+    return found, tuple(statuses), tuple(problems)
 
 
 def _rescaled(replicas: int) -> Condition:

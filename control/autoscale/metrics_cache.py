@@ -125,16 +125,16 @@ class MetricsCache:
         age = samples.age_ms / 1e3
         at = self._clock.now() - dt.timedelta(seconds=age)
         interval = samples.interval_ms / 1e3
-        told = _NodeReport(
+        report = _NodeReport(
             self._clock.monotonic() - age, max(STALE_AT_LEAST_S, STALE_INTERVALS * interval), None, [], []
         )
         usage = _usage(samples.node)
         if usage is not None:
-            told.node = NodeUsage(node, at, dt.timedelta(milliseconds=samples.node.window_ms), usage)
-        told.pods = [found for pod in samples.pods if (found := _pod(pod, at)) is not None]
-        told.claims = [_claim(claim, at) for claim in samples.claims]
-        self._nodes[node] = told
-        used = [((pod.namespace, pod.name), pod.cpu_nano, pod.memory_bytes) for pod in told.pods]
+            report.node = NodeUsage(node, at, dt.timedelta(milliseconds=samples.node.window_ms), usage)
+        report.pods = [found for pod in samples.pods if (found := _pod(pod, at)) is not None]
+        report.claims = [_claim(claim, at) for claim in samples.claims]
+        self._nodes[node] = report
+        used = [((pod.namespace, pod.name), pod.cpu_nano, pod.memory_bytes) for pod in report.pods]
         if usage is not None:
             used.append((("", node), usage.cpu_nano, usage.memory_bytes))
         self.history.take(node, at.timestamp(), used)
@@ -152,50 +152,50 @@ class MetricsCache:
         A pod is missing while it is too young to have been measured, or its node is silent.
         """
         found: dict[tuple[str, str], PodUsage] = {}
-        for told in self._fresh():
-            for pod in told.pods:
+        for report in self._fresh():
+            for pod in report.pods:
                 if namespace in ("", pod.namespace) and (selector is None or self._matches(pod, selector)):
                     found[pod.namespace, pod.name] = pod
         return [found[key] for key in sorted(found)]
 
     def pod_usage(self, namespace: str, name: str) -> PodUsage | None:
         """What one pod uses."""
-        for told in reversed(self._fresh()):
-            for pod in told.pods:
+        for report in reversed(self._fresh()):
+            for pod in report.pods:
                 if pod.name == name and pod.namespace == namespace:
                     return pod
         return None
 
     def claims(self, namespace: str = "") -> Sequence[ClaimUsage]:
         """The claims of a namespace ("": of all) that pods use, by namespace and name."""
-        found = {(one.namespace, one.name): one for told in self._fresh() for one in told.claims}
+        found = {(one.namespace, one.name): one for report in self._fresh() for one in report.claims}
         return [found[key] for key in sorted(found) if namespace in ("", key[0])]
 
     def node_usage(self, name: str) -> NodeUsage | None:
         """What a node uses; None when it is silent or has only just begun."""
-        told = self._nodes.get(name)
-        return told.node if told is not None and self._is_fresh(told) else None
+        report = self._nodes.get(name)
+        return report.node if report is not None and self._is_fresh(report) else None
 
     def nodes(self) -> Sequence[NodeUsage]:
         """What all nodes use, by name."""
-        return sorted((told.node for told in self._fresh() if told.node is not None), key=lambda node: node.name)
+        return sorted((report.node for report in self._fresh() if report.node is not None), key=lambda node: node.name)
 
     def collect(self) -> Iterable[Metric]:
         """For prometheus-client: how old what is known of each node is."""
         family = GaugeMetricFamily("steersman_usage_age_seconds", "Since a node was last measured", labels=("node",))
         now = self._clock.monotonic()
-        for name, told in list(self._nodes.items()):
-            family.add_metric((name,), now - told.taken)
+        for name, report in list(self._nodes.items()):
+            family.add_metric((name,), now - report.taken)
         yield family
 
     def _fresh(self) -> list[_NodeReport]:
         """What counts, the oldest first: of a pod that moved the newest word is the last."""
-        for name in [name for name, told in self._nodes.items() if not self._is_fresh(told)]:
+        for name in [name for name, report in self._nodes.items() if not self._is_fresh(report)]:
             del self._nodes[name]
-        return sorted(self._nodes.values(), key=lambda told: told.taken)
+        return sorted(self._nodes.values(), key=lambda report: report.taken)
 
-    def _is_fresh(self, told: _NodeReport) -> bool:
-        return self._clock.monotonic() - told.taken <= told.stale_after
+    def _is_fresh(self, report: _NodeReport) -> bool:
+        return self._clock.monotonic() - report.taken <= report.stale_after
 
     def _matches(self, pod: PodUsage, selector: Selector) -> bool:
         labels = self._labels(pod.namespace, pod.name)

@@ -209,7 +209,7 @@ def _filled(query: str, namespace: str, names: str, labels: Selector | None) -> 
 
 def matchers(labels: Selector | None) -> str:
     """A selector as PromQL's matchers, each preceded by a comma. Raises UnusableMetricError for what PromQL cannot say."""
-    told = []
+    terms = []
     for requirement in labels.requirements if labels is not None else ():
         name = requirement.key
         if not re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*", name):
@@ -217,16 +217,16 @@ def matchers(labels: Selector | None) -> str:
         values = "|".join(re.escape(value) for value in sorted(requirement.values))
         match requirement.operator:
             case "=" | "in":
-                told.append(f',{name}=~"{_quoted(values)}"')
+                terms.append(f',{name}=~"{_quoted(values)}"')
             case "!=" | "notin":
-                told.append(f',{name}!~"{_quoted(values)}"')
+                terms.append(f',{name}!~"{_quoted(values)}"')
             case "exists":
-                told.append(f',{name}!=""')
+                terms.append(f',{name}!=""')
             case "!":
-                told.append(f',{name}=""')
+                terms.append(f',{name}=""')
             case other:
                 raise UnusableMetricError(f"the selector's operator {other!r} cannot be told to Prometheus")
-    return "".join(told)
+    return "".join(terms)
 
 
 def _quoted(text: str) -> str:

@@ -129,17 +129,17 @@ def status_of(metric: MetricSpec, proposal: Proposal) -> dict[str, Any]:
         current["value"] = quantity.canonical(f"{proposal.value}m")
     key = metric.type[:1].lower() + metric.type[1:]
     if metric.type in ("Resource", "ContainerResource"):
-        told: dict[str, Any] = {"name": source.name, "current": current}
+        status: dict[str, Any] = {"name": source.name, "current": current}
         if source.container:
-            told["container"] = source.container
+            status["container"] = source.container
     else:
-        told = {"metric": source.metric.to_dict(), "current": current}
+        status = {"metric": source.metric.to_dict(), "current": current}
         if source.described_object is not None:
-            told["describedObject"] = source.described_object.to_dict()
-    return {"type": metric.type, key: told}
+            status["describedObject"] = source.described_object.to_dict()
+    return {"type": metric.type, key: status}
 
 
-def asked_for(metric: MetricSpec) -> str:
+def metric_key(metric: MetricSpec) -> str:
     """A metric as what was asked of its source."""
     source = source_of(metric)
     match metric.type:

@@ -218,23 +218,23 @@ def by_value(
         UnusableMetricError: there should be pods, and are none.
     """
     ratio = measured / target
-    said = f"{_shown(measured)} measured, {_shown(target)} wanted"
+    summary = f"{_shown(measured)} measured, {_shown(target)} wanted"
     if current == 0:
-        return Proposal(math.ceil(ratio), f"{said}: from none", value=measured)
+        return Proposal(math.ceil(ratio), f"{summary}: from none", value=measured)
     if (tolerances or Tolerances()).cover(ratio):
-        return Proposal(current, f"{said}: within tolerance", value=measured)
+        return Proposal(current, f"{summary}: within tolerance", value=measured)
     ready = sum(1 for pod in _some(pods) if pod.phase == "Running" and pod.ready)
-    return Proposal(math.ceil(ratio * ready), f"{said}: {ratio:.2f} × {ready} ready pods", value=measured)
+    return Proposal(math.ceil(ratio * ready), f"{summary}: {ratio:.2f} × {ready} ready pods", value=measured)
 
 
 def by_total(replicas: int, target: int, measured: int, *, tolerances: Tolerances | None = None) -> Proposal:
     """Pods so that a total, shared by the `replicas` that there are (status.replicas), comes to `target` thousandths each."""
     ratio = measured / (target * replicas) if replicas else math.inf
-    said = f"{_shown(measured)} in all, {_shown(target)} per pod wanted"
+    summary = f"{_shown(measured)} in all, {_shown(target)} per pod wanted"
     average = -(-measured // replicas) if replicas else 0
     if (tolerances or Tolerances()).cover(ratio):
-        return Proposal(replicas, f"{said}: within tolerance", average)
-    return Proposal(-(-measured // target), said, average)
+        return Proposal(replicas, f"{summary}: within tolerance", average)
+    return Proposal(-(-measured // target), summary, average)
 
 
 def _weigh(

@@ -34,7 +34,7 @@ UNLIMITED: Final = -1
 ID_LENGTH, SECRET_LENGTH = 6, 16
 RACES: Final = 16  # lost compare-and-puts before giving up: so many nodes at once with one token
 
-_FORM = re.compile(rf"([a-z0-9]{{{ID_LENGTH}}})\.([a-z0-9]{{{SECRET_LENGTH}}})")
+_PATTERN = re.compile(rf"([a-z0-9]{{{ID_LENGTH}}})\.([a-z0-9]{{{SECRET_LENGTH}}})")
 
 
 class TokenError(Exception):
@@ -96,7 +96,7 @@ class JoinTokens:
 
         Raises TokenError when it has not the form.
         """
-        match = _FORM.fullmatch(token)
+        match = _PATTERN.fullmatch(token)
         if match is None:
             raise TokenError("the join token has not the form abcdef.0123456789abcdef (letters are lower case)")
         identity, secret = match.groups()
@@ -158,7 +158,7 @@ class JoinTokens:
         raise TokenError(f"too many nodes join with token {token.partition('.')[0]} at once: try again")
 
     async def _present(self, token: str) -> tuple[KeyValue, _Stored]:
-        match = _FORM.fullmatch(token)
+        match = _PATTERN.fullmatch(token)
         if match is None:
             raise TokenError("the join token has not the form abcdef.0123456789abcdef: `steer token create` makes one")
         identity, secret = match.groups()

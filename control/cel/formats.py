@@ -25,7 +25,7 @@ class Format:
     CEL = "format"
 
 
-def _form(pattern: str, limit: int, what: str) -> Callable[[str], str | None]:
+def _matcher(pattern: str, limit: int, what: str) -> Callable[[str], str | None]:
     compiled = re.compile(pattern)
 
     def problem(text: str) -> str | None:
@@ -40,12 +40,14 @@ def _prefix(problem: Callable[[str], str | None]) -> Callable[[str], str | None]
     return lambda text: problem(text[:-1] + "a" if text.endswith("-") else text)
 
 
-_name = _form(_NAME, 63, "must consist of alphanumeric characters, '-', '_' or '.'")
-_label = _form(_LABEL, 63, "must consist of lower case alphanumeric characters or '-', and start and end alphanumeric")
-_label_1035 = _form(
+_name = _matcher(_NAME, 63, "must consist of alphanumeric characters, '-', '_' or '.'")
+_label = _matcher(
+    _LABEL, 63, "must consist of lower case alphanumeric characters or '-', and start and end alphanumeric"
+)
+_label_1035 = _matcher(
     _LABEL_1035, 63, "must consist of lower case alphanumeric characters or '-', and start with a letter"
 )
-_subdomain = _form(
+_subdomain = _matcher(
     rf"{_LABEL}(\.{_LABEL})*",
     253,
     "must consist of lower case alphanumeric characters, '-' or '.', and start and end alphanumeric",
@@ -72,8 +74,8 @@ def _uri(text: str) -> str | None:
 
 
 def _uuid(text: str) -> str | None:
-    form = r"[0-9a-fA-F]{8}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{12}"
-    return None if re.fullmatch(form, text) else "does not match the UUID format"
+    pattern = r"[0-9a-fA-F]{8}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{4}-?[0-9a-fA-F]{12}"
+    return None if re.fullmatch(pattern, text) else "does not match the UUID format"
 
 
 def _byte(text: str) -> str | None:

@@ -67,12 +67,12 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
     for service in view.services:
         if service.metadata.annotations.get(ANNOUNCED_BY) == chosen:
             continue
-        told = RecordEvent(
+        event = RecordEvent(
             reference(service), NORMAL, "nodeAssigned", f'announcing {view.address} from node "{chosen}"'
         )
         patch = {"metadata": {"annotations": {ANNOUNCED_BY: chosen}}}
         plan.add(
-            Patch(Service, service.name, patch, service.namespace, uid=service.uid, done=told),
+            Patch(Service, service.name, patch, service.namespace, uid=service.uid, done=event),
             f"{chosen} announces {view.address} for {service.key}, after {present or 'nobody'}",
         )
     return plan.result()
@@ -80,13 +80,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
 
 def choose(view: View, present: str) -> str:
     """The node that announces an address; "" when none can, and then nothing changes."""
-    heard = {name for name, silence in view.nodes.items() if silence < view.silent_s}
-    able = heard.intersection(*view.serving)
+    alive = {name for name, silence in view.nodes.items() if silence < view.silent_s}
+    able = alive.intersection(*view.serving)
     if present in able:
         return present
-    if not able and present in heard:
+    if not able and present in alive:
         return present  # nobody has endpoints: a move would change nothing
-    return max(able or heard, key=lambda name: _weight(view.address, name), default="")
+    return max(able or alive, key=lambda name: _weight(view.address, name), default="")
 
 
 def _weight(address: str, node: str) -> bytes:
@@ -160,8 +160,10 @@ class Announcer(Controller[str, View]):
         silences = {}
         for node in nodes:
             if _fit(node):
-                heard = self._heartbeats.last(node.name) or 0.0
-                silences[node.name] = max(now - (heard if heard >= self._began else listening_since), 0.0)
+                last_heartbeat = self._heartbeats.last(node.name) or 0.0
+                silences[node.name] = max(
+                    now - (last_heartbeat if last_heartbeat >= self._began else listening_since), 0.0
+                )
         serving = tuple(self._serving(one) for one in services if one.spec.external_traffic_policy == "Local")
         silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease)
         return View(key, services, silences, serving, self._heartbeats.deaf, silent_s)

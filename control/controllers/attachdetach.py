@@ -59,7 +59,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     plan = Plan()
     for node, attachment in view.attachments.items():
         if node in view.news:
-            _tell(view, attachment, plan)
+            _record_outcome(view, attachment, plan)
         if node not in view.pods and not attachment.deleting and _may_go(view, node, now, plan):
             plan.add(
                 Delete(VolumeAttachment, attachment.name, uid=attachment.uid),
@@ -70,7 +70,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         return plan.result()
     for node in sorted(view.pods.keys() - view.attachments.keys()):
         if view.attachments and SHARED_MODES.isdisjoint(volume.spec.access_modes):
-            _tell_users(view, volume, node, plan)
+            _record_conflict(view, volume, node, plan)
             break
         plan.add(Create(_attachment(volume, volume.spec.csi, node)), f"pods on {node} need {volume.name}")
         if SHARED_MODES.isdisjoint(volume.spec.access_modes):
@@ -104,7 +104,7 @@ def _attachment(volume: PersistentVolume, source: CSIVolumeSource, node: str) ->
     }
 
 
-def _tell(view: View, attachment: VolumeAttachment, plan: Plan) -> None:
+def _record_outcome(view: View, attachment: VolumeAttachment, plan: Plan) -> None:
     """Tell the pods what came of attaching their volume."""
     name, status = attachment.spec.source.persistent_volume_name, attachment.status
     for pod in view.pods.get(attachment.spec.node_name, ()):
@@ -116,7 +116,7 @@ def _tell(view: View, attachment: VolumeAttachment, plan: Plan) -> None:
             plan.add(RecordEvent(reference(pod), WARNING, "FailedAttachVolume", text))
 
 
-def _tell_users(view: View, volume: PersistentVolume, node: str, plan: Plan) -> None:
+def _record_conflict(view: View, volume: PersistentVolume, node: str, plan: Plan) -> None:
     """Tell pods whose volume is still attached to another node who has it."""
     users = sorted(pod.name for other in view.attachments for pod in view.pods.get(other, ()))
     why = (
@@ -157,7 +157,7 @@ class AttachDetachController(Controller[str, View]):
             node=lambda one: (one.spec.node_name,),
         )
         self._idle: dict[str, dt.datetime] = {}  # by the attachment's uid
-        self._told: dict[str, tuple[bool, str]] = {}  # likewise: whether it is attached, or why not
+        self._reported: dict[str, tuple[bool, str]] = {}  # likewise: whether it is attached, or why not
 
     def watch(self, enqueue: Enqueue) -> None:
         def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
@@ -183,7 +183,7 @@ class AttachDetachController(Controller[str, View]):
             assert attachment is not None
             if new is None:
                 self._idle.pop(attachment.uid, None)
-                self._told.pop(attachment.uid, None)
+                self._reported.pop(attachment.uid, None)
             enqueue(attachment.spec.source.persistent_volume_name, self._attachments.revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
@@ -255,9 +255,9 @@ class AttachDetachController(Controller[str, View]):
         found = set()
         for node, attachment in attachments.items():
             error = attachment.status.attach_error
-            said = attachment.status.attached, error.message if error is not None else ""
-            if self._told.get(attachment.uid, (False, "")) != said:
-                self._told[attachment.uid] = said
+            state = attachment.status.attached, error.message if error is not None else ""
+            if self._reported.get(attachment.uid, (False, "")) != state:
+                self._reported[attachment.uid] = state
                 found.add(node)
         return frozenset(found)
 

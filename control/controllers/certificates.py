@@ -148,27 +148,27 @@ def _left(request: CertificateSigningRequest, now: dt.datetime) -> float:
 
 
 def _condition(kind: str, reason: str, message: str, now: dt.datetime) -> dict[str, Any]:
-    moment = rfc3339(now)
+    timestamp = rfc3339(now)
     return {
         "type": kind,
         "status": "True",
         "reason": reason,
         "message": message,
-        "lastUpdateTime": moment,
-        "lastTransitionTime": moment,
+        "lastUpdateTime": timestamp,
+        "lastTransitionTime": timestamp,
     }
 
 
 def _document(condition: Condition) -> dict[str, Any]:
-    told = {
+    document = {
         "type": condition.type,
         "status": condition.status,
         "reason": condition.reason,
         "message": condition.message,
     }
     if condition.last_update_time:
-        told["lastUpdateTime"] = condition.last_update_time
-    return told
+        document["lastUpdateTime"] = condition.last_update_time
+    return document
 
 
 # --- rules ----------------------------------------------------------------------------------------------------------
@@ -286,7 +286,7 @@ class CertificateController(Controller[str, View]):
         """Why a node's request may be approved; "": a person decides."""
         spec = request.spec
         own = wanted.common_names == (spec.username,)
-        for subresource, said in (("selfnodeclient", "self kubelet client"), ("nodeclient", "kubelet client")):
+        for subresource, description in (("selfnodeclient", "self kubelet client"), ("nodeclient", "kubelet client")):
             if subresource == "selfnodeclient" and not own:
                 continue
             review = {
@@ -307,5 +307,5 @@ class CertificateController(Controller[str, View]):
             }
             answer = await self._client.create(review)
             if answer["status"]["allowed"]:
-                return f"Auto approving {said} certificate after SubjectAccessReview."
+                return f"Auto approving {description} certificate after SubjectAccessReview."
         return ""

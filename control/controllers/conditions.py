@@ -32,15 +32,15 @@ def build(
     old = find(conditions, kind)
     if old is not None and (old.status, old.reason, old.message) == (status, reason, message):
         return old
-    moment = rfc3339(now)
-    since = old.last_transition_time if old is not None and old.status == status else moment
+    timestamp = rfc3339(now)
+    since = old.last_transition_time if old is not None and old.status == status else timestamp
     return Condition(
         type=kind,
         status=status,
         reason=reason,
         message=message,
         last_transition_time=since,
-        last_update_time=moment if updated else "",
+        last_update_time=timestamp if updated else "",
     )
 
 

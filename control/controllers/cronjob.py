@@ -62,7 +62,7 @@ class View:
 class _Due(NamedTuple):
     """A moment that a Job is due for (None: no one yet), and the next one after now."""
 
-    moment: dt.datetime | None
+    time: dt.datetime | None
     following: dt.datetime | None
 
 
@@ -83,13 +83,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     due = _due(cron_job, ours, now.astimezone(zone), plan)
     if due.following is not None:
         plan.again((due.following - now).total_seconds() + SLACK_S)
-    if due.moment is not None and all(job.name != job_name(cron_job, due.moment) for job in view.jobs):
-        _start(cron_job, due.moment, [job for job in running if not job.deleting], now, plan)
+    if due.time is not None and all(job.name != job_name(cron_job, due.time) for job in view.jobs):
+        _start(cron_job, due.time, [job for job in running if not job.deleting], now, plan)
     return plan.result()
 
 
-def job_name(cron_job: CronJob, moment: dt.datetime) -> str:
-    return f"{cron_job.name}-{int(moment.timestamp()) // 60}"
+def job_name(cron_job: CronJob, scheduled: dt.datetime) -> str:
+    return f"{cron_job.name}-{int(scheduled.timestamp()) // 60}"
 
 
 def _scheduled_time(job: Job) -> str:
@@ -102,8 +102,8 @@ def _scheduled_time(job: Job) -> str:
 
 def _is_ours(cron_job: CronJob, job: Job) -> bool:
     """Whether the Job was made for a moment, and not by hand (`kubectl create job --from`)."""
-    moment = _scheduled_time(job)
-    return bool(moment) and job.name == job_name(cron_job, parse_time(moment))
+    scheduled = _scheduled_time(job)
+    return bool(scheduled) and job.name == job_name(cron_job, parse_time(scheduled))
 
 
 def _zone(cron_job: CronJob, plan: Plan) -> dt.tzinfo | None:
@@ -129,24 +129,24 @@ def _due(cron_job: CronJob, ours: Sequence[Job], now: dt.datetime, plan: Plan) -
     since = parse_time(last or cron_job.metadata.creation_timestamp).astimezone(now.tzinfo)
     if deadline is not None:
         since = max(since, now - dt.timedelta(seconds=deadline))
-    moment = schedule.latest(now, since) if since < now else None
-    following = schedule.after((moment or since) if schedule.every else max(now, since))
-    if moment is None:
+    scheduled = schedule.latest(now, since) if since < now else None
+    following = schedule.after((scheduled or since) if schedule.every else max(now, since))
+    if scheduled is None:
         return _Due(None, following)
     missed, at = 0, since
-    while missed <= MISSED_MAX and (found := schedule.after(at)) is not None and found <= moment:
+    while missed <= MISSED_MAX and (found := schedule.after(at)) is not None and found <= scheduled:
         missed, at = missed + 1, found
     if missed > MISSED_MAX:
         message = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
         plan.add(RecordEvent(about, WARNING, "TooManyMissedTimes", message), message)
-    return _Due(moment, following)
+    return _Due(scheduled, following)
 
 
-def _start(cron_job: CronJob, moment: dt.datetime, running: Sequence[Job], now: dt.datetime, plan: Plan) -> None:
+def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], now: dt.datetime, plan: Plan) -> None:
     """Make the Job of a moment, as far as those that run allow it."""
     about, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
-    if deadline is not None and (now - moment).total_seconds() > deadline:
-        text = f"Missed scheduled time to start a job: {moment.strftime('%a, %d %b %Y %H:%M:%S %z')}"
+    if deadline is not None and (now - scheduled).total_seconds() > deadline:
+        text = f"Missed scheduled time to start a job: {scheduled.strftime('%a, %d %b %Y %H:%M:%S %z')}"
         plan.add(RecordEvent(about, WARNING, "MissSchedule", text), text)
         return
     if running and cron_job.spec.concurrency_policy == "Forbid":
@@ -159,16 +159,16 @@ def _start(cron_job: CronJob, moment: dt.datetime, running: Sequence[Job], now: 
         return
     plan.add(
         Create(
-            job_document(cron_job, moment),
+            job_document(cron_job, scheduled),
             cron_job.namespace,
             done=RecordEvent(about, NORMAL, "SuccessfulCreate", "Created job {name}"),
             failed=RecordEvent(about, WARNING, "FailedCreate", "Error creating job: "),
         ),
-        f"create the Job of {rfc3339(moment)}",
+        f"create the Job of {rfc3339(scheduled)}",
     )
 
 
-def job_document(cron_job: CronJob, moment: dt.datetime) -> dict[str, Any]:
+def job_document(cron_job: CronJob, scheduled: dt.datetime) -> dict[str, Any]:
     """The Job that the template describes, for a moment; every field of the template is in it."""
     template = msgspec.json.decode(cron_job.spec.job_template)
     meta = template.get("metadata") or {}
@@ -177,8 +177,8 @@ def job_document(cron_job: CronJob, moment: dt.datetime) -> dict[str, Any]:
         "kind": "Job",
         "metadata": {
             **({"labels": meta["labels"]} if meta.get("labels") else {}),
-            "annotations": {**(meta.get("annotations") or {}), SCHEDULED: moment.isoformat().replace("+00:00", "Z")},
-            "name": job_name(cron_job, moment),
+            "annotations": {**(meta.get("annotations") or {}), SCHEDULED: scheduled.isoformat().replace("+00:00", "Z")},
+            "name": job_name(cron_job, scheduled),
             "namespace": cron_job.namespace,
             "ownerReferences": [controller_reference(cron_job)],
         },

@@ -187,12 +187,12 @@ def _failure(
 ) -> tuple[Condition, ...]:
     """ReplicaFailure is a ReplicaSet's own, the newest one's first."""
     for rs in (new, *old):
-        told = conditions.find(rs.status.conditions, FAILURE) if rs is not None else None
-        if told is not None and told.status == "True":
+        failure = conditions.find(rs.status.conditions, FAILURE) if rs is not None else None
+        if failure is not None and failure.status == "True":
             known = conditions.find(found, FAILURE)
-            if known is not None and (known.status, known.reason) == (told.status, told.reason):
+            if known is not None and (known.status, known.reason) == (failure.status, failure.reason):
                 return found
-            verdict = conditions.build(found, FAILURE, "True", told.reason, told.message, now, updated=True)
+            verdict = conditions.build(found, FAILURE, "True", failure.reason, failure.message, now, updated=True)
             return conditions.put(found, verdict)
     if draft.failure is not None and draft.failure.kind == "ReplicaSet" and draft.failure.verb == "create":
         verdict = conditions.build(found, FAILURE, "True", "FailedCreate", draft.failure.message, now, updated=True)

@@ -106,7 +106,7 @@ def _wanted(view: View) -> dict[Group, dict[str, Endpoint]]:
             if address:
                 endpoint = _endpoint(view, pod, address)
                 groups.setdefault((family, ports), {})[pod.uid] = endpoint
-    if topologyhints.asked(service.metadata.annotations):
+    if topologyhints.wants_hints(service.metadata.annotations):
         groups = _hinted(groups, view.cpus)
     for family in families:
         if not any(group[0] == family for group in groups):
@@ -343,7 +343,7 @@ class EndpointSliceController(Controller[NamespacedName, View]):
             zones = [one.metadata.labels.get(ZONE_LABEL) if one is not None else None for one in (old, new)]
             moved, weighs = zones[0] != zones[1], _weight(old) != _weight(new)
             for service in self._services.list() if moved or weighs else ():
-                if moved or topologyhints.asked(service.metadata.annotations):
+                if moved or topologyhints.wants_hints(service.metadata.annotations):
                     enqueue((service.namespace, service.name), self._nodes.revision)
 
         enqueue_changed(self._services, enqueue)
@@ -369,7 +369,7 @@ class EndpointSliceController(Controller[NamespacedName, View]):
 
     def _cpus(self, service: Service) -> dict[str, float]:
         found: dict[str, float] = {}
-        if topologyhints.asked(service.metadata.annotations):
+        if topologyhints.wants_hints(service.metadata.annotations):
             for node in self._nodes.list():
                 if _zoned(node) and (cpus := _weight(node)):
                     zone = node.metadata.labels[ZONE_LABEL]

@@ -28,12 +28,13 @@ class View:
 def reconcile(view: View, now: dt.datetime) -> Result:
     """Delete the event when it was last seen, and written, an hour ago."""
     event = view.event
-    told = (event.last_timestamp, event.event_time, event.metadata.creation_timestamp)
-    ages = [(now - parse_time(text)).total_seconds() for text in told if text]
+    timestamps = (event.last_timestamp, event.event_time, event.metadata.creation_timestamp)
+    ages = [(now - parse_time(text)).total_seconds() for text in timestamps if text]
     left = EVENT_TTL_S - min(ages) if ages else 0.0
     if left > 0:
         return Result(requeue_after=left + SLACK_S)
-    reason = f"event {event.name} was last seen {told[0] or told[1] or told[2]}, more than {EVENT_TTL_S:g} s ago"
+    last_seen = timestamps[0] or timestamps[1] or timestamps[2]
+    reason = f"event {event.name} was last seen {last_seen}, more than {EVENT_TTL_S:g} s ago"
     return Result((Delete(EventAge, event.name, event.namespace, uid=event.uid),), None, (reason,))
 
 

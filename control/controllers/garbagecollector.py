@@ -222,7 +222,7 @@ class GarbageCollector(Controller[Key, View]):
                 enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
                 kept = {ref.uid for ref in meta.owner_references}
                 lost = [ref for ref in old.metadata.owner_references if ref.uid not in kept]
-                self._tell_waiting(lost, new.namespace, meta.revision, enqueue)
+                self._enqueue_waiting(lost, new.namespace, meta.revision, enqueue)
             if new.deleting and (FOREGROUND in meta.finalizers or ORPHAN in meta.finalizers):
                 enqueue(Key(one.kind, new.namespace, new.name), meta.revision)
 
@@ -247,9 +247,9 @@ class GarbageCollector(Controller[Key, View]):
         cause = one.cache.revision
         for dependent in self._dependents(old.uid):
             enqueue(dependent.key, cause)
-        self._tell_waiting(old.metadata.owner_references, old.namespace, cause, enqueue)
+        self._enqueue_waiting(old.metadata.owner_references, old.namespace, cause, enqueue)
 
-    def _tell_waiting(self, refs: Iterable[OwnerReference], namespace: str, cause: int, enqueue: Enqueue) -> None:
+    def _enqueue_waiting(self, refs: Iterable[OwnerReference], namespace: str, cause: int, enqueue: Enqueue) -> None:
         """Look at owners that may have waited for a dependent of theirs that is none any more."""
         for ref in refs:
             owner = self._cached(ref, namespace)

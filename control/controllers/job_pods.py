@@ -64,7 +64,7 @@ def pod_document(job: Job, index: int | None = None, replaced: Pod | None = None
                 kept["annotations"][IGNORED_FAILURES] = str(ignored)
         spec["hostname"] = f"{job.name}-{index}"
         for container in (*spec.get("initContainers", ()), *spec.get("containers", ())):
-            _tell_index(container)
+            _set_index_variable(container)
     return {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -79,7 +79,7 @@ def pod_document(job: Job, index: int | None = None, replaced: Pod | None = None
     }
 
 
-def _tell_index(container: dict[str, Any]) -> None:
+def _set_index_variable(container: dict[str, Any]) -> None:
     variables = container.setdefault("env", [])
     if not any(one.get("name") == INDEX_VARIABLE for one in variables):
         source = {"fieldRef": {"apiVersion": "v1", "fieldPath": f"metadata.labels['{INDEX}']"}}

@@ -74,8 +74,8 @@ def met(job: Job, succeeded: set[int]) -> str | None:
         if rule.succeeded_indexes is None:
             there, needed = len(succeeded), rule.succeeded_count or 0
         else:
-            asked = job_indexes.parse(rule.succeeded_indexes, job.spec.completions or 0)
-            there, needed = len(asked & succeeded), rule.succeeded_count or len(asked)
+            required = job_indexes.parse(rule.succeeded_indexes, job.spec.completions or 0)
+            there, needed = len(required & succeeded), rule.succeeded_count or len(required)
         if there >= needed:
             return f"Matched rules at index {number}"
     return None

@@ -162,7 +162,7 @@ def _go_together(one: Service, other: Service) -> bool:
 
 def _status(service: Service, address: str) -> Patch:
     balancer: dict[str, Any] = {"ingress": [{"ip": address, "ipMode": mode_of(address)}] if address else None}
-    told = RecordEvent(reference(service), NORMAL, "IPAllocated", f'Assigned IP ["{address}"]') if address else None
+    event = RecordEvent(reference(service), NORMAL, "IPAllocated", f'Assigned IP ["{address}"]') if address else None
     return Patch(
         Service,
         service.name,
@@ -171,7 +171,7 @@ def _status(service: Service, address: str) -> Patch:
         subresource="status",
         uid=service.uid,
         revision=service.metadata.resource_version if address else "",  # it may want no address by now
-        done=told,
+        done=event,
     )
 
 

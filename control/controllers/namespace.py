@@ -174,11 +174,11 @@ class NamespaceController(Controller[str, View]):
             if one.cache.skip is None
             for obj in one.cache.list(key)
         ]
-        asked = (
+        to_list = (
             [one for one in kinds if one.cache.skip is not None] if found else kinds
         )  # the last look is at all, live
         try:
-            for one in asked:
+            for one in to_list:
                 listed = await self._client.list(one.cache.kind, key, limit=ROUND_MAX)
                 found.extend(Content(one.kind, one.resource, obj) for obj in listed.items)
         except ApiError as error:

@@ -43,8 +43,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if view.silence is None:
         return plan.result()
     node, lease = view.node, view.lease
-    heard = now - dt.timedelta(seconds=view.silence)
-    spec = {"holderIdentity": node.name, "leaseDurationSeconds": DURATION_S, "renewTime": rfc3339_micro(heard)}
+    last_heartbeat = now - dt.timedelta(seconds=view.silence)
+    spec = {"holderIdentity": node.name, "leaseDurationSeconds": DURATION_S, "renewTime": rfc3339_micro(last_heartbeat)}
     if lease is None:
         owner = {"apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid}
         metadata = {"name": node.name, "namespace": NAMESPACE, "ownerReferences": [owner]}
@@ -52,7 +52,9 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         plan.add(Create(document, NAMESPACE), f"node {node.name} has no lease")
         return plan.result()
     renewed = lease.spec.renew_time
-    if not renewed or (heard - parse_time(renewed)).total_seconds() > RENEW_S / 2:  # half: looks come a little early
+    if (
+        not renewed or (last_heartbeat - parse_time(renewed)).total_seconds() > RENEW_S / 2
+    ):  # half: looks come a little early
         patch = Patch(Lease, node.name, {"spec": spec}, NAMESPACE, uid=lease.uid)
         plan.add(patch, f"node {node.name} was heard from since its lease was renewed")
     return plan.result()
@@ -82,8 +84,8 @@ class NodeLeaseController(Controller[str, View]):
         node = self._nodes.get("", key)
         if node is None or node.deleting or self._namespaces.get("", NAMESPACE) is None:
             return None
-        heard = self._heartbeats.last(key)
-        silence = self._clock.monotonic() - heard if heard is not None else None
+        last_heartbeat = self._heartbeats.last(key)
+        silence = self._clock.monotonic() - last_heartbeat if last_heartbeat is not None else None
         return View(node, self._leases.get(NAMESPACE, key), silence)
 
 

@@ -45,7 +45,7 @@ LEASE_S = 8.0
 MARGIN_S = 2.0
 CHECK_SLACK_S = 0.05  # look just after the lease ends, not just before
 LOOK_AGAIN_S = 5.0  # while so many nodes are silent that none has its turn
-HEARD_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
+AGENT_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 CONDITION_TAINTS = {  # condition type -> taint when it is True
     "MemoryPressure": "node.kubernetes.io/memory-pressure",
     "DiskPressure": "node.kubernetes.io/disk-pressure",
@@ -142,21 +142,21 @@ def _ready_status(node: Node) -> str:
 def _mark_unknown(view: View, now: dt.datetime, plan: Plan) -> None:
     node = view.node
     assert node is not None
-    moment = rfc3339(now)
-    told = []
-    for kind in HEARD_CONDITIONS:
+    timestamp = rfc3339(now)
+    conditions = []
+    for kind in AGENT_CONDITIONS:
         old = node.condition(kind)
         if old is not None:
             reason, message = "NodeStatusUnknown", "Kubelet stopped posting node status."
         else:
             reason, message = "NodeStatusNeverUpdated", "Kubelet never posted node status."
-        told.append(
+        conditions.append(
             Condition(
                 type=kind,
                 status="Unknown",
                 reason=reason,
                 message=message,
-                last_transition_time=moment,
+                last_transition_time=timestamp,
                 last_heartbeat_time=old.last_heartbeat_time if old is not None else "",
             ).to_dict()
         )
@@ -164,7 +164,7 @@ def _mark_unknown(view: View, now: dt.datetime, plan: Plan) -> None:
         Patch(
             Node,
             node.name,
-            {"status": {"conditions": told}},
+            {"status": {"conditions": conditions}},
             format="strategic",
             subresource="status",
             uid=node.uid,
@@ -218,7 +218,7 @@ def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> 
             "network may be the cause"
         )
         plan.add(RecordEvent(reference(node), WARNING, "NodeEvictionPaused", message))
-    said = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in gone]
+    changes = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in gone]
     plan.add(
         Patch(
             Node,
@@ -227,7 +227,7 @@ def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> 
             uid=node.uid,
             revision=node.metadata.resource_version,
         ),
-        f"taints of node {node.name}: {' '.join(said)}",
+        f"taints of node {node.name}: {' '.join(changes)}",
     )
     return taints
 
@@ -239,7 +239,7 @@ def _rounded_up(now: dt.datetime) -> str:
 
 def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
     """Take the pods out of their Services, for nobody can say that they are well; and say what becomes of them."""
-    moment = rfc3339(now)
+    timestamp = rfc3339(now)
     for pod in view.pods:
         before = pod.condition("Ready")
         if pod.finished or (before is not None and before.reason == NODE_NOT_READY):
@@ -251,11 +251,11 @@ def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
                 f" or the node has the taint {tainteviction.OUT_OF_SERVICE}."
             )
         condition = Condition(
-            type="Ready", status="False", reason=NODE_NOT_READY, message=message, last_transition_time=moment
+            type="Ready", status="False", reason=NODE_NOT_READY, message=message, last_transition_time=timestamp
         )
-        told = RecordEvent(reference(pod), WARNING, NODE_NOT_READY, f"Node is not ready: {message}")
+        event = RecordEvent(reference(pod), WARNING, NODE_NOT_READY, f"Node is not ready: {message}")
         plan.add(
-            tainteviction.with_condition(pod, condition, told),
+            tainteviction.with_condition(pod, condition, event),
             f"pod {pod.key} counts as not ready: node {view.name} is not",
         )
 
@@ -349,10 +349,12 @@ class NodeLifecycle(Controller[str, View]):
             since = self._missing.setdefault(key, now)
             return View(key, None, pods, 0.0, self._lease, now - since, failure)
         self._missing.pop(key, None)
-        heard = self._heartbeats.last(key)
+        last_heartbeat = self._heartbeats.last(key)
         expected = self._began + math.floor(len(self._nodes) * REUNION_S)
-        silence = max(now - (heard if heard is not None and heard >= self._began else expected), 0.0)
-        if heard is None:  # a node that someone wrote by hand has as long as any other to be heard from
+        silence = max(
+            now - (last_heartbeat if last_heartbeat is not None and last_heartbeat >= self._began else expected), 0.0
+        )
+        if last_heartbeat is None:  # a node that someone wrote by hand has as long as any other to be heard from
             age = (self._clock.now() - parse_time(node.metadata.creation_timestamp)).total_seconds()
             silence = min(silence, max(age, 0.0))
         view = View(key, node, pods, silence, self._lease, 0.0, failure)

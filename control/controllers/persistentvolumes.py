@@ -175,8 +175,10 @@ def _find(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
             f"{best.name} is the smallest volume for {claim.key}",
         )
     elif view.waits and view.placed:
-        told = {"metadata": {"annotations": {SELECTED_NODE: view.placed}}}
-        plan.add(Patch(PersistentVolumeClaim, claim.name, told, claim.namespace, uid=claim.uid), "its pod is there")
+        selection = {"metadata": {"annotations": {SELECTED_NODE: view.placed}}}
+        plan.add(
+            Patch(PersistentVolumeClaim, claim.name, selection, claim.namespace, uid=claim.uid), "its pod is there"
+        )
     elif view.waits:
         text = "waiting for first consumer to be created before binding"
         plan.add(RecordEvent(reference(claim), NORMAL, "WaitForFirstConsumer", text))
@@ -240,7 +242,7 @@ def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) 
         elif phase != "Bound" and FINALIZER in volume.metadata.finalizers and directory_is_gone(volume, view.node):
             plan.add(_let_go(volume, FINALIZER), f"the directory of {volume.name} is gone")
     elif phase != volume.status.phase:
-        _tell_phase(volume, phase, now, plan)
+        _set_phase(volume, phase, now, plan)
     elif phase == "Released" and is_local(volume) and volume.spec.persistent_volume_reclaim_policy == "Delete":
         plan.add(Delete(PersistentVolume, volume.name, uid=volume.uid), f"the claim of {volume.name} is gone")
 
@@ -251,7 +253,7 @@ def _reclaimed_by_nobody(volume: PersistentVolume) -> bool:
     return volume.spec.persistent_volume_reclaim_policy != "Retain" and not driver
 
 
-def _tell_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Plan) -> None:
+def _set_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Plan) -> None:
     status = {"phase": phase, "lastPhaseTransitionTime": rfc3339(now), "reason": None, "message": None}
     if phase == "Failed":
         verb = volume.spec.persistent_volume_reclaim_policy

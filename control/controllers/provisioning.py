@@ -30,7 +30,10 @@ from steersman.types import Node
 
 PARENT: Final = "/var/lib/steersman/volumes"  # on the nodes; the class's parameter `path` names another
 HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label
-ASKED: Final = ("volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
+PROVISIONER_ANNOTATIONS: Final = (
+    "volume.kubernetes.io/storage-provisioner",
+    "volume.beta.kubernetes.io/storage-provisioner",
+)
 MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
 
 
@@ -51,9 +54,9 @@ def provision(
         if SELECTED_NODE in claim.metadata.annotations:
             plan.add(_choose_again(claim), f"no volume on the chosen node fits {claim.key}")
     else:
-        if claim.metadata.annotations.get(ASKED[0]) != provisioner:
-            told = {"metadata": {"annotations": dict.fromkeys(ASKED, provisioner)}}
-            plan.add(Patch(PersistentVolumeClaim, claim.name, told, claim.namespace, uid=claim.uid))
+        if claim.metadata.annotations.get(PROVISIONER_ANNOTATIONS[0]) != provisioner:
+            patch = {"metadata": {"annotations": dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}}
+            plan.add(Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid))
         text = (
             f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually "
             "by the system administrator. "

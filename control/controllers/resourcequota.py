@@ -26,10 +26,10 @@ class View:
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the protocol's shape
     """Write the spec's bounds into the status."""
     quota = view.quota
-    wanted, told = quota.spec.hard, quota.status.hard
-    if wanted == told:
+    wanted, reported = quota.spec.hard, quota.status.hard
+    if wanted == reported:
         return NOTHING
-    hard = {**dict.fromkeys(told), **wanted}  # a merge patch: null takes a name away
+    hard = {**dict.fromkeys(reported), **wanted}  # a merge patch: null takes a name away
     update = UpdateStatus(ResourceQuota, quota.name, {"hard": hard}, quota.namespace, quota.uid)
     return Result((update,), None, (f"the status of quota {quota.name} tells other bounds than its spec",))
 

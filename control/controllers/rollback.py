@@ -24,8 +24,8 @@ def target(deployment: Deployment, new: ReplicaSet | None, old: Sequence[Replica
     """The ReplicaSet whose template takes over; None: the Deployment does not ask for it, goes on, or has no other."""
     if deployment.metadata.annotations.get(ROLLBACK) != "true" or new is None or deployment.spec.paused:
         return None
-    told = conditions.find(deployment.status.conditions, PROGRESSING)
-    if told is None or told.reason != TIMED_OUT or f'"{new.name}"' not in told.message:
+    progressing = conditions.find(deployment.status.conditions, PROGRESSING)
+    if progressing is None or progressing.reason != TIMED_OUT or f'"{new.name}"' not in progressing.message:
         return None
     failed = _failed(deployment)
     others = [one for one in old if not one.deleting and one.name not in failed]

@@ -231,7 +231,7 @@ class ControllerRuntime(Generic[Key, View]):
                     if intent.kind_name in self._caches and result.object is not None:
                         revision = max(reached.get(intent.kind_name, 0), result.object.revision)
                         reached[intent.kind_name] = revision
-                    self._tell(intent, result, cause)
+                    self._record_done(intent, result, cause)
                 elif isinstance(intent, Delete) and result.error.reason == "NotFound":
                     continue
                 else:
@@ -301,7 +301,7 @@ class ControllerRuntime(Generic[Key, View]):
                     cause=cause,
                 )
 
-    def _tell(self, intent: Write, result: WriteResult, cause: int) -> None:
+    def _record_done(self, intent: Write, result: WriteResult, cause: int) -> None:
         if not isinstance(intent, UpdateStatus) and intent.done is not None:
             self._record(intent.done, cause, result.object)
 

@@ -90,17 +90,19 @@ def remove(pod: Pod, plan: Plan, reason: str) -> None:
 
 def out_of_service(pod: Pod, taints: Iterable[Taint]) -> bool:
     """Whether a person has said that what ran on the pod's node runs no more."""
-    said = [taint for taint in taints if taint.key == OUT_OF_SERVICE and taint.effect == NO_EXECUTE]
-    return any(not any(tolerates(one, taint) for one in pod.spec.tolerations) for taint in said)
+    out_of_service = [taint for taint in taints if taint.key == OUT_OF_SERVICE and taint.effect == NO_EXECUTE]
+    return any(not any(tolerates(one, taint) for one in pod.spec.tolerations) for taint in out_of_service)
 
 
 def _deletion(pod: Pod, grace: int | None = None) -> Delete:
     about = ObjectReference(api_version="v1", kind="Pod", namespace=pod.namespace, name=pod.name, uid=pod.uid)
-    told = RecordEvent(about, NORMAL, "TaintManagerEviction", f"Marking for deletion Pod {pod.key}")
-    return Delete(Pod, pod.name, pod.namespace, uid=pod.uid, grace=grace, done=told)
+    event = RecordEvent(about, NORMAL, "TaintManagerEviction", f"Marking for deletion Pod {pod.key}")
+    return Delete(Pod, pod.name, pod.namespace, uid=pod.uid, grace=grace, done=event)
 
 
-def with_condition(pod: Pod, condition: Condition, told: RecordEvent | None = None) -> Patch:
-    """Set one condition of a pod; `told` is recorded when that is done."""
+def with_condition(pod: Pod, condition: Condition, event: RecordEvent | None = None) -> Patch:
+    """Set one condition of a pod; `event` is recorded when that is done."""
     change = {"status": {"conditions": [condition.to_dict()]}}
-    return Patch(Pod, pod.name, change, pod.namespace, format="strategic", subresource="status", uid=pod.uid, done=told)
+    return Patch(
+        Pod, pod.name, change, pod.namespace, format="strategic", subresource="status", uid=pod.uid, done=event
+    )

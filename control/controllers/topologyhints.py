@@ -16,10 +16,10 @@ ANNOTATIONS: Final = ("service.kubernetes.io/topology-aware-hints", "service.kub
 OVERLOAD: Final = 0.2  # how much more than its share an endpoint may have to carry
 
 
-def asked(annotations: Mapping[str, str]) -> bool:
+def wants_hints(annotations: Mapping[str, str]) -> bool:
     """Whether a Service wants hints; the older annotation counts more."""
-    said = next((annotations[name] for name in ANNOTATIONS if name in annotations), "")
-    return said in ("Auto", "auto")
+    mode = next((annotations[name] for name in ANNOTATIONS if name in annotations), "")
+    return mode in ("Auto", "auto")
 
 
 def zones_for(endpoints: Mapping[str, str], cpus: Mapping[str, float]) -> dict[str, str]:

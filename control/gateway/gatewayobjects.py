@@ -95,12 +95,12 @@ class Lookup:
     """Services, Secrets and ConfigMaps as they are; the same object for as long as it does not change."""
 
     def __init__(self, feeds: Feeds) -> None:
-        self.asked: set[tuple[str, str]] = set()
+        self.looked_up: set[tuple[str, str]] = set()
         self._feeds = feeds
         self._held: dict[tuple[str, str], tuple[tuple[str, str], Any]] = {}
 
     def __call__(self, kind: str, key: str) -> Any:
-        self.asked.add((kind, key))
+        self.looked_up.add((kind, key))
         document = self._feeds.get(kind, key)
         if document is None:
             self._held.pop((kind, key), None)

@@ -59,8 +59,8 @@ class Heartbeats:
                 "this member did not get its turn for %.1f s: every node has a whole lease again", now - self._tick
             )
             self._listening_since = self._tick = now
-        heard = self._last.get(node_name)
-        return None if heard is None else max(heard, self._listening_since)
+        last_heartbeat = self._last.get(node_name)
+        return None if last_heartbeat is None else max(last_heartbeat, self._listening_since)
 
     @property
     def deaf(self) -> bool:

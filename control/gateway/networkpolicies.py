@@ -19,7 +19,7 @@ from steersman.networkpolicies import Group, Policy
 KINDS: Final = (NetworkPolicyDocument.KIND, PodPeerDocument.KIND)
 
 Mark = tuple[str, str]  # kind, key
-Tell = Callable[[Iterable[str], list[Mark]], None]  # nodes, and what may have changed for them
+Notify = Callable[[Iterable[str], list[Mark]], None]  # nodes, and what may have changed for them
 
 
 class PolicyScope:
@@ -30,11 +30,11 @@ class PolicyScope:
         pods: Cache[PodDocument],
         policies: Cache[NetworkPolicyDocument],
         namespaces: Cache[NamespaceDocument],
-        tell: Tell,
+        notify: Notify,
     ) -> None:
         self._pods = pods
         self._namespaces = namespaces
-        self._tell = tell
+        self._notify = notify
         self._policies: dict[str, dict[str, Policy]] = {}  # by namespace and key
         self._nodes: dict[str, Counter[str]] = {}  # by policy: how many pods it selects on each node
         self._selecting: dict[str, tuple[str, frozenset[str]]] = {}  # by pod: its node, and the policies that select it
@@ -112,7 +112,7 @@ class PolicyScope:
             self._memberships[key] = groups
         if concerned := former | groups:
             nodes = [node for node, needs in self._needs.items() if not concerned.isdisjoint(needs)]
-            self._tell(nodes, [(PodPeerDocument.KIND, key)])
+            self._notify(nodes, [(PodPeerDocument.KIND, key)])
 
     def _policy_changed(self, old: NetworkPolicyDocument | None, new: NetworkPolicyDocument | None) -> None:
         if old is not None and new is not None and old.essence == new.essence:
@@ -175,7 +175,7 @@ class PolicyScope:
             if not needs[group]:
                 del needs[group]
             marks += self._peers(group)
-        self._tell([node], marks)
+        self._notify([node], marks)
 
     def _peers(self, group: Group) -> list[Mark]:
         return [(PodPeerDocument.KIND, key) for key in self._members[group]]

@@ -81,7 +81,7 @@ class Proxies:
 
     def _may_matter(self, kind: str, key: str | None) -> None:
         """A Service, Secret, ConfigMap or Namespace changed."""
-        if key is None or kind == "Namespace" or (kind, key) in self._look.asked:
+        if key is None or kind == "Namespace" or (kind, key) in self._look.looked_up:
             self._changed.set()
 
     async def run(self) -> None:
@@ -98,7 +98,7 @@ class Proxies:
                 found = self._translate()
                 outcome = self._translate_gateways(addresses, found)
                 self._publish(found, outcome)
-                self._tell(found)
+                self._record_problems(found)
                 await self._keep_service()
                 await self._write([*self._address_writes(found, addresses), *map(self._status_write, outcome.statuses)])
                 await self._changed.wait()
@@ -106,7 +106,7 @@ class Proxies:
 
     def _addresses(self) -> tuple[str, ...]:
         """Where all proxies are reached: at their Service's address, or at the nodes'."""
-        self._look.asked.add(("Service", proxyservice.KEY))
+        self._look.looked_up.add(("Service", proxyservice.KEY))
         own = proxyservice.addresses(self._feeds.get("Service", proxyservice.KEY))
         nodes = (_address(node, "ExternalIP", "InternalIP") for node in _proxied(self._feeds.nodes.list()))
         return own or tuple(sorted(address for address in nodes if address))
@@ -172,23 +172,23 @@ class Proxies:
         excluded = tuple(sorted(node.name for node in self._feeds.nodes.list() if NO_PROXY in node.metadata.labels))
         if (ports, excluded) != (self._ports, self._excluded) or hosts.keys() != self._hosts.keys():
             metadata, names = ObjectMeta(name=PORTS), tuple(sorted(hosts))
-            told = ProxyPorts(metadata=metadata, ports=ports, hosts=names, excluded=excluded)
-            self._feeds.published[ProxyPortsDocument.KIND].publish(PORTS, document(told))
+            proxy_ports = ProxyPorts(metadata=metadata, ports=ports, hosts=names, excluded=excluded)
+            self._feeds.published[ProxyPortsDocument.KIND].publish(PORTS, document(proxy_ports))
         for key in self._hosts.keys() - hosts.keys():
             documents.publish(key, None)
         self._hosts, self._ports, self._excluded = hosts, ports, excluded
 
     # --- what people are told ---
 
-    def _tell(self, found: Found) -> None:
+    def _record_problems(self, found: Found) -> None:
         """Events about what is not served, once for each change of it."""
-        told: dict[str, tuple[str, ...]] = {}
+        problems: dict[str, tuple[str, ...]] = {}
         for ingress, one in found:
             for problem in one.problems:
                 if problem not in self._problems.get(ingress.uid, ()):
                     self._events.record(reference(ingress), "Warning", "NotServed", problem)
-            told[ingress.uid] = one.problems
-        self._problems = told
+            problems[ingress.uid] = one.problems
+        self._problems = problems
 
     def _address_writes(self, found: Found, addresses: Iterable[str]) -> Iterator[pb.PatchRequest]:
         wanted = [{"ip": address} for address in addresses]

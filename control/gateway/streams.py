@@ -260,21 +260,21 @@ class Bridges:
         kind = placed.WhichOneof("frame")
         if kind not in METHODS:
             raise bad_request(f"the first frame of a stream holds one of {', '.join(METHODS)}")
-        asked = getattr(placed, kind)
-        asked.namespace = asked.namespace or "default"
-        if not asked.pod:
+        request = getattr(placed, kind)
+        request.namespace = request.namespace or "default"
+        if not request.pod:
             raise bad_request("the pod's name is missing")
-        if kind == "exec" and not asked.command:
+        if kind == "exec" and not request.command:
             raise bad_request("you must specify at least one command for the container")
-        if kind == "dial" and not 0 < asked.port < 65536:
-            raise bad_request(f"{asked.port} is not a port: it must be between 1 and 65535")
-        held = self._feeds.pods.get(asked.namespace, asked.pod)
+        if kind == "dial" and not 0 < request.port < 65536:
+            raise bad_request(f"{request.port} is not a port: it must be between 1 and 65535")
+        held = self._feeds.pods.get(request.namespace, request.pod)
         if held is None:
-            raise not_found("pods", asked.pod)
+            raise not_found("pods", request.pod)
         if not held.node_name:
-            raise bad_request(f"pod {asked.pod} does not have a host assigned")
+            raise bad_request(f"pod {request.pod} does not have a host assigned")
         if kind != "dial":
-            asked.container = choose_container(Pod.decode(held.raw), asked.container)
+            request.container = choose_container(Pod.decode(held.raw), request.container)
         return placed, held
 
     def close(self, stream_id: str) -> None:

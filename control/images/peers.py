@@ -54,7 +54,7 @@ class Peers:
         return [name for name in sorted(self._members.announced) if name != self._name]
 
     @asynccontextmanager
-    async def asked(
+    async def request(
         self, member: str, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None
     ) -> AsyncIterator[aiohttp.ClientResponse]:
         """A member's answer. Raises OSError, aiohttp.ClientError, TimeoutError."""
@@ -86,7 +86,7 @@ class Peers:
         """Copy contents from the first of `members` (none named: of all) that has them. Raises NoRoomError."""
         for member in members or self.names:
             try:
-                async with self.asked(member, "GET", CONTENTS_PATH + digest) as answer:
+                async with self.request(member, "GET", CONTENTS_PATH + digest) as answer:
                     if answer.status != 200:
                         continue
                     arrival = await contents.arrival(answer.content_length or 0)
@@ -108,7 +108,7 @@ class Peers:
         async def copy(member: str) -> bool:
             request = {"from": self._name, "digests": list(digests)}
             try:
-                async with self.asked(member, "POST", COPIES_PATH, aiohttp.JsonPayload(request)) as answer:
+                async with self.request(member, "POST", COPIES_PATH, aiohttp.JsonPayload(request)) as answer:
                     if answer.status != 200:
                         log.warning("member %s cannot keep an image: %s", member, (await answer.text())[:500])
                     return answer.status == 200

@@ -138,16 +138,16 @@ class Annotations:
         self._values = {
             name.removeprefix(PREFIX): value.strip() for name, value in annotations.items() if name.startswith(PREFIX)
         }
-        self._asked: set[str] = set()
+        self._consulted: set[str] = set()
         self.problems: list[str] = []
         self.refused = False
 
     def __contains__(self, name: str) -> bool:
-        self._asked.add(name)
+        self._consulted.add(name)
         return bool(self._values.get(name))
 
     def text(self, name: str, default: str = "") -> str:
-        self._asked.add(name)
+        self._consulted.add(name)
         return self._values.get(name) or default
 
     def flag(self, name: str, *, default: bool = False) -> bool:
@@ -187,7 +187,7 @@ class Annotations:
 
     def finish(self) -> None:
         """Tell of those that nobody asked for."""
-        for name in sorted(self._values.keys() - self._asked - NEEDLESS):
+        for name in sorted(self._values.keys() - self._consulted - NEEDLESS):
             if name in SNIPPETS:
                 self.problems.append(snippet_problem(name))
                 self.refused = True

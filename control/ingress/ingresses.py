@@ -252,13 +252,13 @@ def _shared(one: IngressRoute, canary: Canary | None, other: Route | None) -> It
     taken = changed(route, name=other.name, backends=other.backends)
     if canary.header:
         value, kind = (canary.pattern, "regex") if canary.pattern else (canary.value, "exact")
-        yield _asked(one, taken, TextMatch(name=canary.header, value=value or "always", kind=kind), 3)
+        yield _with_header(one, taken, TextMatch(name=canary.header, value=value or "always", kind=kind), 3)
         if not value:
-            yield _asked(one, route, TextMatch(name=canary.header, value="never"), 3)
+            yield _with_header(one, route, TextMatch(name=canary.header, value="never"), 3)
     if canary.cookie:
         for answer, target in (("always", taken), ("never", route)):
             pattern = rf"(.*;\s*)?{re.escape(canary.cookie)}={answer}(;.*)?"
-            yield _asked(one, target, TextMatch(name="cookie", value=pattern, kind="regex"), 2)
+            yield _with_header(one, target, TextMatch(name="cookie", value=pattern, kind="regex"), 2)
     weight = min(canary.weight, canary.total)
     if weight and route.backends and other.backends:
         mine, theirs = route.backends[0], other.backends[0]
@@ -268,7 +268,7 @@ def _shared(one: IngressRoute, canary: Canary | None, other: Route | None) -> It
         yield one
 
 
-def _asked(one: IngressRoute, route: Route, header: TextMatch, urgency: int) -> IngressRoute:
+def _with_header(one: IngressRoute, route: Route, header: TextMatch, urgency: int) -> IngressRoute:
     """A route for the requests with a header, before those that count less."""
     match = changed(route.match, headers=(*route.match.headers, header))
     place = (*one.rule.rank[:HEADERS], int(one.rule.rank[HEADERS]) - urgency, *one.rule.rank[HEADERS + 1 :])

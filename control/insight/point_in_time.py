@@ -61,7 +61,7 @@ def parse(text: str, now: dt.datetime) -> int | dt.datetime:
     return time
 
 
-def resolve(history: History, moment: int | dt.datetime) -> PointInTime:
+def resolve(history: History, at: int | dt.datetime) -> PointInTime:
     """The revision that stood for the state at a moment.
 
     Raises:
@@ -69,13 +69,13 @@ def resolve(history: History, moment: int | dt.datetime) -> PointInTime:
         KeyError: a revision that has not happened here.
         TooEarlyError: a time before what is kept.
     """
-    if isinstance(moment, int):
-        _, time, _ = history.cause_of(moment)
-        return PointInTime(moment, str(moment), time)
+    if isinstance(at, int):
+        _, time, _ = history.cause_of(at)
+        return PointInTime(at, str(at), time)
     try:
-        revision = history.at(moment)
+        revision = history.at(at)
     except CompactedError:
         revision = 0
     if not revision:
         raise TooEarlyError
-    return PointInTime(revision, rfc3339_micro(moment), moment)
+    return PointInTime(revision, rfc3339_micro(at), at)

@@ -165,14 +165,14 @@ def _on_node(events: Sequence[Event]) -> Iterator[_Step]:
         if not container or (event.reason, container) in seen:
             continue
         seen.add((event.reason, container))
-        moment = dt.datetime.fromtimestamp(stamp(event) or 0.0, dt.UTC)
+        when = dt.datetime.fromtimestamp(stamp(event) or 0.0, dt.UTC)
         if first:
-            yield _Step("setup", "set up network and volumes", moment)
+            yield _Step("setup", "set up network and volumes", when)
             first = False
         if event.reason == "Pulled" and event.message.startswith("Successfully"):
-            yield _Step("pull", f"pull {event.message.partition(chr(34))[2].partition(chr(34))[0]}", moment)
+            yield _Step("pull", f"pull {event.message.partition(chr(34))[2].partition(chr(34))[0]}", when)
         elif event.reason == "Started":
-            yield _Step("start", f"start {container}", moment)
+            yield _Step("start", f"start {container}", when)
 
 
 def stamp(event: Event) -> float | None:

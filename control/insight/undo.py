@@ -106,12 +106,12 @@ def _delete(about: ObjectReference, writes: Sequence[PastWrite], newest: int, no
     if now is None or now["metadata"].get("deletionTimestamp"):
         return Inverse(Step(object=about, action="none"))
     later = [write for write in writes[:newest] if is_person(write.cause.actor)]
-    told = tuple(
+    reasons = tuple(
         f"{writer(write.cause.actor)} has changed it since (revision {write.kv.mod_revision})" for write in later[:3]
     )
     metadata = now["metadata"]
     return Inverse(
-        Step(object=about, action="delete", conflicts=told), None, metadata["uid"], int(metadata["resourceVersion"])
+        Step(object=about, action="delete", conflicts=reasons), None, metadata["uid"], int(metadata["resourceVersion"])
     )
 
 
@@ -164,8 +164,8 @@ def _change(
     restored = _back("", requested[0], requested[1], requested[2], conflicts)
     fields = tuple(one.path for one in changes(requested[2], restored))
     if conflicts:
-        told = tuple(f"{path}: {_who(path, later)}" for path in conflicts)
-        return Inverse(Step(object=about, action="change", fields=fields, conflicts=told))
+        reasons = tuple(f"{path}: {_who(path, later)}" for path in conflicts)
+        return Inverse(Step(object=about, action="change", fields=fields, conflicts=reasons))
     if not fields:
         return Inverse(Step(object=about, action="none"))
     ours = restored.pop("metadata")

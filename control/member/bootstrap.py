@@ -190,12 +190,12 @@ async def _make_missing(client: AsyncClient, wanted: Sequence[Document]) -> dict
 async def keep_services(client: AsyncClient, service_cidr: str, dns_ip: str, every_s: float = LOOK_EVERY_S) -> None:
     """Make the Services of the API and of DNS again when somebody deletes them, until cancelled."""
     client = client.acting_as(ACTOR)
-    wanted, told = services(service_cidr, dns_ip), dict[str, str]()
+    wanted, reported = services(service_cidr, dns_ip), dict[str, str]()
     while True:
         problems = await _make_missing(client, wanted)
-        for what, error in problems.items() - told.items():
+        for what, error in problems.items() - reported.items():
             log.warning("cannot make %s: %s", what, error)
-        told = problems
+        reported = problems
         await asyncio.sleep(every_s)
 
 

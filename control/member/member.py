@@ -383,7 +383,7 @@ class Member:
             "definitions": lambda: bootstrap.keep_definitions(self.client),
             "api services": lambda: self._aggregation.look(self.handlers, self.caller, lambda: self.members.announced),
             "flow control defaults": lambda: upkeep.keep(self.client),
-            "flow schemas": lambda: upkeep.tell_dangling(self.context, self.client),
+            "flow schemas": lambda: upkeep.report_dangling(self.context, self.client),
             "admission policies": lambda: check_policies(self.context, self.client),
             "custom resource definitions": DefinitionController(self.context, self.handlers, self.caller).run,
         }

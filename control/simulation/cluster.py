@@ -209,8 +209,10 @@ class _AssumedWebhooks(WebhookClient):
 
     async def post(self, config: Any, body: bytes, timeout_s: float) -> bytes:  # noqa: ARG002
         self._assumptions[f"the webhook {shown(config)} allows what it would be asked, and changes nothing"] = None
-        asked = msgspec.json.decode(body)
-        if asked.get("kind") != "AdmissionReview":
+        review = msgspec.json.decode(body)
+        if review.get("kind") != "AdmissionReview":
             raise ApiError("ServiceUnavailable", "a simulation asks no webhooks")
-        response = {"uid": asked["request"]["uid"], "allowed": True}
-        return msgspec.json.encode({"apiVersion": asked["apiVersion"], "kind": "AdmissionReview", "response": response})
+        response = {"uid": review["request"]["uid"], "allowed": True}
+        return msgspec.json.encode(
+            {"apiVersion": review["apiVersion"], "kind": "AdmissionReview", "response": response}
+        )

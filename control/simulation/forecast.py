@@ -25,13 +25,13 @@ May = Callable[[Resource, str, str], bool]  # read an object of a namespace and 
 
 # What follows from other objects, and tells nothing that these do not.
 DERIVED: Final = frozenset(("events", "leases", "endpoints", "endpointslices", "controllerrevisions", "ipaddresses"))
-UNTOLD: Final = ("status", "metadata.managedFields", "metadata.annotations[deployment.kubernetes.io/")
+IGNORED_PATHS: Final = ("status", "metadata.managedFields", "metadata.annotations[deployment.kubernetes.io/")
 REFUSED: Final = ("FailedCreate", "FailedDelete", "FailedUpdate", "FailedScaleOut")  # reasons of events
 
 
 def forecast(before: State, after: State, kinds: Registry, may: May) -> simulation_pb2.Forecast:
     """The difference of two states, as far as the caller may read it."""
-    told = simulation_pb2.Forecast()
+    result = simulation_pb2.Forecast()
     gone: list[tuple[Thing, Document]] = []
     made: list[tuple[Thing, Document]] = []
     owners = _Owners(before, after)
@@ -41,25 +41,25 @@ def forecast(before: State, after: State, kinds: Registry, may: May) -> simulati
         metadata = (now or was or {})["metadata"]
         if resource.plural == "events":
             if was is None and now is not None and now.get("reason") in REFUSED and _is_visible(now, kinds, may):
-                told.refused.append(_about(now))
+                result.refused.append(_about(now))
             continue
         if resource.plural in DERIVED:
             continue
         if not may(resource, metadata.get("namespace", ""), metadata["name"]):
-            told.hidden += 1
+            result.hidden += 1
             continue
         if was is not None and now is not None and was["metadata"]["uid"] == now["metadata"]["uid"]:
             if resource.kind == "Pod" and "deletionTimestamp" in now["metadata"]:
                 if "deletionTimestamp" not in was["metadata"]:  # its node cannot say that it has ended
                     gone.append((thing(resource, was, owners), was))
             else:
-                _compare(told, resource, was, now, owners)
+                _compare(result, resource, was, now, owners)
             continue
         for document, found in ((was, gone), (now, made)):
             if document is not None:
                 found.append((thing(resource, document, owners), document))
-    _match(told, gone, made)
-    return told
+    _match(result, gone, made)
+    return result
 
 
 def _differing(
@@ -124,36 +124,38 @@ def _controller(document: Document) -> Document | None:
     return next((one for one in document["metadata"].get("ownerReferences", ()) if one.get("controller")), None)
 
 
-def _compare(told: simulation_pb2.Forecast, resource: Resource, was: Document, now: Document, owners: _Owners) -> None:
+def _compare(
+    result: simulation_pb2.Forecast, resource: Resource, was: Document, now: Document, owners: _Owners
+) -> None:
     """An object that is the same, with other fields."""
     found = thing(resource, now, owners)
     if resource.kind == "Pod":
         old, new = _condition(was, "Ready"), _condition(now, "Ready")
         if old.get("status") == "True" and new.get("status") != "True":
             found.reason = new.get("message") or new.get("reason") or "it is not ready"
-            told.unready.append(found)
+            result.unready.append(found)
         elif _unscheduled(now) and not _unscheduled(was):
-            _pending(told, found, now)
+            _pending(result, found, now)
         return
     if "deletionTimestamp" in now["metadata"] and "deletionTimestamp" not in was["metadata"]:
         finalizers = ", ".join(now["metadata"].get("finalizers", ()))
         found.reason = f"it waits for its finalizers: {finalizers}" if finalizers else ""
-        told.removed.append(found)
+        result.removed.append(found)
         return
     if "ownerReferences" in now["metadata"] and resource.kind == "ReplicaSet":
         return  # the Deployment tells it
-    differences = [one for one in changes(was, now) if not one.path.startswith(UNTOLD)]
+    differences = [one for one in changes(was, now) if not one.path.startswith(IGNORED_PATHS)]
     found.changes.extend(objects_pb2.FieldChange(path=p, before=b, after=a) for p, b, a in texts(differences))
     if resource.plural == "secrets":
         for change in found.changes:
             if change.path.startswith(("data", "stringData")):
                 change.before, change.after = change.before and '"…"', change.after and '"…"'
     if found.changes:
-        told.changed.append(found)
+        result.changed.append(found)
 
 
 def _match(
-    told: simulation_pb2.Forecast, gone: list[tuple[Thing, Document]], made: list[tuple[Thing, Document]]
+    result: simulation_pb2.Forecast, gone: list[tuple[Thing, Document]], made: list[tuple[Thing, Document]]
 ) -> None:
     """Tell pods that take others' places as moves, and the rest as made and removed."""
     places: dict[tuple[str, str], list[Thing]] = {}
@@ -161,7 +163,7 @@ def _match(
         if old.workload:
             places.setdefault((old.namespace, old.workload), []).append(old)
         else:
-            told.removed.append(old)
+            result.removed.append(old)
     for new, document in made:
         if new.kind == "ReplicaSet" and _controller(document) is not None:
             continue
@@ -170,20 +172,20 @@ def _match(
             # One that stays on its node first: it only begins anew.
             old = next((one for one in left if one.node == new.node), left[0])
             left.remove(old)
-            told.moved.add(old=old, new=new)
+            result.moved.add(old=old, new=new)
         elif new.kind == "Pod" and _unscheduled(document):
-            _pending(told, new, document)
+            _pending(result, new, document)
         else:
-            told.made.append(new)
-    told.removed.extend(one for left in places.values() for one in left)
+            result.made.append(new)
+    result.removed.extend(one for left in places.values() for one in left)
 
 
-def _pending(told: simulation_pb2.Forecast, pod: Thing, document: Document) -> None:
+def _pending(result: simulation_pb2.Forecast, pod: Thing, document: Document) -> None:
     pod.reason = _condition(document, "PodScheduled").get("message") or "no scheduler has looked at it"
     scheduler = document["spec"].get("schedulerName", "")
     if not _condition(document, "PodScheduled") and scheduler != "default-scheduler":
         pod.reason = f"it waits for the scheduler {scheduler}, which is none of the simulation's"
-    told.pending.append(pod)
+    result.pending.append(pod)
 
 
 def _unscheduled(pod: Document) -> bool:

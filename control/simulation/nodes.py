@@ -84,10 +84,10 @@ class SimulatedNodes:
         samples = {name: node_pb2.ResourceSamples(interval_ms=SAMPLES_S * 1000) for name in self.alive}
         for pod in self._pods.list():
             if pod.spec.node_name in samples and pod.status.phase == "Running":
-                told = samples[pod.spec.node_name].pods.add(namespace=pod.namespace, name=pod.name, uid=pod.uid)
+                entry = samples[pod.spec.node_name].pods.add(namespace=pod.namespace, name=pod.name, uid=pod.uid)
                 cpu_ns = self.load(pod) * 10**6 * SAMPLES_S
                 use = node_pb2.UsageSample(window_ms=SAMPLES_S * 1000, window_cpu_ns=cpu_ns, memory_bytes=1 << 20)
-                told.containers.add(name=pod.spec.containers[0].name, usage=use)
+                entry.containers.add(name=pod.spec.containers[0].name, usage=use)
         for name, sample in samples.items():
             self._metrics_cache.update(name, sample)
 

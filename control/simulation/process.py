@@ -41,7 +41,7 @@ from steersman.v1 import simulation_pb2 as pb
 
 WRITES: Final = ("Create", "Update", "Apply", "Patch", "Delete", "DeleteCollection", "Batch")
 METHODS: Final = objects_pb2.DESCRIPTOR.services_by_name["Objects"].methods_by_name
-TOLD_S: Final = 0.01  # in which a watch has told all that there is
+DRAIN_S: Final = 0.01  # in which a watch has told all that there is
 NICENESS: Final = 10  # the member beside it goes first
 CANNOT_START: Final = (
     "ErrImagePull",
@@ -71,7 +71,7 @@ class Simulation:
             return
         cluster.store.restore(itertools.chain((first,), chunks))
         nodes = [registry.decode_stored(kv.value) for kv in cluster.store.present("/core/nodes/").kvs]
-        cluster.nodes.alive |= {node["metadata"]["name"] for node in nodes if _is_heard(node)}
+        cluster.nodes.alive |= {node["metadata"]["name"] for node in nodes if _is_alive(node)}
         cluster.nodes.starts = _startable([kv.value for kv in cluster.store.present("/core/pods/").kvs])
         await cluster.start()
         await cluster.settle()
@@ -104,7 +104,7 @@ class Simulation:
                     self._kill(request.kill_nodes.names)
                     return pb.SimulationResponse(changed=True)
                 case "foretell":
-                    return pb.SimulationResponse(forecast=await self._foretell())
+                    return pb.SimulationResponse(forecast=await self._forecast())
             raise bad_request("an empty request to a simulation")
         except ApiError as error:
             return pb.SimulationResponse(error=error.to_proto())
@@ -135,17 +135,17 @@ class Simulation:
     def _note(self, method: str, request: Any, errors: list[ApiError | None]) -> None:
         """Remember what was refused, until it is not any more."""
         kinds = self._cluster.context.registry
-        for (asked, _), error in zip(asked_by(method, request, self._start.caller, kinds), errors, strict=False):
-            key = asked.group, asked.resource, asked.namespace, asked.name
+        for (attributes, _), error in zip(asked_by(method, request, self._start.caller, kinds), errors, strict=False):
+            key = attributes.group, attributes.resource, attributes.namespace, attributes.name
             self._refused.pop(key, None)
             if error is not None:
-                api_version = f"{asked.group}/{asked.version}" if asked.group else asked.version
-                kind = kinds.find(api_version=api_version, name=asked.resource).kind if asked.resource else ""
+                api_version = f"{attributes.group}/{attributes.version}" if attributes.group else attributes.version
+                kind = kinds.find(api_version=api_version, name=attributes.resource).kind if attributes.resource else ""
                 self._refused[key] = forecast.Thing(
                     api_version=api_version,
                     kind=kind,
-                    namespace=asked.namespace,
-                    name=asked.name,
+                    namespace=attributes.namespace,
+                    name=attributes.name,
                     reason=error.message,
                 )
 
@@ -153,15 +153,15 @@ class Simulation:
         """What a watch tells next; whoever watches lets time pass. Raises ApiError Expired when nothing changes any more."""
         request.bookmarks = False
         while True:
-            told = objects_pb2.WatchResponse(revision=self._cluster.store.revision, synced=True)
+            synced = objects_pb2.WatchResponse(revision=self._cluster.store.revision, synced=True)
             news: Any = self._transport.stream("Objects", "Watch", request)
             with suppress(TimeoutError):
-                async with asyncio.timeout(TOLD_S), aclosing(news):
+                async with asyncio.timeout(DRAIN_S), aclosing(news):
                     async for response in news:
-                        told.events.extend(response.events)
-                        told.revision = max(told.revision, response.revision)
-            if told.events or not request.revision:
-                return told
+                        synced.events.extend(response.events)
+                        synced.revision = max(synced.revision, response.revision)
+            if synced.events or not request.revision:
+                return synced
             if not await self._cluster.wait(0.0):
                 raise ApiError("Expired", "nothing changes any more in this simulation")
 
@@ -175,7 +175,7 @@ class Simulation:
                 raise ApiError("NotFound", f'nodes "{name}" not found', kind="nodes", name=name)
         self._cluster.nodes.alive -= set(names)
 
-    async def _foretell(self) -> pb.Forecast:
+    async def _forecast(self) -> pb.Forecast:
         seconds = await self._cluster.settle()
         context = self._cluster.context
 
@@ -185,15 +185,15 @@ class Simulation:
                 return True
             return False
 
-        told = forecast.forecast(self._before, self._state(), context.registry, may)
-        told.revision, told.seconds = self._start.revision, seconds
-        told.assumptions.extend(self._cluster.assumptions)
+        result = forecast.forecast(self._before, self._state(), context.registry, may)
+        result.revision, result.seconds = self._start.revision, seconds
+        result.assumptions.extend(self._cluster.assumptions)
         for number, refused in enumerate(self._refused.values()):
-            told.refused.insert(number, refused)
-        return told
+            result.refused.insert(number, refused)
+        return result
 
 
-def _is_heard(node: dict[str, Any]) -> bool:
+def _is_alive(node: dict[str, Any]) -> bool:
     """Whether a node's agent was heard from lately."""
     conditions = node.get("status", {}).get("conditions", ())
     return any(one["type"] == "Ready" and one["status"] != "Unknown" for one in conditions)

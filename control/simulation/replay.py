@@ -35,17 +35,17 @@ from control.simulation.loop import SimulatedLoop
 from control.store import snapshot
 from control.store.interface import Cause, Delete, Put, StoreError, Txn
 from control.store.mvcc import moment
-from steersman.cli.output import said, shown
+from steersman.cli.output import print_json, print_line
 from steersman.clock import ManualClock
 from steersman.frames import read_frame
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
 WRITES: Final = {"create": "Create", "update": "Update", "patch": "Patch", "delete": "Delete", "apply": "Apply"}
-MOMENT_S: Final = 1e-5  # on the replay's clock, in which everybody decides who has to
+STEP_S: Final = 1e-5  # on the replay's clock, in which everybody decides who has to
 AFTER_S: Final = 1.0  # behind the last write
 EVENTS: Final = "/core/events/"
-TOLD: Final = 20  # writes that are not decided again
+WRITES_SHOWN: Final = 20  # writes that are not decided again
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +128,7 @@ class Replay:
         for revision, group in groupby(self._history, key=lambda record: record[3]):
             records = list(group)
             wait = moment(records[0][7]) - clock.now()
-            await cluster.pause(max(wait.total_seconds(), MOMENT_S))
+            await cluster.pause(max(wait.total_seconds(), STEP_S))
             if revision == stop_at:
                 breakpoint()  # noqa: T100 - what the user asked for: set breakpoints in control/controllers, then continue
             self._remember(records)
@@ -173,18 +173,18 @@ class Replay:
     def _note(self, method: str, request: Any) -> None:
         """Note a decision."""
         kinds = self._cluster.context.registry
-        for asked, body in asked_by(method, request, self._cluster.caller, kinds):
-            if asked.resource == "events":
+        for attributes, body in asked_by(method, request, self._cluster.caller, kinds):
+            if attributes.resource == "events":
                 continue
-            name, document, verb = asked.name, body.decode(), asked.verb
-            if asked.subresource == "binding":
+            name, document, verb = attributes.name, body.decode(), attributes.verb
+            if attributes.subresource == "binding":
                 verb, document = "bind", msgspec.json.decode(body)["target"]["name"]
             elif verb == "create" and not name:
                 name = msgspec.json.decode(body)["metadata"].get("generateName", "")
-            qualified = f"{asked.resource}.{asked.group}" if asked.group else asked.resource
+            qualified = f"{attributes.resource}.{attributes.group}" if attributes.group else attributes.resource
             actor = request.options.cause.actor
             revision = self._cluster.store.revision
-            self.decisions.append(Decision(revision, actor, verb, qualified, asked.namespace, name, document))
+            self.decisions.append(Decision(revision, actor, verb, qualified, attributes.namespace, name, document))
 
     def transcript(self) -> str:
         """All decisions, a line each. Those at one revision depend on none of each other, and stand in alphabetical order."""
@@ -246,7 +246,7 @@ _DONE: Final = pb.WriteResponse(outcome=pb.WriteResponse.CHANGED, object=pb.Obje
 
 def main() -> None:
     """`steer replay` starts it with the file, what is to be printed (text, json or decisions) and the revision to stop at."""
-    name, form, stop_at = sys.argv[1:]
+    name, output, stop_at = sys.argv[1:]
     file = Path(name)
     try:
         report = Replay(file)
@@ -255,10 +255,10 @@ def main() -> None:
     report.run(int(stop_at))
     transcript, others = report.transcript(), report.others()
     digest = hashlib.sha256(transcript.encode()).hexdigest()
-    if form == "decisions":
+    if output == "decisions":
         sys.stdout.write(transcript)
-    elif form == "json":
-        shown(
+    elif output == "json":
+        print_json(
             {
                 "version": report.header.version,
                 "since": report.header.since,
@@ -270,18 +270,20 @@ def main() -> None:
             }
         )
     else:
-        _tell(report, digest, others)
+        _print_report(report, digest, others)
 
 
-def _tell(report: Replay, digest: str, others: Sequence[Written]) -> None:
-    said(f"revisions {report.header.since + 1} to {report.revision} of version {report.header.version}")
+def _print_report(report: Replay, digest: str, others: Sequence[Written]) -> None:
+    print_line(f"revisions {report.header.since + 1} to {report.revision} of version {report.header.version}")
     for actor, count in sorted(Counter(one.actor for one in report.decisions).items()):
-        said(f"  {actor}: {count} decisions")
-    said(f"digest of all decisions, the same on every machine: sha256:{digest}")
+        print_line(f"  {actor}: {count} decisions")
+    print_line(f"digest of all decisions, the same on every machine: sha256:{digest}")
     same = len(report.written) - len(others)
-    said(f"{same} of the {len(report.written)} writes that they made in the cluster are decided again")
-    for one in others[:TOLD]:
+    print_line(f"{same} of the {len(report.written)} writes that they made in the cluster are decided again")
+    for one in others[:WRITES_SHOWN]:
         place = f" on {one.node}" if one.node else ""
-        said(f"  not so: {one.actor} wrote {one.resource} {one.namespace}/{one.name}{place} at revision {one.revision}")
-    if len(others) > TOLD:
-        said(f"  and {len(others) - TOLD} more: -o json lists them")
+        print_line(
+            f"  not so: {one.actor} wrote {one.resource} {one.namespace}/{one.name}{place} at revision {one.revision}"
+        )
+    if len(others) > WRITES_SHOWN:
+        print_line(f"  and {len(others) - WRITES_SHOWN} more: -o json lists them")

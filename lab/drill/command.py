@@ -15,7 +15,7 @@ from lab.cli import which_lab
 from lab.output import Command, timed
 from lab.topology import LabError
 from steersman.cli.durations import DURATION
-from steersman.cli.output import form_option, print_rows, shown
+from steersman.cli.output import format_option, print_json, print_rows
 from steersman.cli.session import Session
 
 SHORTEST_S, LONGEST_S = 1, 3600
@@ -67,7 +67,7 @@ def _words(_context: click.Context, _parameter: click.Parameter, command: str | 
 )
 @click.option("--yes", is_flag=True, help="Do not ask before machines are drilled.")
 @click.option("--image", default="busybox:1.36", show_default=True, help="The busybox of the drill's applications.")
-@form_option
+@format_option
 @click.pass_obj
 def drill(
     session: Session, name: str, fault: str, seconds: float, ssh: list[str], yes: bool, image: str, output: str
@@ -105,7 +105,7 @@ def drill(
         signal.signal(number, _interrupt_once)
     found = run(fault, hosts, connect, seconds, image, timed())
     if output == "json":
-        shown(found.to_dict())
+        print_json(found.to_dict())
     else:
         rows = [(one.promise, "yes" if one.kept else "NO", one.words) for one in found.promises]
         print_rows([("PROMISE", "KEPT", "FIGURES"), *rows])

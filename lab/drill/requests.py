@@ -34,7 +34,7 @@ class Answer(NamedTuple):
     good: bool
     ended: float
     began: float
-    asked: int
+    sent: int
     failed: int
     words: str
 
@@ -44,8 +44,8 @@ class Answer(NamedTuple):
         match = LINE.fullmatch(line)
         if match is None:
             return None
-        how, ended, began, asked, failed, words = match.groups()
-        return cls(how == "ok", float(ended), float(began), int(asked), int(failed), words)
+        how, ended, began, sent, failed, words = match.groups()
+        return cls(how == "ok", float(ended), float(began), int(sent), int(failed), words)
 
 
 LINE = re.compile(r"(ok|FAILED) (\d+\.\d+) (\d+\.\d+) (\d+) (\d+) ?(.*)")
@@ -56,21 +56,21 @@ NO_ANSWER = Answer(True, 0.0, 0.0, 0, 0, "")
 class Requests:
     """What became of a visitor's requests. `failures` are those that it could tell of: a full disk takes no lines."""
 
-    asked: int
+    sent: int
     failed: int
     longest_s: float
     failures: tuple[Answer, ...]
 
 
-def since(lines: Iterable[str], moment: float) -> Requests | None:
+def since(lines: Iterable[str], start: float) -> Requests | None:
     """Of the requests that ended after a moment; None when the visitor tells nothing of them."""
     answers = [answer for line in lines if (answer := Answer.read(line)) is not None]
-    before = [NO_ANSWER, *(answer for answer in answers if answer.ended <= moment)][-1]
-    after = [answer for answer in answers if answer.ended > moment]
+    before = [NO_ANSWER, *(answer for answer in answers if answer.ended <= start)][-1]
+    after = [answer for answer in answers if answer.ended > start]
     if not after:
         return None
     return Requests(
-        after[-1].asked - before.asked,
+        after[-1].sent - before.sent,
         after[-1].failed - before.failed,
         max(answer.ended - answer.began for answer in after),
         tuple(answer for answer in after if not answer.good),

@@ -67,9 +67,9 @@ class _Applications:
     def node_of_one(self) -> str:
         return self._client.get(Pod, "one-0", self.namespace).spec.node_name
 
-    def requests(self, node: str, moment: float) -> requests.Requests | None:
+    def requests(self, node: str, start: float) -> requests.Requests | None:
         """What the client on a node says of its requests since a moment. Raises ApiError."""
-        return requests.since(self._log(node).splitlines(), moment)
+        return requests.since(self._log(node).splitlines(), start)
 
     def _log(self, node: str, tail_lines: int | None = None) -> str:
         request = pb.LogsRequest(namespace=self.namespace, pod=f"client-{node}", tail_lines=tail_lines)
@@ -204,16 +204,16 @@ class _Run:
     def _service(self, applications: _Applications, began: float, gone: str) -> verdict.Promise:
         """What became of the requests from all nodes but the one that was gone."""
         noticed = self._noticed or (CLOCK.monotonic() if gone else began)
-        asked, failed, explained, longest = 0, 0, 0, 0.0
+        sent, failed, explained, longest = 0, 0, 0, 0.0
         for node in applications.nodes:
             ahead = self._hosts.uptime(node) - CLOCK.monotonic()  # of the clock by which its client tells times
             found = None if node == gone else applications.requests(node, began + ahead)
             if found is None:
                 continue
             early = sum(answer.began < noticed + ahead for answer in found.failures) if gone else 0
-            asked, failed, explained = asked + found.asked, failed + found.failed - early, explained + early
+            sent, failed, explained = sent + found.sent, failed + found.failed - early, explained + early
             longest = max(longest, found.longest_s)
-        return verdict.service(asked, explained, failed, longest)
+        return verdict.service(sent, explained, failed, longest)
 
 
 def run(

@@ -47,18 +47,18 @@ def places(most: int) -> Promise:
     return Promise("no pod of a StatefulSet runs twice", most <= 1, words, {"places": most})
 
 
-def service(asked: int, explained: int, failed: int, longest_s: float) -> Promise:
+def service(sent: int, explained: int, failed: int, longest_s: float) -> Promise:
     """`explained`: failures before the cluster could notice what is wrong; `failed`: all others."""
-    words = f"{asked} requests, {failed} failed; the longest took {longest_s:.1f} s"
+    words = f"{sent} requests, {failed} failed; the longest took {longest_s:.1f} s"
     if explained:
         words += f"; {explained} more failed before the cluster had noticed that a node is silent"
     figures = {
-        "requests": asked,
+        "requests": sent,
         "failed": failed,
         "failedBeforeNoticed": explained,
         "longestSeconds": round(longest_s, 1),
     }
-    return Promise("a Service answers", not failed and asked > 0, words, figures)
+    return Promise("a Service answers", not failed and sent > 0, words, figures)
 
 
 def containers(watched: int, restarted: list[str]) -> Promise:

@@ -12,7 +12,7 @@ import click
 from lab.lifecycle.provider import run
 from lab.output import Command, timed
 from lab.topology import LabError
-from steersman.cli.output import form_option, print_rows, said, shown
+from steersman.cli.output import format_option, print_json, print_line, print_rows
 from steersman.cli.session import Session
 
 Document = dict[str, Any]
@@ -73,7 +73,7 @@ def create(name: str, num_nodes: int, control: str, provider: str) -> None:
 
 
 @click.command("list", cls=_Cluster)
-@form_option
+@format_option
 def list_clusters(output: str) -> None:
     """List the clusters that are known here, and how they are."""
     from lab.lifecycle import clusters  # noqa: PLC0415
@@ -84,7 +84,7 @@ def list_clusters(output: str) -> None:
 
     found = run(look())
     if output == "json":
-        shown(found)
+        print_json(found)
     elif found:
         _print_table(found)
     else:
@@ -112,7 +112,7 @@ def _row(document: Document) -> list[str]:
 
 @click.command(cls=_Cluster)
 @click.argument("name")
-@form_option
+@format_option
 def describe(name: str, output: str) -> None:
     """Show a cluster and its hosts."""
     from lab.lifecycle import clusters  # noqa: PLC0415
@@ -122,7 +122,7 @@ def describe(name: str, output: str) -> None:
         clusters.provider_of(name)  # says which there are
     document = run(clusters.described(name, known[name], hosts=True))
     if output == "json":
-        shown(document)
+        print_json(document)
         return
     hosts = document.pop("hosts")
     for key, value in document.items():
@@ -145,7 +145,7 @@ def resize(name: str, num_nodes: int, quiet: bool) -> None:
     if not quiet:
         _ask(f"[{name}] will be resized to {num_nodes} node{'s' * (num_nodes != 1)}.")
     clusters.resize(name, num_nodes, timed())
-    said(f"Resized [{name}].")
+    print_line(f"Resized [{name}].")
 
 
 @click.command(cls=_Cluster)
@@ -162,7 +162,7 @@ def delete(names: tuple[str, ...], quiet: bool) -> None:
     for name in makers:
         click.echo(f"Deleting cluster {name}...", err=True)
         clusters.delete(name, timed())
-        said(f"Deleted [{name}].")
+        print_line(f"Deleted [{name}].")
 
 
 def _ask(what: str) -> None:

@@ -199,8 +199,8 @@ class VagrantProvider:
 
     def _failure(self, name: str, verb: str, code: int) -> LabError:
         log = self._log(name)
-        said = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
-        words = "\n  ".join(said[-LAST_WORDS:])
+        lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
+        words = "\n  ".join(lines[-LAST_WORDS:])
         return LabError(f"`vagrant {verb}` ended with code {code} ({log}):\n  {words}")
 
 

@@ -170,8 +170,8 @@ def _name_of(backend: Backend) -> str:
 
 def authorities_name(tls: BackendTLS) -> str:
     """The name of the secret that says whom a backend's certificate must be from."""
-    told = BackendTLS(hostname=tls.hostname, authorities=tls.authorities, names=tls.names)
-    return f"authorities/{hashlib.blake2b(told.encode(), digest_size=8).hexdigest()}"
+    backend_tls = BackendTLS(hostname=tls.hostname, authorities=tls.authorities, names=tls.names)
+    return f"authorities/{hashlib.blake2b(backend_tls.encode(), digest_size=8).hexdigest()}"
 
 
 def expected_names(tls: BackendTLS) -> list[tls_pb2.SubjectAltNameMatcher]:

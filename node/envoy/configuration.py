@@ -18,7 +18,7 @@ from node.envoy.api import core_pb2, route_pb2
 from node.envoy.mesh import Member, MeshPort, Ranges
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS, Resource, Snapshot, resource
 from node.envoy.tracing import Tracing
-from node.envoy.trials import Tell, Trials
+from node.envoy.trials import OnRefusal, Trials
 from steersman.types import ConfigMap, EndpointSlice, Secret, Service
 from steersman.types.proxy import Backend, BackendTLS, Port, ProxyHost, ProxyPorts
 
@@ -104,44 +104,44 @@ class Configuration:
         listen: the address of the listeners.
     """
 
-    def __init__(self, own: secrets.Pair, folder: Path, refused: Tell, listen: str = "0.0.0.0") -> None:
+    def __init__(self, own: secrets.Pair, folder: Path, refused: OnRefusal, listen: str = "0.0.0.0") -> None:
         self.trials: Trials[_Host] = Trials(refused)
         self._own = own
         self._folder = folder
         self._listen = listen
         self._memo = Memo()
 
-    def snapshot(self, told: Inputs) -> Snapshot:
+    def snapshot(self, inputs: Inputs) -> Snapshot:
         """Everything as it should be now."""
-        ports, tables = told.ports.ports, self._hosts(told)
-        meshed = mesh.ports(told.member, told.services, tables) if told.member is not None else ()
-        tables |= self._usual_tables(meshed, tables, told)
+        ports, tables = inputs.ports.ports, self._hosts(inputs)
+        meshed = mesh.ports(inputs.member, inputs.services, tables) if inputs.member is not None else ()
+        tables |= self._usual_tables(meshed, tables, inputs)
         names = dict.fromkeys((*_tables(ports), *(port.table for port in meshed if port.table)))
         hosts = {table: self.trials.choose(table, tables.get(table, {})) for table in names}
         backends = dict.fromkeys(one for table in hosts.values() for host in table.values() for one in host.backends)
         backends |= dict.fromkeys(backend for port in ports for chain in port.chains for backend in chain.backends)
         backends |= dict.fromkeys(port.backend for port in meshed if not port.table)
-        backends |= {told.traces.collector: None} if told.traces is not None else {}
+        backends |= {inputs.traces.collector: None} if inputs.traces is not None else {}
         named = {clusters.cluster_name(one): one for one in backends if one.service or one.address}
         found: dict[str, dict[str, Resource]] = {
-            CLUSTERS: _made([(clusters.PASSWORDS, self._passwords()), *self._clusters(named, told)]),
-            ENDPOINTS: _made(self._endpoints(named.values(), told)),
-            SECRETS: _made(self._secrets(ports, named.values(), told)),
+            CLUSTERS: _made([(clusters.PASSWORDS, self._passwords()), *self._clusters(named, inputs)]),
+            ENDPOINTS: _made(self._endpoints(named.values(), inputs)),
+            SECRETS: _made(self._secrets(ports, named.values(), inputs)),
             LISTENERS: _made(
-                (f"{port.protocol.lower()}-{port.number}", self._listener(port, told.traces)) for port in ports
+                (f"{port.protocol.lower()}-{port.number}", self._listener(port, inputs.traces)) for port in ports
             ),
             ROUTES: _made((table, self._table(table, hosts[table])) for table in names),
         }
-        if told.member is not None:
-            self._join(told.member, meshed, told.traces, found)
+        if inputs.member is not None:
+            self._join(inputs.member, meshed, inputs.traces, found)
         self._memo.forget()
         return found
 
-    def _hosts(self, told: Inputs) -> dict[str, dict[str, _Host]]:
+    def _hosts(self, inputs: Inputs) -> dict[str, dict[str, _Host]]:
         """By table and key."""
         tables: dict[str, dict[str, _Host]] = {}
-        for key in told.ports.hosts:
-            host = told.hosts.get(key)
+        for key in inputs.ports.hosts:
+            host = inputs.hosts.get(key)
             if host is not None:  # else it is on its way
                 made = self._memo.get(("host", key), (host,), lambda host=host: _host(host))  # type: ignore[misc]
                 if made is not None:
@@ -149,13 +149,13 @@ class Configuration:
         return tables
 
     def _usual_tables(
-        self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], told: Inputs
+        self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], inputs: Inputs
     ) -> dict[str, dict[str, _Host]]:
         """The routes of the mesh's ports that nobody attached any to."""
         found = {}
         for port in meshed:
             if port.table and port.table not in tables:
-                service = told.services[port.service]
+                service = inputs.services[port.service]
                 made = self._memo.get(
                     ("usual", port.table),
                     (service,),
@@ -190,9 +190,9 @@ class Configuration:
     def _passwords(self) -> Resource | None:
         return self._memo.get("passwords", (), lambda: resource(clusters.passwords(self._folder / basicauth.SOCKET)))
 
-    def _clusters(self, named: Mapping[str, Backend], told: Inputs) -> Iterator[tuple[str, Resource | None]]:
+    def _clusters(self, named: Mapping[str, Backend], inputs: Inputs) -> Iterator[tuple[str, Resource | None]]:
         for name, backend in named.items():
-            service, member = told.services.get(backend.service), told.member
+            service, member = inputs.services.get(backend.service), inputs.member
             if member is not None and (backend.tls is not None or backend.service not in member.modes):
                 member = None
             authority = member.authority if member is not None else b""
@@ -207,10 +207,10 @@ class Configuration:
 
             yield name, self._memo.get(("cluster", name), (service, authority), make)
 
-    def _endpoints(self, backends: Iterable[Backend], told: Inputs) -> Iterator[tuple[str, Resource | None]]:
-        member = told.member
+    def _endpoints(self, backends: Iterable[Backend], inputs: Inputs) -> Iterator[tuple[str, Resource | None]]:
+        member = inputs.member
         for name, one in {clusters.endpoints_name(one): one for one in backends if one.service}.items():
-            service, pieces = told.services.get(one.service), tuple(told.slices(one.service))
+            service, pieces = inputs.services.get(one.service), tuple(inputs.slices(one.service))
             if service is not None and service.spec.type == "ExternalName":
                 continue  # Envoy asks DNS
             secured = member.secured if member is not None and one.service in member.modes else NOBODY
@@ -248,7 +248,7 @@ class Configuration:
     # --- certificates ---
 
     def _secrets(
-        self, ports: Iterable[Port], backends: Iterable[Backend], told: Inputs
+        self, ports: Iterable[Port], backends: Iterable[Backend], inputs: Inputs
     ) -> Iterator[tuple[str, Resource | None]]:
         yield (
             listeners.OWN_CERTIFICATE,
@@ -257,10 +257,10 @@ class Configuration:
         contexts = {one.tls for one in backends if one.tls is not None}
         names = {name for port in ports for chain in port.chains for name in chain.certificates}
         for key in names | {tls.certificate for tls in contexts if tls.certificate}:
-            yield f"certificate/{key}", self._certificate(key, told.secrets.get(key))
+            yield f"certificate/{key}", self._certificate(key, inputs.secrets.get(key))
         for tls in contexts:
             if tls.verified:
-                yield clusters.authorities_name(tls), self._authorities(tls, told)
+                yield clusters.authorities_name(tls), self._authorities(tls, inputs)
 
     def _certificate(self, key: str, secret: Secret | None) -> Resource | None:
         def make() -> Resource:
@@ -268,9 +268,9 @@ class Configuration:
 
         return self._memo.get(("certificate", key), (secret,), make)
 
-    def _authorities(self, tls: BackendTLS, told: Inputs) -> Resource | None:
+    def _authorities(self, tls: BackendTLS, inputs: Inputs) -> Resource | None:
         name = clusters.authorities_name(tls)
-        kinds: Mapping[str, Mapping[str, Any]] = {"Secret": told.secrets, "ConfigMap": told.config_maps}
+        kinds: Mapping[str, Mapping[str, Any]] = {"Secret": inputs.secrets, "ConfigMap": inputs.config_maps}
         holders: list[Secret | ConfigMap | None] = []
         for authority in tls.authorities:
             kind, _, key = authority.partition("/")

@@ -43,12 +43,12 @@ class ConnectionCounter(external_processor_pb2_grpc.ExternalProcessorServicer):
         self.open: Counter[tuple[str, str]] = Counter()
 
     async def Process(self, _requests: Any, context: Any) -> None:  # type: ignore[override] # noqa: N802 - gRPC's name
-        asked = dict(context.invocation_metadata())
+        metadata = dict(context.invocation_metadata())
         first = await context.read()
         if first is grpc.aio.EOF:
             return
-        place = asked[ROUTE], client_of(first)
-        if self.open[place] >= int(asked[LIMIT]):
+        place = metadata[ROUTE], client_of(first)
+        if self.open[place] >= int(metadata[LIMIT]):
             status = type_pb2.HttpStatus(code=type_pb2.ServiceUnavailable)
             await context.write(pb.ProcessingResponse(immediate_response=pb.ImmediateResponse(status=status)))
             return

@@ -58,13 +58,13 @@ class DeltaStream:
         """Take in what Envoy wants, holds and thinks of the last response."""
         known = self._subscriptions.get(request.type_url)
         one = known or self._subscriptions.setdefault(request.type_url, _Subscription())
-        asked = set(request.resource_names_subscribe)
+        subscribed = set(request.resource_names_subscribe)
         if known is None:
-            one.everything = not asked or ALL in asked
+            one.everything = not subscribed or ALL in subscribed
             one.held.update(request.initial_resource_versions)
             self._answered(request.type_url, dict(request.initial_resource_versions), "")
-        one.names |= asked - {ALL}
-        for name in asked - set(request.initial_resource_versions):
+        one.names |= subscribed - {ALL}
+        for name in subscribed - set(request.initial_resource_versions):
             one.held.pop(name, None)  # who asks again has forgotten
         for name in request.resource_names_unsubscribe:
             one.names.discard(name)

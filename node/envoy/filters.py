@@ -65,15 +65,15 @@ def mesh_filters() -> Iterator[http_connection_manager_pb2.HttpFilter]:
     yield from (one for one in all_filters() if one.name in (CORS, ROUTER))
 
 
-def cors(asked: CrossOrigin) -> Packed:
+def cors(policy: CrossOrigin) -> Packed:
     return packed(
         cors_pb2.CorsPolicy(
-            allow_origin_string_match=[_origin(origin) for origin in asked.origins],
-            allow_methods=",".join(asked.methods),
-            allow_headers=",".join(asked.headers),
-            expose_headers=",".join(asked.exposed),
-            max_age=str(asked.max_age) if asked.max_age else "",
-            allow_credentials=BoolValue(value=asked.credentials),
+            allow_origin_string_match=[_origin(origin) for origin in policy.origins],
+            allow_methods=",".join(policy.methods),
+            allow_headers=",".join(policy.headers),
+            expose_headers=",".join(policy.exposed),
+            max_age=str(policy.max_age) if policy.max_age else "",
+            allow_credentials=BoolValue(value=policy.credentials),
         )
     )
 
@@ -107,7 +107,7 @@ def _blocks(texts: Iterable[str]) -> Iterator[rbac_pb2.Principal]:
         )
 
 
-def limits(asked: Sequence[RateLimit]) -> Packed:
+def limits(rate_limits: Sequence[RateLimit]) -> Packed:
     """A bucket for each client's address and each limit."""
     action = route_pb2.RateLimit.Action
     entry = ratelimit_pb2.RateLimitDescriptor.Entry
@@ -123,7 +123,7 @@ def limits(asked: Sequence[RateLimit]) -> Packed:
         ),  # there must be one for those whom no descriptor is about
         always_consume_default_token_bucket=BoolValue(value=False),
     )
-    for number, limit in enumerate(asked):
+    for number, limit in enumerate(rate_limits):
         key = f"limit{number}"
         made.rate_limits.add(
             actions=[
@@ -142,11 +142,11 @@ def limits(asked: Sequence[RateLimit]) -> Packed:
 
 def connection_limit(route: Route) -> Packed:
     """How many requests of one client's address may be under way: the agent counts."""
-    told = [
+    metadata = [
         {"key": key, "value": value} for key, value in connections.route_metadata(route.name, route.max_connections)
     ]
     return extension(
-        "envoy.extensions.filters.http.ext_proc.v3.ExtProcPerRoute", {"overrides": {"grpc_initial_metadata": told}}
+        "envoy.extensions.filters.http.ext_proc.v3.ExtProcPerRoute", {"overrides": {"grpc_initial_metadata": metadata}}
     )
 
 
@@ -156,17 +156,17 @@ def authentication(route: Route) -> Packed | None:
     if route.basic_auth is not None:
         path = basicauth.question(route.basic_auth)
         questions.append({**QUESTION, "cluster": PASSWORDS, "host": "agent", "path": path, "passwords": True})
-    if (asked := route.external_auth) is not None:
+    if (auth := route.external_auth) is not None:
         questions.append(
             {
                 **QUESTION,
-                "cluster": cluster_name(asked.backend),
-                "host": asked.host,
-                "path": asked.path,
-                "method": asked.method,
-                "signin": asked.signin,
-                "parameter": asked.signin_parameter,
-                "forward": [name.lower() for name in asked.forward],
+                "cluster": cluster_name(auth.backend),
+                "host": auth.host,
+                "path": auth.path,
+                "method": auth.method,
+                "signin": auth.signin,
+                "parameter": auth.signin_parameter,
+                "forward": [name.lower() for name in auth.forward],
             }
         )
     if not questions:

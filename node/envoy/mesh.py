@@ -157,7 +157,7 @@ def _chain(port: MeshPort, member: Member, traces: Tracing | None) -> listener_p
 def _client(namespaces: Path) -> Any:
     """Tell connections to endpoints whose they are: the namespace that they are made in, and the identity that they show."""
     where = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
-    told = {
+    metadata = {
         "envoy.network.upstream_bind_override.network_namespace": f"{namespaces}/{where}",
         "envoy.tls.certificate_mappers.on_demand_secret": where,
     }
@@ -168,7 +168,7 @@ def _client(namespaces: Path) -> Any:
             "format_string": {"text_format_source": {"inline_string": text}},
             "shared_with_upstream": "ONCE",
         }
-        for key, text in told.items()
+        for key, text in metadata.items()
     ]
     return extension("envoy.extensions.filters.network.set_filter_state.v3.Config", {"on_new_connection": values})
 

@@ -45,7 +45,7 @@ def find() -> Path:
 
 def bootstrap(folder: Path, node: str) -> dict[str, Any]:
     """What Envoy starts with: all else it is told."""
-    told = {"ads": {}, "resource_api_version": "V3"}
+    source = {"ads": {}, "resource_api_version": "V3"}
     http2 = {
         "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",
         "explicit_http_config": {"http2_protocol_options": {}},
@@ -68,8 +68,8 @@ def bootstrap(folder: Path, node: str) -> dict[str, Any]:
                 "transport_api_version": "V3",
                 "grpc_services": [{"envoy_grpc": {"cluster_name": "agent", "retry_policy": retries}}],
             },
-            "cds_config": told,
-            "lds_config": told,
+            "cds_config": source,
+            "lds_config": source,
         },
         "static_resources": {"clusters": [agent]},
     }

@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 GATHER_S: Final = 0.005  # changes that come together are one
 LOOK_S: Final = 5.0  # how often Envoy is looked after
 
-Tell = Callable[[str, str], None]  # reason and message of an event about the node
+RecordEvent = Callable[[str, str], None]  # reason and message of an event about the node
 
 
 def nobody() -> None:
@@ -45,14 +45,20 @@ class Proxy:
     """
 
     def __init__(
-        self, folder: Path, node: str, assignments: Assignments, clock: Clock, tell: Tell, sleep: Sleep = asyncio.sleep
+        self,
+        folder: Path,
+        node: str,
+        assignments: Assignments,
+        clock: Clock,
+        record_event: RecordEvent,
+        sleep: Sleep = asyncio.sleep,
     ) -> None:
         self.process = EnvoyProcess(folder, node)
         self._folder = folder
         self._node = node
         self._assignments = assignments
         self._clock = clock
-        self._tell = tell
+        self._record_event = record_event
         self._sleep = sleep
         self._outdated = asyncio.Event()
         self._problem = ""
@@ -79,10 +85,10 @@ class Proxy:
     async def run(self) -> None:
         """Serve while there is something to serve."""
         while True:
-            told = self._ports()
-            if told is not None and (told.ports or self.member() is not None):
+            proxy_ports = self._ports()
+            if proxy_ports is not None and (proxy_ports.ports or self.member() is not None):
                 await self._serve()
-            elif told is not None:
+            elif proxy_ports is not None:
                 await self.process.stop()
             await self._outdated.wait()
             self._outdated.clear()
@@ -104,7 +110,7 @@ class Proxy:
         await serving.start()
         look = asyncio.create_task(self._look_after(), name="envoy")
         try:
-            while (told := self._ports()) is None or told.ports or self.member() is not None:
+            while (proxy_ports := self._ports()) is None or proxy_ports.ports or self.member() is not None:
                 self._outdated.clear()
                 serving.publish()
                 await self._outdated.wait()
@@ -142,4 +148,4 @@ class Proxy:
         if message != self._problem:
             self._problem = message
             log.warning("%s", message)
-            self._tell(reason, message)
+            self._record_event(reason, message)

@@ -226,23 +226,23 @@ def _weighted(backends: Iterable[Backend]) -> Iterator[route_pb2.WeightedCluster
 
 
 def _retries(route: Route) -> route_pb2.RetryPolicy:
-    asked = route.retries
+    retries = route.retries
     elsewhere = route_pb2.RetryPolicy.RetryHostPredicate(
         name="envoy.retry_host_predicates.previous_hosts", typed_config=packed_previous_hosts()
     )
     policy = route_pb2.RetryPolicy(
         retry_on=UNSEEN,
-        num_retries=UInt32Value(value=TRIES if asked is None else asked.attempts),
+        num_retries=UInt32Value(value=TRIES if retries is None else retries.attempts),
         retry_host_predicate=[elsewhere],
         host_selection_retry_max_attempts=TRIES,
     )
     if route.try_timeout:
         policy.per_try_timeout.CopyFrom(duration(route.try_timeout))
-    if asked is not None and asked.codes:
+    if retries is not None and retries.codes:
         policy.retry_on = f"{UNSEEN},retriable-status-codes"
-        policy.retriable_status_codes.extend(asked.codes)
-    if asked is not None and asked.backoff:
-        policy.retry_back_off.base_interval.CopyFrom(duration(asked.backoff))
+        policy.retriable_status_codes.extend(retries.codes)
+    if retries is not None and retries.backoff:
+        policy.retry_back_off.base_interval.CopyFrom(duration(retries.backoff))
     return policy
 
 

@@ -67,8 +67,8 @@ def pair_of(secret: Secret | None) -> Pair | None:
         private = serialization.load_pem_private_key(key, None)
     except (ValueError, TypeError, IndexError, binascii.Error):
         return None
-    form = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
-    fits = certificate.public_key().public_bytes(*form) == private.public_key().public_bytes(*form)
+    encoding = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
+    fits = certificate.public_key().public_bytes(*encoding) == private.public_key().public_bytes(*encoding)
     return Pair(chain, key) if fits else None
 
 

@@ -38,13 +38,13 @@ def collector(services: Iterable[Service]) -> Tracing | None:
     return None
 
 
-def of_requests(asked: Tracing | None) -> http_connection_manager_pb2.HttpConnectionManager.Tracing | None:
-    if asked is None:
+def of_requests(tracing: Tracing | None) -> http_connection_manager_pb2.HttpConnectionManager.Tracing | None:
+    if tracing is None:
         return None
-    told = {"grpc_service": {"envoy_grpc": {"cluster_name": cluster_name(asked.collector)}}, "service_name": NAME}
+    config = {"grpc_service": {"envoy_grpc": {"cluster_name": cluster_name(tracing.collector)}}, "service_name": NAME}
     provider = http_tracer_pb2.Tracing.Http(
-        name="envoy.tracers.opentelemetry", typed_config=extension("envoy.config.trace.v3.OpenTelemetryConfig", told)
+        name="envoy.tracers.opentelemetry", typed_config=extension("envoy.config.trace.v3.OpenTelemetryConfig", config)
     )
     return http_connection_manager_pb2.HttpConnectionManager.Tracing(
-        random_sampling=type_pb2.Percent(value=asked.share), provider=provider
+        random_sampling=type_pb2.Percent(value=tracing.share), provider=provider
     )

@@ -11,15 +11,15 @@ from collections.abc import Callable, Mapping
 from typing import Final, Generic, TypeVar
 
 H = TypeVar("H")
-Tell = Callable[[str, str], None]  # what is refused, and why
+OnRefusal = Callable[[str, str], None]  # what is refused, and why
 REMEMBERED: Final = 8  # offers of a table whose answer may still come
 
 
 class Trials(Generic[H]):
     """Hosts are compared by identity: a changed one is another."""
 
-    def __init__(self, tell: Tell) -> None:
-        self._tell = tell
+    def __init__(self, on_refusal: OnRefusal) -> None:
+        self._on_refusal = on_refusal
         self._offers: dict[str, dict[str, Mapping[str, H]]] = {}  # table -> version -> hosts
         self._taken: dict[str, Mapping[str, H]] = {}  # table -> the hosts that Envoy has
         self._waiting: dict[str, set[str]] = {}
@@ -54,11 +54,11 @@ class Trials(Generic[H]):
         taken = self._taken.get(table, {})
         changed = [key for key, host in offered.items() if taken.get(key) is not host]
         if not changed:
-            self._tell(table, reason)
+            self._on_refusal(table, reason)
             return False
         if len(changed) == 1:
             self._refused[changed[0]] = offered[changed[0]]
-            self._tell(changed[0], reason)
+            self._on_refusal(changed[0], reason)
         else:
             self._waiting.setdefault(table, set()).update(changed[len(changed) // 2 :])
         return True

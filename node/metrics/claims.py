@@ -32,8 +32,8 @@ PERIOD_S: Final = 15.0
 SHARE: Final = 100.0  # a volume is left alone for this many times what it took to measure it
 LONGEST_S: Final = 30.0
 FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
-    f"kubelet_volume_stats_{name}": ("gauge", told)
-    for name, told in (
+    f"kubelet_volume_stats_{name}": ("gauge", description)
+    for name, description in (
         ("capacity_bytes", "Capacity in bytes of the volume"),
         ("used_bytes", "Number of used bytes in the volume"),
         ("available_bytes", "Number of available bytes in the volume"),
@@ -89,7 +89,7 @@ class ClaimUsage:
                     measured = await self._measure(pod, volume, self._found.get(key))
                     if measured is not None:
                         found[key] = measured
-                        self._tell(pod, key, measured.fullness)
+                        self._record_events(pod, key, measured.fullness)
         self._found = found
 
     async def _measure(self, pod: Pod, volume: Volume, before: _Measured | None) -> _Measured | None:
@@ -107,7 +107,7 @@ class ClaimUsage:
         now = self._clock.monotonic()
         return _Measured(fullness, rfc3339(self._clock.now()), now + SHARE * (now - began))
 
-    def _tell(self, pod: Pod, key: str, found: VolumeUsage) -> None:
+    def _record_events(self, pod: Pod, key: str, found: VolumeUsage) -> None:
         """Events when a volume that is only watched holds too much, and when one can't grow in use."""
         claim = self._assignments.claims[key]
         volume = self._assignments.volumes.get(claim.spec.volume_name)
@@ -117,10 +117,10 @@ class ClaimUsage:
             size, used = (quantity.render("storage", amount) for amount in (found.capacity, found.used))
             text = f'The volume of claim "{claim.name}" holds {used}, more than the {size} that it was made for'
             self._events.pod(pod, "VolumeConditionAbnormal", text, warning=True)
-        asked = str(volume.spec.get("capacity", {}).get("storage", "0"))
-        if found.capacity < quantity.units(asked):
+        capacity = str(volume.spec.get("capacity", {}).get("storage", "0"))
+        if found.capacity < quantity.units(capacity):
             text = (
-                f'The volume of claim "{claim.name}" can\'t grow to {asked} while it is mounted: '
+                f'The volume of claim "{claim.name}" can\'t grow to {capacity} while it is mounted: '
                 "it does when its pods are started anew"
             )
             self._events.pod(pod, "FileSystemResizeRequired", text)

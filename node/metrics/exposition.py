@@ -38,7 +38,7 @@ class Page:
         """The page."""
         parts: list[str] = []
         for family, lines in self._lines.items():
-            kind, told = self._families[family]
-            parts.append(f"# HELP {family} {told}\n# TYPE {family} {kind}\n")
+            kind, description = self._families[family]
+            parts.append(f"# HELP {family} {description}\n# TYPE {family} {kind}\n")
             parts.extend(lines)
         return "".join(parts)

@@ -83,31 +83,31 @@ class PageSources:
 class Pages:
     """The pages of one agent. Rendering runs in a thread: it takes milliseconds that pods' life cycles should not wait for."""
 
-    def __init__(self, metrics: NodeMetrics, reader: Reader, told: PageSources) -> None:
+    def __init__(self, metrics: NodeMetrics, reader: Reader, sources: PageSources) -> None:
         self._metrics = metrics
         self._reader = reader
-        self._told = told
+        self._sources = sources
         self._rates = Rates()
 
     async def page(self, path: str, query: str = "") -> Page:
         """The page of a path, without slashes around it."""
-        told = self._told
+        sources = self._sources
         match path.strip("/"):
             case "metrics":
                 return Page(200, exposition.CONTENT_TYPE, await asyncio.to_thread(self._own))
             case "metrics/probes":
                 return Page(200, exposition.CONTENT_TYPE, generate_latest(self._metrics.of_containers.registry))
             case "healthz":
-                problem = told.problem()
+                problem = sources.problem()
                 return Page(503 if problem else 200, PLAIN, (problem or "ok").encode())
             case "pods":
-                items = b",".join(told.pods())
+                items = b",".join(sources.pods())
                 body = b'{"kind":"PodList","apiVersion":"v1","metadata":{},"items":[' + items + b"]}\n"
                 return Page(200, JSON, body)
             case "configz":
-                return Page(200, JSON, msgspec.json.encode({"kubeletconfig": dict(told.configuration())}))
+                return Page(200, JSON, msgspec.json.encode({"kubeletconfig": dict(sources.configuration())}))
             case "metrics/envoy":
-                return Page(200, exposition.CONTENT_TYPE, await told.proxy())
+                return Page(200, exposition.CONTENT_TYPE, await sources.proxy())
             case "metrics/cadvisor" | "metrics/resource" | "stats/summary" as name:
                 return await self._measured(name, query)
         return Page(404, PLAIN, b"404 page not found\n")
@@ -125,17 +125,17 @@ class Pages:
         except RuntimeFailure as error:
             return Page(503, PLAIN, f"{error.message}\n".encode())
         if name == "metrics/cadvisor":
-            text = await asyncio.to_thread(cadvisor.render, readings, self._told.identity)
+            text = await asyncio.to_thread(cadvisor.render, readings, self._sources.identity)
         elif name == "metrics/resource":
             text = await asyncio.to_thread(resource.render, readings)
         else:
             brief = parse_qs(query).get("only_cpu_and_memory", [""])[0].lower() in TRUE
-            found = summary.document(readings, self._told.node, self._rates, only_cpu_and_memory=brief)
+            found = summary.document(readings, self._sources.node, self._rates, only_cpu_and_memory=brief)
             for pod in found["pods"] if not brief else ():
-                pod["volume"] += self._told.volumes(f"{pod['podRef']['namespace']}/{pod['podRef']['name']}")
+                pod["volume"] += self._sources.volumes(f"{pod['podRef']['namespace']}/{pod['podRef']['name']}")
             return Page(200, JSON, msgspec.json.encode(found))
         return Page(200, exposition.CONTENT_TYPE, text.encode())
 
     def _own(self) -> bytes:
         """The agent's own, and those of the runtime, the network and the process, which live in the default registry."""
-        return generate_latest(self._metrics.registry) + generate_latest(REGISTRY) + self._told.claims()
+        return generate_latest(self._metrics.registry) + generate_latest(REGISTRY) + self._sources.claims()

@@ -51,13 +51,13 @@ def document(readings: Readings, node_name: str, rates: Rates, *, only_cpu_and_m
     rates.retain(
         {node.path, *(pod.path for pod in readings.pods), *(c.path for pod in readings.pods for c in pod.containers)}
     )
-    told: Document = {"nodeName": node_name, "startTime": rfc3339(node.started_at)}
-    told |= shown.cpu_and_memory(node.path, node.cgroup, available=max(0, node.memory - node.cgroup.working_set))
+    stats: Document = {"nodeName": node_name, "startTime": rfc3339(node.started_at)}
+    stats |= shown.cpu_and_memory(node.path, node.cgroup, available=max(0, node.memory - node.cgroup.working_set))
     if not only_cpu_and_memory:
-        told["network"] = _network(at, node.interfaces)
-        told["fs"] = _disk(at, node.disk, node.disk)
-        told["runtime"] = {"imageFs": _disk(at, node.disk, node.disk)}
-    return {"node": told, "pods": pods}
+        stats["network"] = _network(at, node.interfaces)
+        stats["fs"] = _disk(at, node.disk, node.disk)
+        stats["runtime"] = {"imageFs": _disk(at, node.disk, node.disk)}
+    return {"node": stats, "pods": pods}
 
 
 class _Shown:
@@ -70,37 +70,39 @@ class _Shown:
         self._brief = brief
 
     def pod(self, pod: PodReading) -> Document:
-        told: Document = {
+        stats: Document = {
             "podRef": {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid},
             "startTime": rfc3339(pod.started_at),
             "containers": [self._container(container) for container in pod.containers],
         }
-        told |= self.cpu_and_memory(pod.path, pod.cgroup)
+        stats |= self.cpu_and_memory(pod.path, pod.cgroup)
         if self._brief:
-            return told
+            return stats
         if pod.interfaces is not None:
-            told["network"] = _network(self._at, pod.interfaces)
+            stats["network"] = _network(self._at, pod.interfaces)
         taken = [part for c in pod.containers for part in (c.layer, c.logs) if part is not None]
         taken += [volume.taken for volume in pod.volumes if not volume.taken.capacity]
-        told["volume"] = [{"name": one.name, **_disk(self._at, one.taken, self._own(one.taken))} for one in pod.volumes]
+        stats["volume"] = [
+            {"name": one.name, **_disk(self._at, one.taken, self._own(one.taken))} for one in pod.volumes
+        ]
         used = Filesystem(sum(part.used for part in taken), sum(part.inodes_used for part in taken))
-        told["ephemeral-storage"] = _disk(self._at, used, self._node.disk)
-        told["process_stats"] = {"process_count": sum(c.cgroup.processes for c in pod.containers)}
-        return told
+        stats["ephemeral-storage"] = _disk(self._at, used, self._node.disk)
+        stats["process_stats"] = {"process_count": sum(c.cgroup.processes for c in pod.containers)}
+        return stats
 
     def _own(self, taken: Filesystem) -> Filesystem:
         """The file system that something is in: its own, or the node's."""
         return taken if taken.capacity else self._node.disk
 
     def _container(self, reading: ContainerReading) -> Document:
-        told: Document = {"name": reading.name, "startTime": rfc3339(reading.container.started_at)}
-        told |= self.cpu_and_memory(reading.path, reading.cgroup)
+        stats: Document = {"name": reading.name, "startTime": rfc3339(reading.container.started_at)}
+        stats |= self.cpu_and_memory(reading.path, reading.cgroup)
         if not self._brief:
             if reading.layer is not None:
-                told["rootfs"] = _disk(self._at, reading.layer, self._node.disk)
+                stats["rootfs"] = _disk(self._at, reading.layer, self._node.disk)
             if reading.logs is not None:
-                told["logs"] = _disk(self._at, reading.logs, self._node.disk)
-        return told
+                stats["logs"] = _disk(self._at, reading.logs, self._node.disk)
+        return stats
 
     def cpu_and_memory(self, path: str, cgroup: Cgroup, available: int | None = None) -> Document:
         cpu: Document = {"time": rfc3339(self._at), "usageCoreNanoSeconds": cgroup.cpu_ns}

@@ -299,7 +299,7 @@ class ContainerWorker:
             )
         self.event("Pulling", f'Pulling image "{name}"')
         auths = pull_auths(self.pod.pod, name, host.assignments.secrets) + node_auths(name, host.node.docker_configs)
-        asked = host.clock.monotonic()
+        requested_at = host.clock.monotonic()
         try:
             async with host.pulls:
                 began = host.clock.monotonic()
@@ -314,7 +314,7 @@ class ContainerWorker:
         host.metrics.phase.labels("pull").observe(now - began)
         self.event(
             "Pulled",
-            f'Successfully pulled image "{name}" in {_duration(now - began)} ({_duration(now - asked)} including waiting).'
+            f'Successfully pulled image "{name}" in {_duration(now - began)} ({_duration(now - requested_at)} including waiting).'
             f" Image size: {image.size_bytes} bytes.",
         )
         return image

@@ -19,11 +19,11 @@ class Refresh:
     def __init__(self, pod: PodContext, spawn: Spawn) -> None:
         self._pod = pod
         self._spawn = spawn
-        self._asked = False
+        self._requested = False
         self._task: asyncio.Task[None] | None = None
 
     def ask(self) -> None:
-        self._asked = True
+        self._requested = True
         if self._task is None or self._task.done():
             self._task = self._spawn(self._run())
 
@@ -32,8 +32,8 @@ class Refresh:
         pod, failures = self._pod, 0
         host = pod.host
         with suppress(Stopping):
-            while self._asked:
-                self._asked = False
+            while self._requested:
+                self._requested = False
                 around = host.surroundings(pod.local.ip, pod.pod.uid)
                 try:
                     await pod.unless_stopping(host.in_thread(host.volumes.refresh, pod.pod, around))
@@ -41,6 +41,6 @@ class Refresh:
                     raise
                 except Exception as error:
                     failures += 1
-                    self._asked = True
+                    self._requested = True
                     host.events.pod(pod.pod, "FailedMount", str(error), warning=True)
                     await pod.pause(backoff.retry_delay(failures))

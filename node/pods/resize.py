@@ -61,9 +61,9 @@ def bounds(pod: Pod, local: PodLocal) -> rt.Resources:
 
 
 class ResizedPod(PodContext, Protocol):
-    """What a resize asks of its pod: `asked` is the pod as its document says, `pod` as it runs here."""
+    """What a resize asks of its pod: `desired` is the pod as its document says, `pod` as it runs here."""
 
-    asked: Pod
+    desired: Pod
 
     def follow_document(self) -> None: ...
     def surroundings_changed(self) -> None: ...
@@ -85,20 +85,20 @@ class Resize:
         pod, host = self._pod, self._pod.host
         if pod.stopping:
             return
-        if amounts(pod.asked) == pod.local.allocated:
+        if amounts(pod.desired) == pod.local.allocated:
             if pod.local.resizes.pop(RESIZE_PENDING, None) is not None:  # it was taken back
                 host.allocations.give(pod.pod)
                 pod.changed(urgent=True)
             return
-        refusal = host.allocations.refusal(pod.asked, host.node.allocatable)
+        refusal = host.allocations.refusal(pod.desired, host.node.allocatable)
         if refusal is not None:
             self._refused(refusal)
             return
         pod.local.resizes.pop(RESIZE_PENDING, None)
-        pod.local.allocated = amounts(pod.asked)
+        pod.local.allocated = amounts(pod.desired)
         pod.follow_document()
         self._note(RESIZE_IN_PROGRESS, "", "")
-        self._tell("ResizeStarted", "Pod resize started")
+        self._record_event("ResizeStarted", "Pod resize started")
         host.allocations.give(pod.pod)
         pod.changed(urgent=True)
         pod.surroundings_changed()  # files may show the amounts
@@ -106,9 +106,9 @@ class Resize:
     def _refused(self, refusal: Refusal) -> None:
         pod = self._pod
         if refusal.reason == DEFERRED:
-            pod.host.allocations.wait(pod.asked, self.decide)
+            pod.host.allocations.wait(pod.desired, self.decide)
         if self._note(RESIZE_PENDING, refusal.reason, refusal.message):
-            self._tell(f"Resize{refusal.reason}", f"Pod resize {refusal.reason}", refusal.message)
+            self._record_event(f"Resize{refusal.reason}", f"Pod resize {refusal.reason}", refusal.message)
             pod.changed(urgent=True)
 
     # --- what runs gets them ---
@@ -150,7 +150,7 @@ class Resize:
                         log.exception("pod %s could not be resized", pod.pod.key)
                     failures += 1
                     if self._note(RESIZE_IN_PROGRESS, "Error", str(error)):
-                        self._tell("ResizeError", "Pod resize error", str(error))
+                        self._record_event("ResizeError", "Pod resize error", str(error))
                         pod.changed(urgent=True)
                     await pod.pause(backoff.retry_delay(failures))
                 else:
@@ -182,21 +182,21 @@ class Resize:
         if self._behind():
             return  # it was given others meanwhile
         if pod.local.resizes.pop(RESIZE_IN_PROGRESS, None) is not None:
-            self._tell("ResizeCompleted", "Pod resize completed")
+            self._record_event("ResizeCompleted", "Pod resize completed")
         pod.changed(urgent=True)
 
     # --- what is told ---
 
     def _note(self, kind: str, reason: str, message: str) -> bool:
         """Set a condition; answers whether it says something new."""
-        known, generation = self._pod.local.resizes.get(kind), self._pod.asked.metadata.generation
+        known, generation = self._pod.local.resizes.get(kind), self._pod.desired.metadata.generation
         since = known.since if known is not None else rfc3339(self._pod.host.clock.now())
         new = self._pod.local.resizes[kind] = ResizeLocal(reason, message, generation, since)
         return new != known
 
-    def _tell(self, reason: str, what: str, error: str = "") -> None:
+    def _record_event(self, reason: str, what: str, error: str = "") -> None:
         """An event with the amounts that are meant, as the kubelet words it."""
-        pod = self._pod.asked
+        pod = self._pod.desired
         summary: dict[str, Any] = {
             key: [{"name": one.name, "resources": one.resources.to_dict()} for one in containers]
             for key, containers in (("initContainers", pod.spec.init_containers), ("containers", pod.spec.containers))

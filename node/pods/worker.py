@@ -56,7 +56,7 @@ class PodWorker:
 
     def __init__(self, host: PodHost, pod: Pod, document: bytes, local: PodLocal | None = None) -> None:
         self.host = host
-        self.asked = pod  # as its document says
+        self.desired = pod  # as its document says
         self.document = document
         self.local = local or _first_local(pod, rfc3339(host.clock.now()))
         self.local.allocated = self.local.allocated or amounts(pod)
@@ -91,7 +91,7 @@ class PodWorker:
 
     def update(self, pod: Pod, document: bytes) -> None:
         """The pod's document changed (perhaps only in what others, or this agent, wrote into its status)."""
-        old, self.asked, self.document = self.asked, pod, document
+        old, self.desired, self.document = self.desired, pod, document
         self.pod = with_amounts(pod, self.local.allocated)
         if pod.deleting:
             self.stop(_grace_of(pod))
@@ -118,7 +118,7 @@ class PodWorker:
 
     def follow_document(self) -> None:
         """Act on the pod's document, with what the node has given it of the amounts that it asks for."""
-        self.pod = with_amounts(self.asked, self.local.allocated)
+        self.pod = with_amounts(self.desired, self.local.allocated)
         for spec in (*self.pod.spec.init_containers, *self.pod.spec.containers):
             worker = self._workers.get(spec.name)
             if worker is not None and worker.replace(spec):
@@ -362,7 +362,7 @@ class PodWorker:
                     share_pid=pod.spec.share_process_namespace,
                     user_namespace=not pod.spec.host_users,
                     runtime=self._runtime(),
-                    sysctls=sysctls.asked(pod),
+                    sysctls=sysctls.requested(pod),
                     resources=bounds(pod, local),
                 )
             )

@@ -65,7 +65,7 @@ class ClusterImages:
         self._members = members
         self._tls = tls
         self._clock = clock
-        self._told: dict[str, tuple[float, str]] = {}  # by name: when it was asked for, and the digest
+        self._resolved: dict[str, tuple[float, str]] = {}  # by name: when it was asked for, and the digest
         self._asking: dict[str, asyncio.Lock] = {}
 
     async def find(self, reference: Reference) -> tuple[Repository, Manifest] | None:
@@ -92,8 +92,8 @@ class ClusterImages:
         """
         name, came = str(reference), self._clock.monotonic()
         async with self._asking.setdefault(name, asyncio.Lock()):
-            if self._told.get(name, (-1.0, ""))[0] < came:
-                asked = self._clock.monotonic()
+            if self._resolved.get(name, (-1.0, ""))[0] < came:
+                requested_at = self._clock.monotonic()
                 found = await self.find(reference)
-                self._told[name] = asked, found[1].digest if found is not None else ""
-        return self._told[name][1] not in ("", digest)
+                self._resolved[name] = requested_at, found[1].digest if found is not None else ""
+        return self._resolved[name][1] not in ("", digest)

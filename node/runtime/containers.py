@@ -135,7 +135,7 @@ class Containers:
                 entry, UNKNOWN_EXIT_CODE, self._clock.now(), "containerd no longer knows this container's process"
             )
         elif task.status == task_pb2.STOPPED:
-            self.finish(entry, task.exit_status, records.moment(task.exited_at, self._clock))
+            self.finish(entry, task.exit_status, records.to_datetime(task.exited_at, self._clock))
 
     async def recheck(self, entry: Entry) -> None:
         """Its exit may have been told when nobody listened: ask containerd."""

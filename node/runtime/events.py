@@ -86,7 +86,7 @@ class EventStream:
                     continue
                 event = task_events_pb2.TaskExit.FromString(envelope.event.value)
                 if event.id == event.container_id:
-                    at = records.moment(event.exited_at, self._clock)
+                    at = records.to_datetime(event.exited_at, self._clock)
                     self._listener.exited(event.container_id, event.exit_status, at)
         finally:
             prober.cancel()

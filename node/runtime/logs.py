@@ -18,7 +18,7 @@ any more, because what is left fits into its pipe.
 
 A container whose input is for one client (`stdin_once`) is talked to by whoever started it, as with `kubectl run -i`: that
 client attaches when the container runs already, and must not miss its first words. So the first tap of such a container
-begins with what it has written until then, if that is little (`UNHEARD_BYTES`).
+begins with what it has written until then, if that is little (`EARLY_OUTPUT_BYTES`).
 
 A file that would grow past 10 MiB is renamed to `<log path>.1`, that one to `.2`, and so on to `.4`. When the disk is
 full, output is counted and thrown away: containers must not stop because their log cannot be kept.
@@ -53,12 +53,12 @@ MAX_PART_BYTES = 16 << 10  # of text in one line of the file, as other writers o
 PIPE_BYTES = 1 << 20  # what may wait while no agent runs; the kernel's default pipe-max-size
 READ_BYTES = 64 << 10  # at once from one FIFO, then it is the next one's turn
 TAP_BYTES = 1 << 20  # that one attached client may leave untaken before the container waits for it
-UNHEARD_BYTES = 64 << 10  # kept for the first client; a container that wrote more was not started to be talked to
+EARLY_OUTPUT_BYTES = 64 << 10  # kept for the first client; a container that wrote more was not started to be talked to
 
 
-def timestamp(moment: dt.datetime) -> str:
+def timestamp(when: dt.datetime) -> str:
     """RFC 3339 with nanoseconds, always of the same width, so that times compare as text."""
-    return f"{moment.astimezone(dt.UTC):%Y-%m-%dT%H:%M:%S.%f}000Z"
+    return f"{when.astimezone(dt.UTC):%Y-%m-%dT%H:%M:%S.%f}000Z"
 
 
 def frame(data: bytes, stream: Stream, time: str) -> bytes:
@@ -170,7 +170,7 @@ class _Output:
     taps: list[Tap] = field(default_factory=list)
     held: set[int] = field(default_factory=set)  # descriptors that wait until the taps are emptied
     ending: bool = False  # the container has ended: hold nothing back
-    unheard: list[tuple[Stream, bytes]] | None = None  # all output so far, for the first tap; None: it gets what comes
+    early_output: list[tuple[Stream, bytes]] | None = None  # kept for the first tap; None: it only gets what comes
 
 
 def _pass_by(fd: int) -> None:
@@ -217,7 +217,7 @@ class LogWriter:
             if container_id in self._by_id:
                 return
             output = _Output(container_id, LogFile(Path(log_path), self._max_bytes, self._max_files))
-            output.unheard = [] if keep_first else None
+            output.early_output = [] if keep_first else None
             self._by_id[container_id] = self._by_path[log_path] = output
             for stream, fifo in fifos.items():
                 # Not waiting for a writer; without one there is no hang-up yet either, until one came and went.
@@ -265,10 +265,10 @@ class LogWriter:
             if output is None or output.drained.is_set():
                 return None
             tap = Tap(self, output)
-            for chunk in output.unheard or ():
+            for chunk in output.early_output or ():
                 tap.backlog += len(chunk[1])
                 tap.feed(chunk)
-            output.unheard = None
+            output.early_output = None
             output.taps.append(tap)
             return tap
 
@@ -359,10 +359,10 @@ class LogWriter:
 
     def _feed(self, output: _Output, fd: int, data: bytes) -> None:
         """Copy to who is attached, or keep it for the first who will be; hold the rest back while one of them is behind."""
-        if output.unheard is not None:
-            output.unheard.append((output.open[fd], data))
-            if sum(len(chunk) for _, chunk in output.unheard) > UNHEARD_BYTES:
-                output.unheard = None
+        if output.early_output is not None:
+            output.early_output.append((output.open[fd], data))
+            if sum(len(chunk) for _, chunk in output.early_output) > EARLY_OUTPUT_BYTES:
+                output.early_output = None
         for tap in output.taps:
             tap.backlog += len(data)
             tap.feed((output.open[fd], data))

@@ -53,14 +53,14 @@ def container(record: containers_pb2.Container, started: dict[str, Any] | None, 
         image_id=held[LABEL + "image-id"],
         log_path=held[LABEL + "log-path"],
         pid=pid,
-        started_at=dt.datetime.fromisoformat(started["at"]) if started else moment(record.created_at, clock),
+        started_at=dt.datetime.fromisoformat(started["at"]) if started else to_datetime(record.created_at, clock),
         labels=tuple(
             (name.removeprefix(USER_LABEL), value) for name, value in held.items() if name.startswith(USER_LABEL)
         ),
     )
 
 
-def moment(stamp: Timestamp, clock: Clock) -> dt.datetime:
+def to_datetime(stamp: Timestamp, clock: Clock) -> dt.datetime:
     return stamp.ToDatetime(tzinfo=dt.UTC) if stamp.seconds > 0 else clock.now()
 
 

@@ -77,11 +77,11 @@ class SeccompProfiles:
                 CTR, *arguments, "--rootfs", "/", name, "true",
                 stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
             )  # fmt: skip
-            said, _ = await process.communicate()
+            output, _ = await process.communicate()
         except OSError as error:
             raise _unknown(f"containerd's program {CTR} cannot be run: {error}") from error
         if process.returncode:
-            raise _unknown(said.decode("utf-8", "replace").strip())
+            raise _unknown(output.decode("utf-8", "replace").strip())
         metadata = (("containerd-namespace", NAMESPACE),)
         request = containers_pb2.GetContainerRequest(id=name)
         try:

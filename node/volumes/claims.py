@@ -46,8 +46,8 @@ def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tu
     if source := _inline(volume):
         if source not in plugins:
             raise ConfigError(f"{source} is not served by this agent")
-        told = getattr(volume, source)
-        return plugins[source], Use(pod, volume.name, told, None, bool(told.get("readOnly")), around)
+        spec = getattr(volume, source)
+        return plugins[source], Use(pod, volume.name, spec, None, bool(spec.get("readOnly")), around)
     found = volume_of(pod, volume, around)
     if around.node and (places := _places(found)) is not None and around.node not in places:
         raise ConfigError(f'persistentvolume "{found.name}" is on {" and ".join(sorted(places))}, not on {around.node}')

@@ -61,8 +61,8 @@ class LocalPlugin(VolumePlugin):
 def _file_system(device: Path, wanted: str) -> str:
     """The file system that a device has; one that holds nothing gets the one that is wanted. Raises ConfigError, OSError."""
     tags = ("--match-tag", "TYPE", "--match-tag", "PTTYPE")
-    told = run("blkid", "--probe", "--output", "export", *tags, str(device), ends=(0, 2))
-    found = dict(line.split("=", 1) for line in told.splitlines() if "=" in line)
+    output = run("blkid", "--probe", "--output", "export", *tags, str(device), ends=(0, 2))
+    found = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
     if "TYPE" not in found:
         if found.keys() - {"DEVNAME"}:
             raise ConfigError(f"{device} holds partitions, no file system: name one of them")

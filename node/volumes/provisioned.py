@@ -231,8 +231,8 @@ class ProvisionedVolumes:
         self._gone: set[str] = set()  # uids of those that are deleted
         self._copied: set[str] = set()  # and of copies that are whole
         self._copying = ""  # the one that is made now
-        self._asked = asyncio.Event()
-        self._asked_to_copy = asyncio.Event()
+        self._requested = asyncio.Event()
+        self._copy_requested = asyncio.Event()
 
     def names(self) -> list[str]:
         """Those that are there, for the node's `status.volumesInUse`: a volume does not go before its data."""
@@ -245,15 +245,15 @@ class ProvisionedVolumes:
     def look(self) -> None:
         """Volumes changed. A new one is told of at once, however long deletions take: else it might go before its data."""
         self._changed()
-        self._asked.set()
-        self._asked_to_copy.set()
+        self._requested.set()
+        self._copy_requested.set()
 
     async def copy(self) -> None:
         """Make the copies that are asked for, until cancelled."""
         await self._in_thread(copies.thaw, self._notes)
         while True:
-            await self._asked_to_copy.wait()
-            self._asked_to_copy.clear()
+            await self._copy_requested.wait()
+            self._copy_requested.clear()
             self._copied &= {one.uid for one in self._volumes.values()}
             for name in list(self._volumes):
                 volume = self._volumes.get(name)
@@ -264,20 +264,20 @@ class ProvisionedVolumes:
                     await self._in_thread(copy, volume, self._notes)
                 except (ConfigError, OSError) as error:
                     self._failed(volume, str(error))
-                    self._asked_to_copy.set()
+                    self._copy_requested.set()
                 else:
                     self._copied.add(volume.uid)
                     self._changed()
                 self._copying = ""
-                self._asked.set()  # it may have to go by now
-            if self._asked_to_copy.is_set():
+                self._requested.set()  # it may have to go by now
+            if self._copy_requested.is_set():
                 await self._sleep(RETRY_S)
 
     async def run(self) -> None:
         """Delete what is to go, until cancelled."""
         while True:
-            await self._asked.wait()
-            self._asked.clear()
+            await self._requested.wait()
+            self._requested.clear()
             self._gone &= {one.uid for one in self._volumes.values()}
             kept = {*self._gone, self._copying}
             for volume in [one for one in self._volumes.values() if to_delete(one) and one.uid not in kept]:
@@ -285,9 +285,9 @@ class ProvisionedVolumes:
                     await self._in_thread(delete, volume, self._notes)
                 except (ConfigError, OSError) as error:
                     log.warning("volume %s cannot be deleted yet: %s", volume.name, error)
-                    self._asked.set()
+                    self._requested.set()
                 else:
                     self._gone.add(volume.uid)
             self._changed()
-            if self._asked.is_set():
+            if self._requested.is_set():
                 await self._sleep(RETRY_S)

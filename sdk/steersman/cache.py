@@ -76,7 +76,7 @@ class Cache(Generic[K]):
         self._indexes: dict[str, dict[str, dict[str, K]]] = {name: {} for name in self._functions}
         self._namespaces: dict[str, dict[str, K]] = {}
         self._subscribers: builtins.list[Subscriber[K]] = []
-        self._gap_tellers: builtins.list[Callable[[], None]] = []
+        self._gap_callbacks: builtins.list[Callable[[], None]] = []
         self._progress: builtins.list[tuple[int, asyncio.Future[None]]] = []
         self._synced = asyncio.Event()
         self._entropy = entropy or SystemEntropy()
@@ -151,7 +151,7 @@ class Cache(Generic[K]):
         """Call `teller` when skipped objects may have gone without anybody being told: the place to resume was
         compacted.
         """
-        self._gap_tellers.append(teller)
+        self._gap_callbacks.append(teller)
 
     async def run(self) -> None:
         """Follow until cancelled. Raises ApiError only for what no retry can mend (Forbidden, NotFound kind)."""
@@ -171,7 +171,7 @@ class Cache(Generic[K]):
                     page = self._page(response)
                     fresh |= page
                     if self._by_pages and not (self.is_synced or response.synced):
-                        self._tell(self._put_all(page))
+                        self._notify(self._put_all(page))
                     if response.synced:
                         self._replace(fresh, response.revision)
                         fresh = None
@@ -206,9 +206,9 @@ class Cache(Generic[K]):
         self._advance(revision)
         gap = self._synced.is_set() and self.skip is not None
         self._synced.set()
-        self._tell(changes)
-        for teller in self._gap_tellers if gap else ():
-            teller()
+        self._notify(changes)
+        for callback in self._gap_callbacks if gap else ():
+            callback()
 
     def _apply(self, response: pb.WatchResponse) -> None:
         changes: builtins.list[tuple[K | None, K | None]] = []
@@ -235,7 +235,7 @@ class Cache(Generic[K]):
             elif self._put(key, old, obj):
                 changes.append((old, obj))
         self._advance(response.revision)
-        self._tell(changes)
+        self._notify(changes)
 
     def _decode(self, message: pb.Object) -> K | None:
         try:
@@ -281,7 +281,7 @@ class Cache(Generic[K]):
                 else:
                     self._progress.append((wanted, waiter))
 
-    def _tell(self, changes: builtins.list[tuple[K | None, K | None]]) -> None:
+    def _notify(self, changes: builtins.list[tuple[K | None, K | None]]) -> None:
         for old, new in changes:
             for subscriber in self._subscribers:
                 try:

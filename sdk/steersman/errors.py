@@ -215,8 +215,8 @@ def invalid(kind: str, name: str, causes: Iterable[Cause], *, group: str = "") -
     …`.
     """
     found = tuple(causes)
-    told = [f"{c.field}: {c.message}" if c.field else c.message for c in found]
-    text = told[0] if len(told) == 1 else f"[{', '.join(told)}]"
+    messages = [f"{c.field}: {c.message}" if c.field else c.message for c in found]
+    text = messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]"
     label = f"{kind}.{group}" if group else kind
     return ApiError("Invalid", f'{label} "{name}" is invalid: {text}', group=group, kind=kind, name=name, causes=found)
 

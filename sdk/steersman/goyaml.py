@@ -176,7 +176,7 @@ def _float_key(value: float) -> str:
     """As Go writes it: 1.1 for 1.10, and 1e+09 for 1e9."""
     if value == 0 or 1e-4 <= abs(value) < 1e6:
         return repr(value).removesuffix(".0")
-    return next((told for n in range(17) if float(told := f"{value:.{n}e}") == value), str(value))
+    return next((text for n in range(17) if float(text := f"{value:.{n}e}") == value), str(value))
 
 
 def _fault(node: Any, why: str) -> YamlTextError:

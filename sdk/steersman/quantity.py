@@ -12,7 +12,7 @@ from functools import lru_cache
 
 _BINARY = {"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40, "Pi": 1 << 50, "Ei": 1 << 60}
 _DECIMAL = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
-_FORM = re.compile(r"([+-]?(?:\d+(?:\.\d*)?|\.\d+))(?:([KMGTPE]i)|([numkMGTPE]?)|[eE]([+-]?\d{1,4}))")
+_PATTERN = re.compile(r"([+-]?(?:\d+(?:\.\d*)?|\.\d+))(?:([KMGTPE]i)|([numkMGTPE]?)|[eE]([+-]?\d{1,4}))")
 
 
 @lru_cache(maxsize=4096)
@@ -24,7 +24,7 @@ def parse(text: str | int) -> Decimal:
     """
     if isinstance(text, int):
         return Decimal(text)
-    match = _FORM.fullmatch(text)
+    match = _PATTERN.fullmatch(text)
     if match is None:
         raise ValueError(
             f"{text!r} is not a quantity: write a number with an optional suffix, as 100m, 1.5, 64Mi or 2G"
@@ -49,7 +49,7 @@ def canonical(text: str | int) -> str:
         ValueError: it is not a quantity.
     """
     value = parse(text)
-    match = _FORM.fullmatch(str(text))
+    match = _PATTERN.fullmatch(str(text))
     assert match is not None  # parse would have raised
     if value == 0:
         return "0"

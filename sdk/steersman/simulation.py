@@ -102,11 +102,11 @@ class SimulatedTransport:
         """
         if (service, method) != ("Objects", "Watch"):
             _not_here(service, method)
-        asked = objects.WatchRequest()
-        asked.CopyFrom(request)
+        resumed = objects.WatchRequest()
+        resumed.CopyFrom(request)
         while True:
-            response = await self.unary(service, method, asked)
-            asked.revision = response.revision
+            response = await self.unary(service, method, resumed)
+            resumed.revision = response.revision
             yield response
 
     def duplex(self, service: str, method: str) -> Duplex:

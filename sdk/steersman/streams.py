@@ -135,7 +135,7 @@ class PortForward:
         self._wanted = ports
         self._namespace = namespace or client.namespace
         self._addresses = addresses
-        self._told = told
+        self._on_progress = told
         self._failed = failed
         self._servers: list[asyncio.Server] = []
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -167,7 +167,7 @@ class PortForward:
             assert task is not None
             self._tasks.add(task)
             local = writer.get_extra_info("sockname")[1]
-            self._told(f"Handling connection for {local}")
+            self._on_progress(f"Handling connection for {local}")
             try:
                 await self._connection(reader, writer, remote)
             except ApiError as problem:
@@ -245,15 +245,17 @@ async def copy_to(
         await duplex.send(pb.StreamFrame(close_stdin=True))
 
     packing = asyncio.ensure_future(pack())
-    said = bytearray()
+    stderr = bytearray()
     try:
         while (frame := await duplex.receive()) is not None and frame.WhichOneof("frame") in ("stdout", "stderr"):
-            said += frame.stderr
+            stderr += frame.stderr
         code = ended(frame)
         if packing.done():
             packing.result()
         if code != 0:
-            raise ApiError("InternalError", said.decode(errors="replace").strip() or f"tar ended with exit code {code}")
+            raise ApiError(
+                "InternalError", stderr.decode(errors="replace").strip() or f"tar ended with exit code {code}"
+            )
     finally:
         await _stopped(packing)
         duplex.cancel()
@@ -308,12 +310,12 @@ async def copy_from(
     reading, writing = os.pipe()
     prefix = str(inside).lstrip("/")
     unpacking = asyncio.ensure_future(asyncio.to_thread(_unpack, reading, prefix, wanted))
-    said = bytearray()
+    stderr = bytearray()
     try:
         try:
             while (frame := await duplex.receive()) is not None and frame.WhichOneof("frame") in ("stdout", "stderr"):
                 if frame.WhichOneof("frame") == "stderr":
-                    said += frame.stderr
+                    stderr += frame.stderr
                 elif not unpacking.done():
                     with suppress(BrokenPipeError):
                         await asyncio.to_thread(_write_all, writing, frame.stdout)
@@ -321,7 +323,9 @@ async def copy_from(
             os.close(writing)
         found = await asyncio.gather(unpacking, return_exceptions=True)
         if code := ended(frame):
-            raise ApiError("InternalError", said.decode(errors="replace").strip() or f"tar ended with exit code {code}")
+            raise ApiError(
+                "InternalError", stderr.decode(errors="replace").strip() or f"tar ended with exit code {code}"
+            )
         if isinstance(found[0], BaseException):
             raise found[0]
         return found[0]

@@ -27,13 +27,13 @@ def _command(command: click.Command, path: str) -> Iterator[tuple[str, Any]]:
     yield path, {"does": "group" if isinstance(command, click.Group) else "command"}
     arguments = 0
     for parameter in command.params:
-        told = parameter.to_info_dict()
-        if told["param_type_name"] == "argument":  # a program gives it by its place; its name is ours
+        info = parameter.to_info_dict()
+        if info["param_type_name"] == "argument":  # a program gives it by its place; its name is ours
             arguments += 1
-            yield f"{path} <{arguments}>", _parameter(told)
+            yield f"{path} <{arguments}>", _parameter(info)
         else:
-            facts = _parameter(told)
-            yield from ((f"{path} {name}", facts) for name in (*told["opts"], *told["secondary_opts"]))
+            facts = _parameter(info)
+            yield from ((f"{path} {name}", facts) for name in (*info["opts"], *info["secondary_opts"]))
     if isinstance(command, click.Group):
         for name in (*command.list_commands(context), *getattr(command, "_aliases", ())):
             found = command.get_command(context, name)
@@ -41,16 +41,16 @@ def _command(command: click.Command, path: str) -> Iterator[tuple[str, Any]]:
             yield from _command(found, f"{path} {name}")
 
 
-def _parameter(told: dict[str, Any]) -> dict[str, Any]:
+def _parameter(info: dict[str, Any]) -> dict[str, Any]:
     """What matters to who types it; what goes without saying is left out."""
-    kind = told["type"]
-    default = told["default"]
+    kind = info["type"]
+    default = info["default"]
     facts = {
-        "takes": "nothing" if told.get("is_flag") or told.get("count") else kind["name"],
+        "takes": "nothing" if info.get("is_flag") or info.get("count") else kind["name"],
         "choices": [str(choice) for choice in kind.get("choices", ())],
-        "values": told["nargs"] if told["nargs"] != 1 else None,
-        "repeatable": told["multiple"] or told.get("count"),
-        "required": told["required"],
+        "values": info["nargs"] if info["nargs"] != 1 else None,
+        "repeatable": info["multiple"] or info.get("count"),
+        "required": info["required"],
         "default": [*map(str, default)]
         if isinstance(default, tuple)
         else default

@@ -33,10 +33,10 @@ def entries() -> dict[str, Any]:
 def _file(file: FileDescriptor) -> Iterator[tuple[str, str]]:
     for service in file.services_by_name.values():
         for method in service.methods:
-            asked = f"{'stream ' * method.client_streaming}{method.input_type.full_name}"
+            request = f"{'stream ' * method.client_streaming}{method.input_type.full_name}"
             yield (
                 f"{service.full_name}/{method.name}",
-                f"{asked} -> {'stream ' * method.server_streaming}{method.output_type.full_name}",
+                f"{request} -> {'stream ' * method.server_streaming}{method.output_type.full_name}",
             )
     for enum in file.enum_types_by_name.values():
         yield from ((f"{enum.full_name}.{value.name}", str(value.number)) for value in enum.values)

@@ -24,7 +24,7 @@ PROTOCOLS = ("aenter", "aiter", "await", "call", "contains", "enter", "getitem",
 
 
 def entries() -> dict[str, Any]:
-    found = {f"steersman.{name}": _told(getattr(steersman, name), "steersman") for name in steersman.__all__}
+    found = {f"steersman.{name}": _description(getattr(steersman, name), "steersman") for name in steersman.__all__}
     for info in pkgutil.walk_packages(steersman.__path__, "steersman."):
         if not info.name.startswith(OTHERS) and "._" not in info.name:
             found[info.name] = "module"
@@ -39,22 +39,22 @@ def _module(module: ModuleType) -> Iterator[tuple[str, str]]:
         if name.startswith("_") or isinstance(value, ModuleType | TypeVar | ParamSpec) or not (ours or name.isupper()):
             continue
         key = f"{module.__name__}.{name}"
-        yield key, _told(value, module.__name__)
+        yield key, _description(value, module.__name__)
         if inspect.isclass(value) and value.__module__ == module.__name__:
-            yield from ((f"{key}.{member}", told) for member, told in _members(value))
+            yield from ((f"{key}.{member}", description) for member, description in _members(value))
 
 
 def _members(owner: type) -> Iterator[tuple[str, str]]:
     """What a class has of its own: not what its base is recorded with, nor the fields that its constructor takes."""
-    base, taken = _base(owner), _told(owner, owner.__module__)
+    base, taken = _base(owner), _description(owner, owner.__module__)
     fields = _parameters(taken).defaults if taken.endswith(")") else {}
     for name in dir(owner):
         holder = next((one for one in owner.__mro__ if name in vars(one)), object)
         public = not name.startswith("_") or name.strip("_") in PROTOCOLS
         if public and holder.__module__.startswith("steersman") and not (base and issubclass(base, holder)):
-            told = _told(inspect.getattr_static(owner, name), owner.__module__, bound=True)
-            if told != "value" or name not in fields:
-                yield name, told
+            description = _description(inspect.getattr_static(owner, name), owner.__module__, bound=True)
+            if description != "value" or name not in fields:
+                yield name, description
 
 
 def _base(owner: type) -> type | None:
@@ -65,7 +65,7 @@ def _base(owner: type) -> type | None:
     return next((one for one in ours if not one.__name__.startswith("_")), None)
 
 
-def _told(value: Any, module: str, *, bound: bool = False) -> str:
+def _description(value: Any, module: str, *, bound: bool = False) -> str:
     """A function's parameters, or what else a name stands for."""
     if isinstance(value, property):
         return "property"
@@ -79,13 +79,13 @@ def _told(value: Any, module: str, *, bound: bool = False) -> str:
         signature = inspect.signature(value)
     except (TypeError, ValueError):
         return "callable"
-    form = "async " if inspect.iscoroutinefunction(inspect.unwrap(value)) else ""
+    prefix = "async " if inspect.iscoroutinefunction(inspect.unwrap(value)) else ""
     if inspect.isclass(value):
         base = _base(value)
-        form = f"class {base.__name__} " if base else "class "
+        prefix = f"class {base.__name__} " if base else "class "
     parameters = list(signature.parameters.values())[called:]
     plain = [each.replace(annotation=inspect.Parameter.empty, default=_default(each)) for each in parameters]
-    return f"{form}{signature.replace(parameters=plain, return_annotation=inspect.Signature.empty)}"
+    return f"{prefix}{signature.replace(parameters=plain, return_annotation=inspect.Signature.empty)}"
 
 
 class _Unspoken:

@@ -110,17 +110,17 @@ class Outages:
 
     def requests(self, since: float) -> dict[str, Any]:
         """How many requests the visitors made, and what became of those that failed."""
-        asked, failed, longest, told = 0, 0, 0.0, []
+        sent, failed, longest, failures = 0, 0, 0.0, []
         for node in self.lab.nodes:
             found = requests.since(self.lab.log(self.namespace, f"visitor-{node}"), since)
             assert found, f"the visitor on {node} tells nothing"
-            asked, failed, longest = asked + found.asked, failed + found.failed, max(longest, found.longest_s)
-            told += [f"{node} {answer.ended - since:.1f} s: {answer.words}" for answer in found.failures]
+            sent, failed, longest = sent + found.sent, failed + found.failed, max(longest, found.longest_s)
+            failures += [f"{node} {answer.ended - since:.1f} s: {answer.words}" for answer in found.failures]
         return {
             "seconds": round(uptime() - since, 1),
-            "ok": asked - failed,
+            "ok": sent - failed,
             "failed": failed,
-            "first": told[:3],
+            "first": failures[:3],
             "longest": round(longest, 1),
         }
 
@@ -215,8 +215,8 @@ class Outages:
         for number in range(3):
             lab.client.patch("configmaps", "conf", {"data": {"later": str(number)}}, self.namespace)
             time.sleep(PAUSE_S / 3)
-        told = eventually(lambda: self.events("odder", "FailedMount"), "what is wrong is told")
-        assert "'x' is a file" in told[0], told
+        events = eventually(lambda: self.events("odder", "FailedMount"), "what is wrong is told")
+        assert "'x' is a file" in events[0], events
         lab.client.delete(Pod, "odd", self.namespace, grace=0)
         lab.client.delete(Pod, "odder", self.namespace, grace=0)
 

@@ -112,11 +112,11 @@ class Lab:
             self.client = None  # type: ignore[assignment]
         for log in self.topology.directory.glob("hosts/*/log"):
             shutil.copytree(log, self.config.parent / log.parent.name, dirs_exist_ok=True)
-        told = self.steer("lab", "down", "--name", self.topology.name)
+        output = self.steer("lab", "down", "--name", self.topology.name)
         if self._claim is not None:
             self._claim.release()
             self._claim = None
-        return told
+        return output
 
     # --- the command line ---
 
@@ -224,12 +224,12 @@ class Lab:
     def leader(self, other_than: str = "") -> str:
         """Who leads, by the word of whichever member a new connection reaches; waits for somebody other if asked."""
 
-        def told() -> str:
+        def named_leader() -> str:
             with Client.connect(self.topology.name, path=self.config) as client:
                 leader = client.cluster_status(timeout=5.0).leader
             return leader if leader != other_than else ""
 
-        return eventually(told, f"a leader other than {other_than!r}")
+        return eventually(named_leader, f"a leader other than {other_than!r}")
 
     def revision(self) -> int:
         """The last one: what was written raises it."""

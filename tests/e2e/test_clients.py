@@ -60,10 +60,10 @@ def test_the_python_client_speaks_with_what_runs(lab: Lab, namespace: str, core:
         if any(one.type == "Ready" and one.status == "True" for one in conditions):
             following.stop()
     execute = core.connect_get_namespaced_pod_exec
-    told = stream(
+    output = stream(
         execute, "a", namespace, container="c", command=["sh", "-c", "echo out; echo err >&2"], stderr=True, stdout=True
     )
-    assert sorted(told.split()) == ["err", "out"]
+    assert sorted(output.split()) == ["err", "out"]
     shell = stream(
         execute,
         "a",
@@ -210,17 +210,17 @@ def test_prometheus_discovers_and_scrapes(lab: Lab, namespace: str, core: client
                 ["curl", "-sf", "--cacert", pki / "ca.crt", *pair, page], capture_output=True, check=True
             ).stdout
         )
-        told = [{**group["labels"], "__address__": group["targets"][0]} for group in groups]
+        targets = [{**group["labels"], "__address__": group["targets"][0]} for group in groups]
         found = [target["discoveredLabels"] for target in server.targets(role)]
-        assert {one["__address__"] for one in found} == {one["__address__"] for one in told}
+        assert {one["__address__"] for one in found} == {one["__address__"] for one in targets}
         for one in found:
             labels = {
                 (name, value)
                 for name, value in one.items()
                 if re.match("__address__|__meta_(?!.*_last_applied_)", name)
             }
-            assert any(labels <= other.items() for other in told), labels
-        return bool(told)
+            assert any(labels <= other.items() for other in targets), labels
+        return bool(targets)
 
     with Server(lab, tmp_path).running() as server:
         for role in ROLES:

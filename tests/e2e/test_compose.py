@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.raised import Lab, eventually
 
 FILE = ("compose", "-f", "examples/compose/compose.yaml", "-p", "visits")
-ASKED = ("exec", "-T", "web", "wget", "-q", "-O", "-", "http://localhost:8000/")
+VISIT = ("exec", "-T", "web", "wget", "-q", "-O", "-", "http://localhost:8000/")
 
 
 def answer() -> bytes:
@@ -33,4 +33,4 @@ def test_a_compose_file_runs_and_keeps_its_data(visits: Lab) -> None:
     assert "exited (0)" in shown
     visits.steer(*FILE, "down")
     visits.steer(*FILE, "up", "--detach")
-    assert visits.steer(*FILE, *ASKED) == "You are visitor 2\n"
+    assert visits.steer(*FILE, *VISIT) == "You are visitor 2\n"

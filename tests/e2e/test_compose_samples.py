@@ -42,7 +42,9 @@ def test_a_sample_answers(lab: Lab, name: str) -> None:
     service, answer = ANSWERS[name]
     try:
         lab.steer(*compose, "up", "--detach")
-        said = lab.steer(*compose, "exec", "-T", service, "wget", "-q", "-O", "-", "http://localhost:8000/cgi-bin/ask")
-        assert said.strip() == answer
+        output = lab.steer(
+            *compose, "exec", "-T", service, "wget", "-q", "-O", "-", "http://localhost:8000/cgi-bin/ask"
+        )
+        assert output.strip() == answer
     finally:
         lab.run(*compose, "down", "--volumes")

@@ -44,11 +44,11 @@ def test_config_and_secret_reach_env_and_files_and_files_follow_changes(lab: Lab
         namespace=namespace,
     )
     lab.wait_ready(namespace, "reader")
-    told = lab.in_pod(
+    output = lab.in_pod(
         namespace, "reader", "echo $GREETING $WORD; pwd; cat colour /hidden/word; df -T /hidden | tail -n 1"
     )
-    assert told.startswith("reader likes green hush\n/settings\ngreenhush")
-    assert "tmpfs" in told, "secrets are kept in memory"
+    assert output.startswith("reader likes green hush\n/settings\ngreenhush")
+    assert "tmpfs" in output, "secrets are kept in memory"
     assert "Read-only" in lab.run("exec", "-n", namespace, "reader", "--", "touch", "/hidden/mine").stderr
 
     lab.client.patch("configmaps", "settings", {"data": {"colour": "blue", "shape": "round"}}, namespace)
@@ -80,9 +80,9 @@ def test_containers_of_a_pod_share_network_and_empty_dir(lab: Lab, namespace: st
         "until timeout 2 wget -q -O - http://localhost:8080/page; do sleep 0.1; done; cat /scratch/page; "
         "stat -c %A /scratch; df -T /scratch"
     )
-    told = lab.steer("exec", "-n", namespace, "two", "-c", "reader", "--", "sh", "-c", script)
-    assert told.startswith("from writer\nfrom writer\ndrwxrwxrwt\n")
-    assert "tmpfs" in told
+    output = lab.steer("exec", "-n", namespace, "two", "-c", "reader", "--", "sh", "-c", script)
+    assert output.startswith("from writer\nfrom writer\ndrwxrwxrwt\n")
+    assert "tmpfs" in output
 
 
 def test_a_pods_own_kernel_settings_full_name_and_part_of_a_volume(lab: Lab, namespace: str) -> None:
@@ -103,8 +103,10 @@ def test_a_pods_own_kernel_settings_full_name_and_part_of_a_volume(lab: Lab, nam
     risky = {"securityContext": {"sysctls": [{"name": "kernel.msgmax", "value": "1000"}]}}
     lab.apply(pod("own", container=container, **own), pod("risky", **risky), namespace=namespace)
     lab.wait_ready(namespace, "own")
-    told = lab.in_pod(namespace, "own", "touch /mine/here; ls /all/own; cat /proc/sys/kernel/shm_rmid_forced; hostname")
-    assert told.split() == ["here", "1", f"web.site.{namespace}.svc.cluster.local"]
+    output = lab.in_pod(
+        namespace, "own", "touch /mine/here; ls /all/own; cat /proc/sys/kernel/shm_rmid_forced; hostname"
+    )
+    assert output.split() == ["here", "1", f"web.site.{namespace}.svc.cluster.local"]
     refused = lab.wait(Pod, "risky", lambda found: found.finished, namespace)
     assert refused.status.reason == "SysctlForbidden"
 
@@ -169,9 +171,9 @@ def test_restart_policies_and_the_cause_of_a_crash_loop(lab: Lab, namespace: str
     assert "back-off" in status.state.waiting.message
     eventually(lambda: "CrashLoopBackOff" in lab.steer("get", "pods", "-n", namespace, "crasher"), "the table tells it")
     assert lab.steer("logs", "-n", namespace, "-p", "crasher") == "about to fail\n"
-    told = lab.steer("describe", "-n", namespace, "pod", "crasher")
-    assert "out of ink" in told
-    assert re.search(r"Exit Code:\s+3", told)
+    output = lab.steer("describe", "-n", namespace, "pod", "crasher")
+    assert "out of ink" in output
+    assert re.search(r"Exit Code:\s+3", output)
 
 
 def test_an_image_that_cannot_be_pulled_is_explained_in_the_registrys_words(lab: Lab, namespace: str) -> None:
@@ -182,11 +184,11 @@ def test_an_image_that_cannot_be_pulled_is_explained_in_the_registrys_words(lab:
     )
 
     def waits_because_of(reason: str) -> Callable[[Pod], bool]:
-        def told(found: Pod) -> bool:
+        def matches(found: Pod) -> bool:
             waiting = found.status.container_statuses and only_status(found).state.waiting
             return bool(waiting) and waiting.reason == reason
 
-        return told
+        return matches
 
     absent = lab.wait(Pod, "absent", waits_because_of("ImagePullBackOff"), namespace)
     assert "registry.lab/nobody/nothing:v9" in only_status(absent).state.waiting.message
@@ -212,11 +214,11 @@ def test_a_pod_that_fits_nowhere_says_why_with_numbers(lab: Lab, namespace: str)
     )
 
     def refused(name: str) -> str:
-        def told(found: Pod) -> bool:
+        def matches(found: Pod) -> bool:
             condition = found.condition("PodScheduled")
             return condition is not None and condition.reason == "Unschedulable"
 
-        found = lab.wait(Pod, name, told, namespace)
+        found = lab.wait(Pod, name, matches, namespace)
         assert found.status.phase == "Pending"
         condition = found.condition("PodScheduled")
         assert condition is not None

@@ -70,9 +70,9 @@ def test_a_new_key_is_used_for_all_secrets_and_the_old_one_can_go(on_etcd: Lab) 
         return members
 
     eventually(lambda: [m["encryptsWith"] for m in shown()] == [new.id] * 3, "every member encrypts with the new key")
-    told = json.loads(lab.steer("cluster", "rotate-encryption", "-o", "json"))
-    assert told["droppable"] == [old.id]
-    assert all(member["diskNeeds"] == [new.id] for member in told["members"])
+    status = json.loads(lab.steer("cluster", "rotate-encryption", "-o", "json"))
+    assert status["droppable"] == [old.id]
+    assert all(member["diskNeeds"] == [new.id] for member in status["members"])
     files.change_keys(folders[0], folders[1:], drop=old.id)
     eventually(lambda: all(member["keys"] == [new.id] for member in shown()), "the old key is gone")
     lab.kill_process(lab.leader(), "control")
@@ -81,9 +81,11 @@ def test_a_new_key_is_used_for_all_secrets_and_the_old_one_can_go(on_etcd: Lab) 
 
 
 def etcds_are_well(lab: Lab) -> bool:
-    told = json.loads(lab.steer("cluster", "members", "-o", "json"))
-    assert [(server["name"], server["reachable"]) for server in told["etcd"]] == [(name, True) for name in lab.members]
-    assert (told["voters"], told["majority"], told["well"]) == (3, 2, 3)
+    status = json.loads(lab.steer("cluster", "members", "-o", "json"))
+    assert [(server["name"], server["reachable"]) for server in status["etcd"]] == [
+        (name, True) for name in lab.members
+    ]
+    assert (status["voters"], status["majority"], status["well"]) == (3, 2, 3)
     return True
 
 

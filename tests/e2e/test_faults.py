@@ -216,10 +216,10 @@ def test_a_member_without_disk_space_steps_down_says_so_and_comes_back(
             return problem()
 
         with faults.filled(state):
-            told = eventually(
+            match = eventually(
                 lambda: re.match("disk full.*", write_on()), f"{victim} says that its disk is full", every=0
             )
-            assert "room" in told[0], told
+            assert "room" in match[0], match
             lab.leader(other_than=victim)
             before = written
             eventually(lambda: write_on() is not None and written >= before + 3, "writes go on without it")
@@ -345,10 +345,10 @@ def test_a_drill_that_is_interrupted_undoes_its_fault_and_says_what_it_found(lab
         [STEER, *arguments], env=lab.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE
     )
     assert drill.stderr is not None
-    told = ""
-    while "without power" not in told:
-        told = drill.stderr.readline()
-        assert told, "the drill ended before its fault began"
+    output = ""
+    while "without power" not in output:
+        output = drill.stderr.readline()
+        assert output, "the drill ended before its fault began"
     drill.send_signal(signal.SIGINT)
     verdict, errors = drill.communicate(timeout=PATIENCE_S)
     assert drill.returncode == 130, errors

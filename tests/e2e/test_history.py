@@ -25,8 +25,8 @@ def painted(lab: Lab, namespace: str) -> list[int]:
     for value in ("red", "green"):
         lab.steer("-n", namespace, "apply", "-f", "-", stdin=config(value))
     lab.steer("-n", namespace, "delete", "configmap", "colour")
-    told = json.loads(lab.steer("-n", namespace, "history", "cm/colour", "-o", "json"))
-    return [entry["revision"] for entry in reversed(told["entries"])]
+    history = json.loads(lab.steer("-n", namespace, "history", "cm/colour", "-o", "json"))
+    return [entry["revision"] for entry in reversed(history["entries"])]
 
 
 def test_objects_are_shown_as_they_were(lab: Lab, namespace: str, painted: list[int]) -> None:
@@ -80,12 +80,12 @@ def test_history_tells_who_did_what_and_shows_each_state(lab: Lab, namespace: st
 def test_a_pods_history_leads_back_to_the_person_who_applied(lab: Lab, namespace: str) -> None:
     lab.apply(deployment("web", 1), namespace=namespace)
     (pod,) = lab.wait_count(namespace, "app=web", 1)
-    told = json.loads(lab.steer("-n", namespace, "history", f"pod/{pod.name}", "-o", "json"))["entries"]
-    created = told[-1]
+    entries = json.loads(lab.steer("-n", namespace, "history", f"pod/{pod.name}", "-o", "json"))["entries"]
+    created = entries[-1]
     assert created["change"] == "ADDED"
-    assert created["causedBy"], told
+    assert created["causedBy"], entries
     assert created["causedBy"][-1]["actor"] == "user:admin"
-    bound = next(entry for entry in told if any(field["path"] == "spec.nodeName" for field in entry["fields"]))
+    bound = next(entry for entry in entries if any(field["path"] == "spec.nodeName" for field in entry["fields"]))
     assert "scheduler" in bound["actor"]
 
 
@@ -133,8 +133,8 @@ def test_secrets_are_on_no_disk_and_their_key_can_be_changed(lab: Lab, namespace
         return [row[2] for row in rows] == [new.id] * len(lab.members)
 
     eventually(taken_up, "every member encrypts with the new key")
-    said = lab.steer("cluster", "rotate-encryption")
-    assert f"nothing needs key {old.id} any more" in said
+    output = lab.steer("cluster", "rotate-encryption")
+    assert f"nothing needs key {old.id} any more" in output
     assert disks_with(lab, b"st1" + old.id.encode()) == []
     files.change_keys(key_files[0], key_files[1:], drop=old.id)
     assert SECRET in lab.steer("-n", namespace, "get", "secret", "db", "-o", "yaml")

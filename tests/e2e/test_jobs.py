@@ -31,8 +31,8 @@ def test_each_index_ends_once_and_its_pod_finds_itself_by_name(lab: Lab, namespa
     done = ended(lab, namespace, "ix")
     assert done.status.holds("Complete")
     assert (done.status.succeeded, done.status.failed, done.status.completed_indexes) == (5, 0, "0-4")
-    said = [lab.log(namespace, pod.name) for pod in lab.pods(namespace, "job-name=ix")]
-    assert sorted(said) == [[str(index)] for index in range(5)]
+    logs = [lab.log(namespace, pod.name) for pod in lab.pods(namespace, "job-name=ix")]
+    assert sorted(logs) == [[str(index)] for index in range(5)]
     assert not any(pod.metadata.finalizers for pod in lab.pods(namespace, "job-name=ix"))
 
 

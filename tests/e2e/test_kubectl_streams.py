@@ -190,10 +190,10 @@ def test_files_are_copied_both_ways(shell: Shell, tmp_path: Path) -> None:
 def test_ports_are_reached_and_proxied(shell: Shell) -> None:
     with shell.background("port-forward", "svc/web", ":80") as forwarding:
         assert forwarding.stdout is not None
-        told = re.search(rb":(\d+) -> 8080", forwarding.stdout.readline())
-        assert told is not None
+        forwarded = re.search(rb":(\d+) -> 8080", forwarding.stdout.readline())
+        assert forwarded is not None
         for _ in range(3):
-            with urllib.request.urlopen(f"http://127.0.0.1:{int(told[1])}/", timeout=30) as answer:
+            with urllib.request.urlopen(f"http://127.0.0.1:{int(forwarded[1])}/", timeout=30) as answer:
                 assert answer.read() == b"hello\n"
     base = f"/api/v1/namespaces/{shell.namespace}"
     eventually(lambda: shell.ok("get", "--raw", f"{base}/services/web:80/proxy/") == "hello\n", "the service answers")
@@ -258,8 +258,8 @@ def test_drain_waits_for_what_a_disruption_budget_needs(shell: Shell) -> None:
             refusal = b"Cannot evict pod as it would violate the pod's disruption budget."
             assert any(refusal in line for line in draining.stdout)
             shell.ok("patch", "pdb", "kept", "--type=merge", "-p", '{"spec":{"minAvailable":1}}')
-            told = draining.stdout.read()
-            assert draining.wait(PATIENCE_S) == 0, told
+            output = draining.stdout.read()
+            assert draining.wait(PATIENCE_S) == 0, output
     finally:
         shell.ok("uncordon", pod.spec.node_name)
 

@@ -83,9 +83,9 @@ def test_who_interrupts_the_making_of_a_cluster_is_told_so_and_finds_nothing_lef
     ) as making:
         eventually(lambda: network.namespaces(name), "it is being made", every=0.001)
         os.killpg(making.pid, signal.SIGINT)
-        said = making.communicate(timeout=PATIENCE_S)[1]
-    assert f"interrupted: nothing is left of {name}" in said
-    assert "refused" not in said
+        output = making.communicate(timeout=PATIENCE_S)[1]
+    assert f"interrupted: nothing is left of {name}" in output
+    assert "refused" not in output
     assert_nothing_left(small, {})
 
 

@@ -28,9 +28,9 @@ FRONTENDS = "tier=frontend"
 def guestbook(lab: Lab) -> Iterator[dict[str, object]]:
     """The guestbook as `steer apply` leaves it; yields what the nodes had before it."""
     before = lab.footprint()
-    said = lab.steer("apply", "-f", GUESTBOOK)
-    assert "deployment.apps/frontend created" in said
-    assert "service/store created" in said
+    output = lab.steer("apply", "-f", GUESTBOOK)
+    assert "deployment.apps/frontend created" in output
+    assert "service/store created" in output
     for name in ("store", "frontend"):
         assert "successfully rolled out" in lab.steer("rollout", "status", f"deploy/{name}")
     yield before
@@ -145,14 +145,14 @@ def test_describe_tells_the_pods_story(lab: Lab, guestbook: object) -> None:
     }
 
     def complete() -> bool:
-        told = re.sub(r"\s+", " ", lab.steer("describe", "pod", first.name))
-        missing = {words for words in story if words not in told}
-        assert not missing, f"{missing} is missing in: {told}"
+        description = re.sub(r"\s+", " ", lab.steer("describe", "pod", first.name))
+        missing = {words for words in story if words not in description}
+        assert not missing, f"{missing} is missing in: {description}"
         return True
 
     eventually(complete, "all that happened to the pod is told")  # events come a little later than what they are about
-    told = re.sub(r"\s+", " ", lab.steer("describe", "deploy/frontend"))
-    assert "3 desired | 3 updated | 3 total | 3 available | 0 unavailable" in told
+    description = re.sub(r"\s+", " ", lab.steer("describe", "deploy/frontend"))
+    assert "3 desired | 3 updated | 3 total | 3 available | 0 unavailable" in description
     assert first.name in lab.steer("describe", "node", first.spec.node_name)
 
 
@@ -195,9 +195,9 @@ def test_rolling_update_loses_no_request_and_can_be_undone(lab: Lab, guestbook: 
     update_to("v1", "rollout", "undo", "deploy/frontend")
     assert re.search(r"^3\s", lab.steer("rollout", "history", "deploy/frontend"), re.MULTILINE)
     eventually(lambda: len(lab.log("default", "visitor")) > 30, "the visitor asks on")
-    asked = lab.log("default", "visitor")
-    failed = [line for line in asked if not line.startswith("ok ")]
-    assert not failed, f"{len(failed)} of {len(asked)} requests failed: {failed[:5]}"
+    lines = lab.log("default", "visitor")
+    failed = [line for line in lines if not line.startswith("ok ")]
+    assert not failed, f"{len(failed)} of {len(lines)} requests failed: {failed[:5]}"
     lab.client.delete("pods", "visitor", "default", grace=0)
 
 

@@ -50,5 +50,5 @@ def test_one_label_joins_a_service_to_the_mesh(lab: Lab, namespace: str) -> None
     eventually(lambda: "x-routed: yes" in ask(), "the route is followed")
     page = lab.page(f"/api/v1/nodes/{first}/proxy/metrics/envoy")
     assert f'envoy_route="httproute/{namespace}/web"' in page
-    carried = lab.page(f"/api/v1/nodes/{second}/proxy/metrics/envoy")
-    assert "envoy_listener_ssl_handshake" in carried, "between the nodes by TLS"
+    metrics = lab.page(f"/api/v1/nodes/{second}/proxy/metrics/envoy")
+    assert "envoy_listener_ssl_handshake" in metrics, "between the nodes by TLS"

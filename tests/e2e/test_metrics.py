@@ -52,13 +52,13 @@ def test_every_member_tells_the_same_and_sums_agree(lab: Lab, namespace: str, at
     node = burner.spec.node_name
     for member in lab.members:
 
-        def told(member: str = member) -> bool:
+        def reports_usage(member: str = member) -> bool:
             pods = json.loads(at_member(member, f"{MEASURED}/namespaces/{namespace}/pods"))["items"]
             used = sum(cpu(part["usage"]["cpu"]) for one in pods for part in one["containers"])
             whole = cpu(json.loads(at_member(member, f"{MEASURED}/nodes/{node}"))["usage"]["cpu"])
             return 0.02 < used < 0.2 and whole > used * 0.9
 
-        eventually(told, f"{member} tells the burner's CPU, and a node that uses no less")
+        eventually(reports_usage, f"{member} tells the burner's CPU, and a node that uses no less")
         summary = json.loads(at_member(member, f"/api/v1/nodes/{node}/proxy/stats/summary"))
         (mine,) = [one for one in summary["pods"] if one["podRef"]["namespace"] == namespace]
         parts = sum(part["cpu"]["usageCoreNanoSeconds"] for part in mine["containers"])

@@ -73,7 +73,7 @@ def load() -> list[Document]:
     ]
 
 
-def asked(lab: Lab, path: str, **parameters: Any) -> Any:
+def prometheus_get(lab: Lab, path: str, **parameters: Any) -> Any:
     """What Prometheus answers to one of its own API's requests. Raises AssertionError when it does not, or refuses."""
     where = f"http://127.0.0.1:{lab.topology.prometheus_port}/api/v1/{path}?{urlencode(parameters)}"
     try:
@@ -93,7 +93,7 @@ def test_everything_is_found_and_can_be_scraped(watched: Lab) -> None:
     wanted |= {(job, host.name) for job in ("kubelet", "cadvisor", "resource") for host in t.workers}
 
     def scraped() -> bool:
-        targets = asked(watched, "targets", state="active")["activeTargets"]
+        targets = prometheus_get(watched, "targets", state="active")["activeTargets"]
         up = {(one["scrapePool"], one["labels"]["instance"]) for one in targets if one["health"] == "up"}
         pods = {one["labels"]["pod"] for one in targets if one["scrapePool"] == "pods" and one["health"] == "up"}
         assert up >= wanted, wanted - up
@@ -129,7 +129,7 @@ def test_every_panel_has_data_and_names_its_lines(watched: Lab) -> None:
             text = query[2].replace("$__rate_interval", "1m")
             for variable in ("$namespace", "$node", "$autoscaler", "$route"):
                 text = text.replace(variable, ".*")
-            found = asked(watched, "query_range", query=text, start=now - 300, end=now, step=5)["result"]
+            found = prometheus_get(watched, "query_range", query=text, start=now - 300, end=now, step=5)["result"]
             if found:
                 series[query] = [one["metric"] for one in found]
         assert series.keys() == queries, queries - series.keys()
@@ -142,16 +142,16 @@ def test_every_panel_has_data_and_names_its_lines(watched: Lab) -> None:
 
 
 def test_rules_are_evaluated_and_alerts_say_what_happened(watched: Lab) -> None:
-    def told() -> str:
-        alerts = asked(watched, "alerts")["alerts"]
+    def summary() -> str:
+        alerts = prometheus_get(watched, "alerts")["alerts"]
         return next(
             (one["annotations"]["summary"] for one in alerts if one["labels"]["alertname"] == "KubeJobFailed"), ""
         )
 
-    assert eventually(told, "the failed Job's alert") == "Job default/failing failed"
+    assert eventually(summary, "the failed Job's alert") == "Job default/failing failed"
 
     def all_evaluated() -> bool:
-        rules = [rule for group in asked(watched, "rules")["groups"] for rule in group["rules"]]
+        rules = [rule for group in prometheus_get(watched, "rules")["groups"] for rule in group["rules"]]
         ill = [(rule["name"], rule["health"], rule.get("lastError")) for rule in rules if rule["health"] != "ok"]
         assert not ill, ill
         return True

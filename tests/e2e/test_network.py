@@ -20,7 +20,7 @@ def test_pods_and_nodes_reach_pods_on_every_pair_of_hosts(lab: Lab, namespace: s
     pods = lab.wait_ready(namespace, *(f"on-{node}" for node in lab.nodes))
     for client, server in itertools.product(pods, pods):
         ip = server.status.pod_ip
-        told = lab.in_pod(
+        output = lab.in_pod(
             namespace,
             client.name,
             (
@@ -28,11 +28,13 @@ def test_pods_and_nodes_reach_pods_on_every_pair_of_hosts(lab: Lab, namespace: s
                 f"timeout 30 wget -q -O - http://{ip}:8080/large | wc -c"
             ),
         )
-        assert told.split("\n")[:3] == ["1", f"page of {server.name}", str(4 << 20)], f"{client.name} -> {server.name}"
+        assert output.split("\n")[:3] == ["1", f"page of {server.name}", str(4 << 20)], (
+            f"{client.name} -> {server.name}"
+        )
 
         def seen(client: Pod = client, server: Pod = server) -> bool:
-            told = " ".join(lab.log(namespace, server.name))
-            assert client.status.pod_ip in told, told[-300:]
+            log = " ".join(lab.log(namespace, server.name))
+            assert client.status.pod_ip in log, log[-300:]
             return True
 
         eventually(seen, f"{server.name} tells that {client.name} asked, under its own address")
@@ -69,21 +71,21 @@ def test_a_service_spreads_over_its_ready_pods_and_refuses_without_any(lab: Lab,
     lab.wait_ready(namespace, "asker")
 
     def answering() -> set[str]:
-        told = lab.in_pod(
+        output = lab.in_pod(
             namespace, "asker", "for i in $(seq 30); do timeout 30 wget -q -O - http://web/ | head -n 1; done"
         )
-        assert told.count("\n") == 30
-        return {line.split("says ")[1].split(" ")[0] for line in told.splitlines()}
+        assert output.count("\n") == 30
+        return {line.split("says ")[1].split(" ")[0] for line in output.splitlines()}
 
     eventually(lambda: answering() == {found.name for found in pods}, "every pod answers")
     # a pod that reaches itself through its Service
     for found in pods:
-        told = lab.in_pod(
+        output = lab.in_pod(
             namespace,
             found.name,
             "for i in 1 2 3 4 5 6 7 8 9; do timeout 30 wget -q -O - http://web/ | head -n 1; done",
         )
-        assert told.count("says") == 9
+        assert output.count("says") == 9
     lab.steer("scale", "-n", namespace, "deploy/web", "--replicas", "0")
     eventually(lambda: not lab.pods(namespace, "app=web"), "scaled to nothing")
     eventually(

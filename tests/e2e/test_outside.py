@@ -30,14 +30,14 @@ def test_a_load_balancer_and_its_node_port_answer_on_this_machine(lab: Lab, name
     (port,) = found.spec.ports
     assert ingress.ip in lab.run("get", "service", "web", "-n", namespace).stdout
 
-    def says(address: str, number: int) -> bool:
+    def answers(address: str, number: int) -> bool:
         try:
             return "says web-" in page(address, number)
         except OSError:
             return False
 
-    eventually(lambda: says(ingress.ip, port.port), "the load balancer answers")
-    eventually(lambda: says(ingress.ip.rpartition(".")[0] + ".1", port.node_port), "the node port answers")
+    eventually(lambda: answers(ingress.ip, port.port), "the load balancer answers")
+    eventually(lambda: answers(ingress.ip.rpartition(".")[0] + ".1", port.node_port), "the node port answers")
     lab.run("delete", "service", "web", "-n", namespace)
 
     def closed() -> bool:

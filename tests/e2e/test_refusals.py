@@ -267,24 +267,24 @@ def test_a_used_up_join_token_is_refused(lab: Lab, tmp_path: Path) -> None:
                 "127.0.0.1:9199",
             ),
         ]
-        said = ""
+        output = ""
         with subprocess.Popen(lab.switch_argv(*argv), stderr=subprocess.PIPE, text=True) as agent:
             assert agent.stderr is not None
             for line in agent.stderr:
-                said += line
+                output += line
                 if "joined as" in line:
                     agent.kill()
                     break  # not the end of the file: who stands by for the agent has it, too, until its folder is gone
         shutil.rmtree(directory)
-        return agent.returncode, said
+        return agent.returncode, output
 
-    _, told = join("late-1", made["token"])
-    assert "joined as late-1" in told, told
+    _, output = join("late-1", made["token"])
+    assert "joined as late-1" in output, output
     for name, token in (("late-2", made["token"]), ("late-3", "aaaaaa." + "b" * 16), ("late-4", "nonsense")):
-        code, told = join(name, token)
-        assert code == 1, f"{token}: exit {code}: {told}"
-        assert "token" in told
-        assert "Traceback" not in told
+        code, output = join(name, token)
+        assert code == 1, f"{token}: exit {code}: {output}"
+        assert "token" in output
+        assert "Traceback" not in output
     rows = [line.split() for line in lab.steer("token", "list").splitlines()]
     assert all(row[2] == "0" for row in rows if row[0] == made["token"].partition(".")[0]), rows
     lab.run("delete", "node", "late-1", "--ignore-not-found")

@@ -46,7 +46,7 @@ class Load:
 
     def __init__(self, lab: Lab, folder: Path) -> None:
         self.acknowledged: list[str] = []
-        self.told: list[str] = []
+        self.watched: list[str] = []
         self.stopping = threading.Event()
         self._lab = lab
         addresses = [f"{host.address}:{GRPC_PORT}" for host in lab.topology.founders]
@@ -62,7 +62,7 @@ class Load:
                 env={**lab.environment, "STEERSMAN_CONFIG": str(config)},
                 cwd=ROOT,
             )
-        self._direct_told = folder / "direct"
+        self._direct_log = folder / "direct"
         self._threads = [threading.Thread(target=work, daemon=True) for work in (self._write, self._watch)]
         for thread in self._threads:
             thread.start()
@@ -84,10 +84,10 @@ class Load:
     def _watch(self) -> None:
         for event in self._client().watch("configmaps", "default"):
             if event.type == "ADDED":
-                self.told.append(event.object["metadata"]["name"])
+                self.watched.append(event.object["metadata"]["name"])
 
     def written_past_it(self) -> list[str]:
-        return self._direct_told.read_text().split()
+        return self._direct_log.read_text().split()
 
     def end(self) -> list[str]:
         """Stop writing; everything that was acknowledged."""
@@ -126,8 +126,8 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
     assert len(acknowledged) > 50
     kept = {document["metadata"]["name"] for document in lab.client.list("configmaps", "default").items}
     assert set(acknowledged) <= kept, "an acknowledged write is gone"
-    eventually(lambda: set(acknowledged) <= set(load.told), "the watch tells all of them")
-    assert len(load.told) == len(set(load.told)), "and none twice"
+    eventually(lambda: set(acknowledged) <= set(load.watched), "the watch tells all of them")
+    assert len(load.watched) == len(set(load.watched)), "and none twice"
 
     # Whatever found the first members finds the new ones: the agent also after a restart, kubectl by the same kubeconfig.
     lab.settle()

@@ -14,7 +14,7 @@ from tests.e2e.raised import ROOT, Lab
 from tests.patience import PATIENCE_S
 
 EXAMPLES = re.findall(r"^```python\n(.*?)^```", (ROOT / "sdk" / "README.md").read_text(), re.MULTILINE | re.DOTALL)
-SAYS = (
+EXPECTED = (
     ("client.apply(WEB", r"(web-\S+ Running node-\d 10\.244\.\d+\.\d+\n){2}"),
     ("client.patch(", r"Conflict\n"),
     ("client.history(", r"\d+ 20\S+Z user:admin \[.*\]\n(.*\n)*at first: \d+ replicas\n"),
@@ -33,8 +33,8 @@ def folder(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]
 
 
 def test_every_example_is_tested_and_short() -> None:
-    assert len(EXAMPLES) == len(SAYS)
-    for example, (mark, _) in zip(EXAMPLES, SAYS, strict=True):
+    assert len(EXAMPLES) == len(EXPECTED)
+    for example, (mark, _) in zip(EXAMPLES, EXPECTED, strict=True):
         assert mark in example
         work = [
             line
@@ -44,7 +44,7 @@ def test_every_example_is_tested_and_short() -> None:
         assert len(work) <= 10
 
 
-@pytest.mark.parametrize("number", range(len(SAYS)), ids=[mark.strip("(") for mark, _ in SAYS])
+@pytest.mark.parametrize("number", range(len(EXPECTED)), ids=[mark.strip("(") for mark, _ in EXPECTED])
 def test_example_runs(lab: Lab, folder: Path, number: int) -> None:
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", EXAMPLES[number]],
@@ -56,4 +56,4 @@ def test_example_runs(lab: Lab, folder: Path, number: int) -> None:
         check=False,
     )
     assert done.returncode == 0, done.stderr
-    assert re.search(SAYS[number][1], done.stdout), done.stdout
+    assert re.search(EXPECTED[number][1], done.stdout), done.stdout

@@ -67,7 +67,7 @@ class VolumeFaults:
     def apply(self, *documents: Document) -> None:
         self.lab.apply(*documents, namespace=self.namespace)
 
-    def said(self, name: str) -> int:
+    def last_written(self, name: str) -> int:
         """The last number that a writer said; waits for its first."""
         return int(eventually(lambda: self.lab.log(self.namespace, name), f"{name} writes")[-1])
 
@@ -88,13 +88,13 @@ class VolumeFaults:
             self.lab.kill_process(self.node, "node")
         self.lab.wait_ready(self.namespace, *names)
         for name in names:
-            self.assert_kept(name, self.said(name))
+            self.assert_kept(name, self.last_written(name))
         for name in names:
             self.lab.client.delete(Pod, name, self.namespace, grace=0)
             self.lab.client.delete("persistentvolumeclaims", name, self.namespace)
 
     def power_is_cut(self) -> None:
-        last = self.said("writer")
+        last = self.last_written("writer")
         self.lab.command("kill", self.node)
         self.lab.command("start", self.node)
         self.lab.settle()
@@ -103,9 +103,9 @@ class VolumeFaults:
 
     def claim_is_deleted(self) -> None:
         self.start("kept")
-        last = self.said("kept")
+        last = self.last_written("kept")
         self.lab.client.delete("persistentvolumeclaims", "kept", self.namespace)
-        eventually(lambda: self.said("kept") > last, "its pod goes on")
+        eventually(lambda: self.last_written("kept") > last, "its pod goes on")
         self.assert_kept("kept", last)
         (volume,) = [one for one in self.volumes() if one["spec"]["claimRef"]["name"] == "kept"]
         self.lab.client.delete(Pod, "kept", self.namespace, grace=0)
@@ -119,19 +119,19 @@ class VolumeFaults:
 
     def volume_is_full(self) -> None:
         self.start("full")
-        told = self.lab.run(
+        result = self.lab.run(
             *("exec", "-n", self.namespace, "full", "--", "dd", "if=/dev/zero", "of=/data/more", "bs=1M", "count=200")
         )
-        assert "No space left on device" in told.stderr
-        last = self.said("bystander")
-        eventually(lambda: self.said("bystander") > last, "others write on")
+        assert "No space left on device" in result.stderr
+        last = self.last_written("bystander")
+        eventually(lambda: self.last_written("bystander") > last, "others write on")
         self.lab.in_pod(self.namespace, "full", "rm /data/more")
-        last = self.said("full")
-        eventually(lambda: self.said("full") > last, "so does its pod, once there is room")
+        last = self.last_written("full")
+        eventually(lambda: self.last_written("full") > last, "so does its pod, once there is room")
         self.lab.client.delete(Pod, "full", self.namespace, grace=0)
 
     def node_is_drained(self) -> None:
-        last = self.said("writer")
+        last = self.last_written("writer")
         self.lab.steer("cordon", self.node)
         self.end("writer")
         self.apply(user("writer"))
@@ -145,7 +145,7 @@ class VolumeFaults:
         self.lab.wait_ready(self.namespace, "first")
         self.apply(user("second", of="single"))
         eventually(lambda: "ReadWriteOncePod" in self.why_pending("second"), "the second waits, and says why")
-        last = self.said("first")
+        last = self.last_written("first")
         self.end("first")
         self.lab.wait_ready(self.namespace, "second")
         self.assert_kept("second", last)
@@ -158,7 +158,7 @@ class VolumeFaults:
         mover = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "mover"}, "spec": spec}
         self.apply(claim("mover", storageClassName="shared"), mover)
         (before,) = self.lab.wait_ready(self.namespace, "mover-0")
-        last, lost = self.said("mover-0"), before.spec.node_name
+        last, lost = self.last_written("mover-0"), before.spec.node_name
         self.lab.command("kill", lost)
         cut = uptime()
         self.lab.wait(Pod, "mover-0", lambda pod: pod.ready and pod.spec.node_name != lost, self.namespace)

@@ -35,11 +35,11 @@ def _run(argv: list[str], stdout: str, stderr: str) -> None:
 def steer_control(*words: str) -> subprocess.CompletedProcess[str]:
     """Run a command of `steer-control` to its end."""
     with TemporaryDirectory() as folder:
-        told = [Path(folder) / name for name in ("stdout", "stderr")]
-        process = _PREPARED.Process(target=_run, args=(words, *map(str, told)), daemon=True)
+        outputs = [Path(folder) / name for name in ("stdout", "stderr")]
+        process = _PREPARED.Process(target=_run, args=(words, *map(str, outputs)), daemon=True)
         process.start()
         _ended(process)
-        return subprocess.CompletedProcess(words, process.exitcode, *(path.read_text() for path in told))
+        return subprocess.CompletedProcess(words, process.exitcode, *(path.read_text() for path in outputs))
 
 
 def _ended(process: ForkServerProcess) -> int:

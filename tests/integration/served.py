@@ -110,7 +110,7 @@ class Watch:
         line = await self.answer.content.readline()
         return json.loads(line) if line else None
 
-    async def told(self) -> tuple[str, str]:
+    async def next_summary(self) -> tuple[str, str]:
         """Type and name of the next event."""
         event = await self.next()
         assert event is not None

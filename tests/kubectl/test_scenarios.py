@@ -126,9 +126,9 @@ class _Run:
         except subprocess.TimeoutExpired:
             os.killpg(process.pid, signal.SIGKILL)
             output, _ = process.communicate()
-            told = output.decode(errors="replace")
+            text = output.decode(errors="replace")
             pytest.fail(
-                f"line {command.line}: $ {command.script}\nhangs for {COMMAND_S:g} s; it told:\n{told}", pytrace=False
+                f"line {command.line}: $ {command.script}\nhangs for {COMMAND_S:g} s; it told:\n{text}", pytrace=False
             )
         return output.decode(errors="replace"), process.returncode
 

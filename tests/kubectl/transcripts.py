@@ -222,7 +222,7 @@ def _filled(line: str, values: Mapping[str, str]) -> str:
 
 
 def _trimmed(lines: list[str]) -> list[str]:
-    told = [re.sub(r"[ \t]+", " ", line).rstrip() for line in lines]
-    while told and not told[-1]:
-        told.pop()
-    return told
+    normalized = [re.sub(r"[ \t]+", " ", line).rstrip() for line in lines]
+    while normalized and not normalized[-1]:
+        normalized.pop()
+    return normalized

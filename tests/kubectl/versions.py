@@ -40,7 +40,7 @@ def found() -> tuple[Kubectl, ...]:
     return tuple(binaries[version] for version in sorted(binaries))
 
 
-def chosen(wish: str) -> tuple[Kubectl, ...]:
+def chosen(wanted: str) -> tuple[Kubectl, ...]:
     """The oldest and the newest; "all" of them; or one version.
 
     Raises:
@@ -49,20 +49,20 @@ def chosen(wish: str) -> tuple[Kubectl, ...]:
     there = found()
     if not there:
         raise LookupError("no kubectl: put one on the PATH or run scripts/setup --dev, which unpacks Debian's")
-    if not wish:
+    if not wanted:
         return tuple(dict.fromkeys((there[0], there[-1])))
-    if wish == "all":
+    if wanted == "all":
         return there
     for kubectl in there:
-        if wish == "{}.{}".format(*kubectl.version):
+        if wanted == "{}.{}".format(*kubectl.version):
             return (kubectl,)
-    raise LookupError(f"no kubectl {wish}: there are {', '.join(map(str, there))}")
+    raise LookupError(f"no kubectl {wanted}: there are {', '.join(map(str, there))}")
 
 
 def _version(path: Path) -> tuple[int, int]:
-    told = subprocess.run(
+    output = subprocess.run(
         [path, "version", "--client", "-o", "json"], capture_output=True, text=True, check=True
     ).stdout
-    words = re.match(r"v(\d+)\.(\d+)", json.loads(told)["clientVersion"]["gitVersion"])
-    assert words is not None, told
+    words = re.match(r"v(\d+)\.(\d+)", json.loads(output)["clientVersion"]["gitVersion"])
+    assert words is not None, output
     return int(words[1]), int(words[2])

@@ -49,7 +49,7 @@ class Played:
     failed: dict[str, int]
 
     @property
-    def said(self) -> str:
+    def one_line(self) -> str:
         """The output as one line: Ansible breaks long messages where it likes."""
         return " ".join(self.output.split())
 

@@ -47,11 +47,11 @@ def drill(site: Site, *arguments: str) -> subprocess.Popen[str]:
 
 
 def await_fault(running: subprocess.Popen[str]) -> None:
-    said = ""
-    while ", for " not in said:
+    output = ""
+    while ", for " not in output:
         line = running.stderr.readline()
-        assert line, said
-        said += line
+        assert line, output
+        output += line
 
 
 def everywhere(site: Site, script: str) -> str:

@@ -41,14 +41,14 @@ def served(site: Site, tmp_path_factory: pytest.TempPathFactory) -> None:
     site.must_play("deploy-app.yml", app=str(file))
 
 
-def _said_on(site: Site, node: str, pod: str) -> str:
+def _output_on(site: Site, node: str, pod: str) -> str:
     """What the image that was built here prints on a node."""
     where = json.dumps({"spec": {"nodeName": node}})
     site.steer("run", pod, "--image=own:v1", "--restart=Never", f"--overrides={where}")
     site.steer("wait", f"pod/{pod}", "--for=jsonpath={.status.phase}=Succeeded", f"--timeout={PATIENCE_S:.0f}s")
-    said = site.steer("logs", pod)
+    output = site.steer("logs", pod)
     site.steer("delete", "pod", pod)
-    return said
+    return output
 
 
 def test_an_image_that_is_built_runs_on_every_node(site: Site, tmp_path: Path) -> None:
@@ -56,7 +56,7 @@ def test_an_image_that_is_built_runs_on_every_node(site: Site, tmp_path: Path) -
     (tmp_path / "Dockerfile").write_text('FROM scratch\nCOPY busybox /\nCMD ["/busybox", "echo", "built here"]\n')
     site.steer("image", "build", "-t", "own:v1", str(tmp_path))
     for node in site.topology.workers:
-        assert _said_on(site, node.name, f"on-{node.name}") == "built here\n"
+        assert _output_on(site, node.name, f"on-{node.name}") == "built here\n"
 
 
 def test_an_upgrade_fails_no_request_and_restarts_no_container(site: Site, tmp_path: Path) -> None:

@@ -26,20 +26,20 @@ def test_what_is_wrong_with_a_host_is_told_before_anything_is_changed(site: Site
     for host in (control, node):
         site.on(host, f"ip address add {TAKEN}/24 dev eth0")
     try:
-        told = site.play("site.yml", common_kernel_min="99.0", common_disk_min_mib=10**9, common_clock_limit_s=-1)
+        result = site.play("site.yml", common_kernel_min="99.0", common_disk_min_mib=10**9, common_clock_limit_s=-1)
     finally:
         site.inventory = right
         for host in (control, node):
             site.on(host, f"ip address delete {TAKEN}/24 dev eth0")
         site.on(control, "rm -r /etc/steersman")
 
-    assert told.code != 0
-    assert set(told.changed.values()) == {0}
+    assert result.code != 0
+    assert set(result.changed.values()) == {0}
     for host in (control, node):
-        assert f"{host.name}: its kernel " in told.said
+        assert f"{host.name}: its kernel " in result.one_line
     for problem in ("is older than 99.0", "its clock is ", "make room for at least", "the cluster other 0123456789ab"):
-        assert problem in told.said
-    assert f"on its network has the address {TAKEN}, too" in told.said
+        assert problem in result.one_line
+    assert f"on its network has the address {TAKEN}, too" in result.one_line
     assert site.on(node, "ls /opt; ls /etc/steersman 2>/dev/null || true") == ""
 
 
@@ -49,13 +49,13 @@ def test_a_wrong_inventory_and_an_unreachable_host_are_named(site: Site) -> None
         site.inventory = copy.deepcopy(right)
         hosts = site.inventory["all"]["children"]["nodes"]["hosts"]
         hosts["node-2"] = dict(hosts["node-1"])
-        told = site.play("site.yml")
-        assert "node-2: another host of the inventory has the address" in told.said
+        result = site.play("site.yml")
+        assert "node-2: another host of the inventory has the address" in result.one_line
         hosts["node-2"] = {"ansible_host": "172.29.0.199", "steersman_address": "172.29.0.199"}
-        told = site.play("site.yml", "--timeout", "3")
-        assert told.code != 0
-        assert told.failed["node-2"] == 1
-        assert set(told.changed.values()) == {0}
+        result = site.play("site.yml", "--timeout", "3")
+        assert result.code != 0
+        assert result.failed["node-2"] == 1
+        assert set(result.changed.values()) == {0}
     finally:
         site.inventory = right
 
@@ -80,7 +80,7 @@ def test_an_application_is_deployed_and_left_alone_when_nothing_changed(site: Si
     assert site.must_play("deploy-app.yml", app=guestbook).changed["localhost"] == 0
     missing = site.play("deploy-app.yml", app=str(Path("/no/such/app")))
     assert missing.code != 0
-    assert "there is no /no/such/app" in missing.said
+    assert "there is no /no/such/app" in missing.one_line
 
 
 def test_an_ingress_is_served_with_what_the_release_holds(site: Site) -> None:

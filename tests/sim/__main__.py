@@ -50,7 +50,7 @@ def main() -> int:
 
 def run_many(kind: str, seeds: range, bug: str, *, keep_going: bool) -> int:
     """Run worlds of a kind; answers how many failed."""
-    started = told = time.perf_counter()
+    started = reported_at = time.perf_counter()
     acknowledged = reads = terms = failures = count = 0
     for seed in seeds:
         world = WORLDS[kind](seed, bug)
@@ -67,8 +67,8 @@ def run_many(kind: str, seeds: range, bug: str, *, keep_going: bool) -> int:
         acknowledged += world.acknowledged
         reads += world.reads
         terms += len(world.leaders)
-        if time.perf_counter() > told + 30:
-            told = time.perf_counter()
+        if time.perf_counter() > reported_at + 30:
+            reported_at = time.perf_counter()
             print(f"{kind}: {count} of {len(seeds)} seeds, {failures} failed", flush=True)
     seconds = time.perf_counter() - started
     print(

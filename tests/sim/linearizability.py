@@ -174,17 +174,17 @@ def explain(calls: Sequence[Call]) -> str:
         else:
             high = middle
     shortest = sorted(_until(calls, ends[low]), key=lambda call: call.start)
-    told = "\n".join(f"  {call}" for call in shortest[-25:])
-    return f"no order of the calls on {calls[0].key} explains their answers; the last of them:\n{told}"
+    listing = "\n".join(f"  {call}" for call in shortest[-25:])
+    return f"no order of the calls on {calls[0].key} explains their answers; the last of them:\n{listing}"
 
 
-def _until(calls: Sequence[Call], moment: float) -> list[Call]:
+def _until(calls: Sequence[Call], time: float) -> list[Call]:
     """What was known at a moment: calls that had not ended then had no outcome yet."""
     known = []
     for call in calls:
-        if call.end <= moment:
+        if call.end <= time:
             known.append(call)
-        elif call.start <= moment and call.outcome in ("ok", "unknown") and call.kind != "read":
+        elif call.start <= time and call.outcome in ("ok", "unknown") and call.kind != "read":
             known.append(
                 Call(
                     call.key,

@@ -75,11 +75,11 @@ def test_what_no_register_can_do_is_refused(calls: list[Call]) -> None:
 
 def made_up(dice: random.Random, count: int) -> list[Call]:
     """What clients of a real register would record: every call takes effect at some moment between its ends."""
-    moments = sorted(dice.uniform(0, count) for _ in range(count))
+    times = sorted(dice.uniform(0, count) for _ in range(count))
     state: State = None
     calls = []
-    for number, moment in enumerate(moments):
-        start, end = moment - dice.expovariate(0.5), moment + dice.expovariate(0.5)
+    for number, instant in enumerate(times):
+        start, end = instant - dice.expovariate(0.5), instant + dice.expovariate(0.5)
         call = dice.choice((create(f"v{number}", start, end), patch(f"v{number}", start, end), read(state, start, end)))
         fits, after = step(state, call)
         if not fits:

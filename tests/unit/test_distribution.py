@@ -58,11 +58,11 @@ def test_no_common_name_is_taken(wheels: dict[str, ZipFile]) -> None:
 
 
 def test_no_index_is_asked_for_a_name_of_ours(wheels: dict[str, ZipFile]) -> None:
-    asked = set.union(*map(requirements, wheels.values()))
+    required = set.union(*map(requirements, wheels.values()))
     for project in (ROOT, ROOT / "sdk"):
-        asked |= set(tomllib.loads((project / "pyproject.toml").read_text())["build-system"]["requires"])
-    assert "click>=8.2" in asked
-    assert [name for name in asked if name.startswith("steer")] == []
+        required |= set(tomllib.loads((project / "pyproject.toml").read_text())["build-system"]["requires"])
+    assert "click>=8.2" in required
+    assert [name for name in required if name.startswith("steer")] == []
 
 
 def test_pip_replaces_one_by_the_other(wheels: dict[str, ZipFile]) -> None:

@@ -35,9 +35,9 @@ def test_every_promise_has_a_test(page: str) -> None:
     rows = [
         line for line in (ROOT / "docs" / page).read_text().splitlines() if line.startswith("| ") and "test" in line
     ]
-    told = [row for row in rows if not row.startswith(("| promise", "| what"))]
-    assert len(told) >= 9
-    assert [row for row in told if not re.search(r"`(test_|tests/)", row)] == []
+    promises = [row for row in rows if not row.startswith(("| promise", "| what"))]
+    assert len(promises) >= 9
+    assert [row for row in promises if not re.search(r"`(test_|tests/)", row)] == []
 
 
 @pytest.mark.parametrize("page", sorted(PAGES), ids=lambda page: str(page.relative_to(ROOT)))

@@ -21,8 +21,8 @@ def present(name):
 def test_what_a_released_version_offers_works_on(name):
     part = surface.PARTS[name]
     lost = surface.lost(part, surface.recorded(name), present(name))
-    told = "".join(f"\n  {key}: {why}" for key, why in lost.items())
-    assert not lost, f"programs that use released versions would break:{told}\nTo mend it, {part.REMEDY}"
+    listing = "".join(f"\n  {key}: {why}" for key, why in lost.items())
+    assert not lost, f"programs that use released versions would break:{listing}\nTo mend it, {part.REMEDY}"
 
 
 @pytest.mark.parametrize("name", surface.PARTS)
@@ -62,7 +62,7 @@ def test_a_function_may_take_more_and_never_less(old, new, why):
 
 def test_a_parameter_that_was_renamed_by_the_helper_is_not_lost():
     before = "(what, timeout=30)"
-    now = sdk._told(renamed_parameters(timeout="timeout_s")(lambda what, timeout_s=30: what), "")
+    now = sdk._description(renamed_parameters(timeout="timeout_s")(lambda what, timeout_s=30: what), "")
     assert sdk.broken(before, now) == ""
     assert sdk.broken(before, "(what, timeout_s=30)") == "the parameter timeout is gone"
 

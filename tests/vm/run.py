@@ -61,18 +61,18 @@ class Check:
     def vagrant(self, *arguments: str) -> str:
         """Run Vagrant, showing what it says as it says it."""
         command = ["vagrant", *arguments]
-        said = []
+        lines = []
         with subprocess.Popen(
             command, cwd=ROOT, env=self.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
         ) as process:
             assert process.stdout is not None
             for line in process.stdout:
-                said.append(line)
+                lines.append(line)
                 if "Progress: " not in line and line.strip():
                     print(f"    {time.monotonic() - self.begun:6.0f}  {line.rstrip()}", flush=True)
         if process.returncode:
             raise AssertionError(f"`{' '.join(command)}` ended with code {process.returncode}")
-        return "".join(said)
+        return "".join(lines)
 
     def on(self, machine: str, command: str, within: float = 120.0) -> str:
         """What a shell of root says on a machine."""
@@ -135,15 +135,15 @@ class Check:
             answer = subprocess.run(
                 ["vagrant", "validate"], cwd=ROOT, env=wrong, text=True, capture_output=True, check=False
             )
-            told = answer.stderr.strip().splitlines()[-1]
+            message = answer.stderr.strip().splitlines()[-1]
             assert answer.returncode, f"{setting}: {value} is accepted"
-            assert f"lab.yaml or STEERSMAN_…: {setting} must" in told, told
-            print(f"    {told}", flush=True)
+            assert f"lab.yaml or STEERSMAN_…: {setting} must" in message, message
+            print(f"    {message}", flush=True)
 
     def up(self) -> None:
         """`vagrant up` alone ends in a working cluster, says how to use it and leaves a kubeconfig"""
-        said = self.vagrant("up")
-        assert "KUBECONFIG" in said
+        output = self.vagrant("up")
+        assert "KUBECONFIG" in output
         assert (self.secrets / "kubeconfig").exists()
         self.show("get", "nodes", "-o", "wide")
         found = {node["metadata"]["name"]: node for node in self.get("nodes")["items"]}

@@ -77,11 +77,11 @@ class CallLog:
             for entry in entries:
                 entry.complete(code, reason=reason, message=message)
 
-    def opened(self, asked: Attributes, refused: ApiError | None) -> None:
+    def opened(self, attributes: Attributes, refused: ApiError | None) -> None:
         """Log that a stream through the gateway (logs, exec) began, or was refused."""
-        if asked.caller.via or asked.caller.is_member:
+        if attributes.caller.via or attributes.caller.is_member:
             return
-        entry = self._auditor.begin(asked)
+        entry = self._auditor.begin(attributes)
         if entry is None:
             return
         if refused is None:
@@ -94,8 +94,8 @@ class CallLog:
             return []
         identity = self._entropy.uid()
         entries = []
-        for asked, body in asked_by(method, request, caller, self._registry, **_common(context)):
-            entry = self._auditor.begin(asked, identity)
+        for attributes, body in asked_by(method, request, caller, self._registry, **_common(context)):
+            entry = self._auditor.begin(attributes, identity)
             if entry is not None:
                 entry.request = body
                 entries.append(entry)
@@ -114,7 +114,7 @@ class CallLog:
 
 
 def _code(entry: Entry, response: Any) -> int:
-    if entry.asked.verb == "create":
+    if entry.attributes.verb == "create":
         return 201
     return 201 if getattr(response, "outcome", None) == pb.WriteResponse.CREATED else 200
 

@@ -79,41 +79,41 @@ class Rule:
     omit_stages: frozenset[str] = frozenset()
     omit_managed_fields: bool = False
 
-    def matches(self, asked: Attributes) -> bool:
+    def matches(self, attributes: Attributes) -> bool:
         """Whether the rule is about a request."""
-        caller = asked.user
+        caller = attributes.user
         if self.users and caller.user not in self.users:
             return False
         if self.groups and self.groups.isdisjoint(caller.groups):
             return False
-        if self.verbs and asked.verb not in self.verbs:
+        if self.verbs and attributes.verb not in self.verbs:
             return False
         if self.namespaces or self.resources:
-            return bool(asked.resource) and self._matches_resource(asked)
+            return bool(attributes.resource) and self._matches_resource(attributes)
         if self.paths:
-            return not asked.resource and any(_matches_path(path, asked.path) for path in self.paths)
+            return not attributes.resource and any(_matches_path(path, attributes.path) for path in self.paths)
         return True
 
-    def _matches_resource(self, asked: Attributes) -> bool:
-        if self.namespaces and asked.namespace not in self.namespaces:
+    def _matches_resource(self, attributes: Attributes) -> bool:
+        if self.namespaces and attributes.namespace not in self.namespaces:
             return False
-        return not self.resources or any(_of_group(one, asked) for one in self.resources)
+        return not self.resources or any(_of_group(one, attributes) for one in self.resources)
 
-    def names(self, asked: Attributes) -> bool:
+    def names(self, attributes: Attributes) -> bool:
         """Whether the rule speaks of the request's very resource, not of everything."""
-        return any(one.group == asked.group and asked.combined in one.resources for one in self.resources)
+        return any(one.group == attributes.group and attributes.combined in one.resources for one in self.resources)
 
 
-def _of_group(one: GroupResources, asked: Attributes) -> bool:
-    if one.group != asked.group:
+def _of_group(one: GroupResources, attributes: Attributes) -> bool:
+    if one.group != attributes.group:
         return False
     if not one.resources:
         return True
-    if one.names and asked.name not in one.names:
+    if one.names and attributes.name not in one.names:
         return False
-    wanted = {asked.combined, "*"}
-    if asked.subresource:
-        wanted |= {f"*/{asked.subresource}", f"{asked.resource}/*"}
+    wanted = {attributes.combined, "*"}
+    if attributes.subresource:
+        wanted |= {f"*/{attributes.subresource}", f"{attributes.resource}/*"}
     return not one.resources.isdisjoint(wanted)
 
 
@@ -141,13 +141,13 @@ class Policy:
     omit_stages: frozenset[str] = frozenset()
     omit_managed_fields: bool = False
 
-    def verdict(self, asked: Attributes) -> Verdict:
+    def verdict(self, attributes: Attributes) -> Verdict:
         """How much of a request is logged."""
         for rule in self.rules:
-            if not rule.matches(asked):
+            if not rule.matches(attributes):
                 continue
             level = rule.level
-            if (asked.group, asked.combined) in SENSITIVE and level != NONE and not rule.names(asked):
+            if (attributes.group, attributes.combined) in SENSITIVE and level != NONE and not rule.names(attributes):
                 level = METADATA
             return Verdict(
                 level,

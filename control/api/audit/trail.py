@@ -91,13 +91,13 @@ class Auditor:
         self._clock = clock
         self._entropy = entropy
 
-    def begin(self, asked: Attributes, audit_id: str = "") -> Entry | None:
+    def begin(self, attributes: Attributes, audit_id: str = "") -> Entry | None:
         """A request came; the task that calls this is the one that serves it."""
-        verdict = self._policy.verdict(asked)
+        verdict = self._policy.verdict(attributes)
         if verdict.level == NONE:
             _current.set(None)
             return None
-        entry = Entry(asked, verdict, audit_id or self._entropy.uid(), self._sink, self._clock)
+        entry = Entry(attributes, verdict, audit_id or self._entropy.uid(), self._sink, self._clock)
         _current.set(entry)
         entry.log(RECEIVED)
         return entry
@@ -110,8 +110,8 @@ class Auditor:
 class Entry:
     """One request."""
 
-    def __init__(self, asked: Attributes, verdict: Verdict, audit_id: str, sink: AuditLog, clock: Clock) -> None:
-        self.asked = asked
+    def __init__(self, attributes: Attributes, verdict: Verdict, audit_id: str, sink: AuditLog, clock: Clock) -> None:
+        self.attributes = attributes
         self.id = audit_id
         self.annotations: dict[str, str] = {}
         self.request = b""
@@ -149,24 +149,24 @@ class Entry:
         if stage in self._done or stage in self._verdict.omit_stages:
             return
         self._done.add(stage)
-        asked, level = self.asked, self._verdict.level
+        attributes, level = self.attributes, self._verdict.level
         event: dict[str, Any] = {
             "kind": "Event",
             "apiVersion": "audit.k8s.io/v1",
             "level": level,
             "auditID": self.id,
             "stage": stage,
-            "requestURI": asked.path,
-            "verb": asked.verb,
-            "user": _user(asked.user),
+            "requestURI": attributes.path,
+            "verb": attributes.verb,
+            "user": _user(attributes.user),
         }
-        if asked.caller.behind is not None:
-            event["impersonatedUser"] = _user(asked.caller)
-        if asked.sources:
-            event["sourceIPs"] = list(asked.sources)
-        if asked.user_agent:
-            event["userAgent"] = asked.user_agent
-        if asked.resource:
+        if attributes.caller.behind is not None:
+            event["impersonatedUser"] = _user(attributes.caller)
+        if attributes.sources:
+            event["sourceIPs"] = list(attributes.sources)
+        if attributes.user_agent:
+            event["userAgent"] = attributes.user_agent
+        if attributes.resource:
             event["objectRef"] = self._reference()
         if status is not None:
             event["responseStatus"] = status
@@ -182,14 +182,14 @@ class Entry:
         self._sink.put(event)
 
     def _reference(self) -> dict[str, str]:
-        asked = self.asked
+        attributes = self.attributes
         found = {
-            "resource": asked.resource,
-            "namespace": asked.namespace,
-            "name": asked.name or _name_in(self.request),
-            "apiGroup": asked.group,
-            "apiVersion": asked.version,
-            "subresource": asked.subresource,
+            "resource": attributes.resource,
+            "namespace": attributes.namespace,
+            "name": attributes.name or _name_in(self.request),
+            "apiGroup": attributes.group,
+            "apiVersion": attributes.version,
+            "subresource": attributes.subresource,
         }
         return {key: value for key, value in found.items() if value}
 
@@ -238,5 +238,5 @@ def _user(caller: Caller) -> dict[str, Any]:
     return found
 
 
-def _micro(moment: dt.datetime) -> str:
-    return f"{moment:%Y-%m-%dT%H:%M:%S}.{moment.microsecond:06d}Z"
+def _micro(when: dt.datetime) -> str:
+    return f"{when:%Y-%m-%dT%H:%M:%S}.{when.microsecond:06d}Z"

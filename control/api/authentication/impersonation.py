@@ -39,22 +39,22 @@ class Impersonation:
 
 def parse_headers(headers: Iterable[tuple[str, str]]) -> Impersonation | None:
     """What the headers ask for; None: no impersonation. Raises ApiError: they make no sense."""
-    impersonation, asked = Impersonation(), False
+    impersonation, requested = Impersonation(), False
     for header, value in headers:
         name = header.lower()
         if not name.startswith(PREFIX):
             continue
         if name == USER:
-            impersonation.user, asked = value, True
+            impersonation.user, requested = value, True
         elif name == GROUP:
             impersonation.groups.append(value)
-            asked = True
+            requested = True
         elif name == UID:
-            impersonation.uid, asked = value, True
+            impersonation.uid, requested = value, True
         elif name.startswith(EXTRA):
             impersonation.extra.setdefault(unquote(name.removeprefix(EXTRA)), []).append(value)
-            asked = True
-    if not asked:
+            requested = True
+    if not requested:
         return None
     if not impersonation.user:
         raise bad_request("requested impersonation of groups, a uid or extra attributes without impersonating a user")

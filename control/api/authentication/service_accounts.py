@@ -130,8 +130,8 @@ class ServiceAccountTokens:
         bound: Sequence[Reference] = (),
     ) -> tuple[str, str]:
         """A token for an account, and when it ends (RFC 3339)."""
-        moment = self._clock.now().replace(microsecond=0)
-        now = int(moment.timestamp())
+        issued = self._clock.now().replace(microsecond=0)
+        now = int(issued.timestamp())
         about: dict[str, Any] = {"namespace": namespace, "serviceaccount": {"name": account, "uid": uid}}
         for reference in bound:
             about[reference.kind] = {"name": reference.name, "uid": reference.uid}
@@ -145,7 +145,7 @@ class ServiceAccountTokens:
             "sub": f"{ACCOUNT_PREFIX}{namespace}:{account}",
             CLAIM: about,
         }
-        return self.keys.sign(claims), rfc3339(moment + dt.timedelta(seconds=life_s))
+        return self.keys.sign(claims), rfc3339(issued + dt.timedelta(seconds=life_s))
 
     def issue_legacy(self, namespace: str, account: str, uid: str, secret: str) -> str:
         """The token that a Secret of type kubernetes.io/service-account-token holds."""

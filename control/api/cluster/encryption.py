@@ -156,16 +156,16 @@ class KeyRotation:
 
     async def _fulfil(self) -> None:
         """Write the disk anew when that was asked for since the last time."""
-        asked = await self._store.get(ROTATION)
+        rotation = await self._store.get(ROTATION)
         report = self._report
-        if asked is None or asked.mod_revision <= report.rewritten or report.keys[:1] != (report.seals_with,):
+        if rotation is None or rotation.mod_revision <= report.rewritten or report.keys[:1] != (report.seals_with,):
             return
         try:
             for _ in range(PURGES):
                 await self._raft.purge()
                 await self._scan()
                 if set(self._report.on_disk) <= {report.seals_with}:
-                    self._report = msgspec.structs.replace(self._report, rewritten=asked.mod_revision)
+                    self._report = msgspec.structs.replace(self._report, rewritten=rotation.mod_revision)
                     log.info("member %s has written its disk anew with key %s", self._name, report.seals_with)
                     return
             # A snapshot of this very state was written with the old key just before: telling so is a write, and moves
@@ -236,8 +236,8 @@ class EncryptionHandlers:
     async def _status(self) -> pb.EncryptionStatusResponse:
         members = sorted(member.name for member in self._raft.status().members)
         reports = await reports_in(self._context.store, members)
-        asked = await self._context.store.get(ROTATION)
-        requested = asked.mod_revision if asked is not None else 0
+        rotation = await self._context.store.get(ROTATION)
+        requested = rotation.mod_revision if rotation is not None else 0
         whole = len(reports) == len(members)
         return pb.EncryptionStatusResponse(
             members=[message_of(name, reports.get(name, Report())) for name in members],

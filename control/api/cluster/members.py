@@ -49,7 +49,7 @@ class Members:
         """Set at the next change of an entry: take it, look at the entries, then wait, and nothing is missed."""
         return self._changed
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
 
@@ -59,7 +59,7 @@ class Members:
             revision = self._store.revision
             found = await self._store.range(PREFIX, revision=revision)
             self.announced = {kv.key.removeprefix(PREFIX): _decoder.decode(kv.value) for kv in found.kvs}
-            self._tell()
+            self._notify()
             changes: Any = self._store.watch(PREFIX, revision)
             try:
                 async for batch in changes:
@@ -69,7 +69,7 @@ class Members:
                             self.announced.pop(name, None)
                         else:
                             self.announced[name] = _decoder.decode(event.value)
-                    self._tell()
+                    self._notify()
                 return
             except (TooSlowError, CompactedError):
                 continue  # missed some: read all again

@@ -14,7 +14,7 @@ ANY: Final = "*"
 Document = Mapping[str, Any]
 
 
-class Asked(NamedTuple):
+class RequestDigest(NamedTuple):
     """What is asked for: a resource (with its subresource, as in `pods/status`), or a `path` that is none's."""
 
     verb: str
@@ -29,24 +29,24 @@ def in_order(schemas: Iterable[Document]) -> list[Document]:
     return sorted(schemas, key=lambda one: (one["spec"]["matchingPrecedence"], one["metadata"]["name"]))
 
 
-def match(schemas: Iterable[Document], caller: Caller, asked: Asked) -> Document | None:
+def match(schemas: Iterable[Document], caller: Caller, request: RequestDigest) -> Document | None:
     """The first of the FlowSchemas that a request matches."""
-    return next((schema for schema in schemas if _matches(schema["spec"], caller, asked)), None)
+    return next((schema for schema in schemas if _matches(schema["spec"], caller, request)), None)
 
 
-def distinguisher(spec: Document, caller: Caller, asked: Asked) -> str:
+def distinguisher(spec: Document, caller: Caller, request: RequestDigest) -> str:
     """What tells a request's flow from others of its FlowSchema."""
     method = (spec.get("distinguisherMethod") or {}).get("type")
-    return caller.user if method == "ByUser" else asked.namespace if method == "ByNamespace" else ""
+    return caller.user if method == "ByUser" else request.namespace if method == "ByNamespace" else ""
 
 
-def _matches(spec: Document, caller: Caller, asked: Asked) -> bool:
+def _matches(spec: Document, caller: Caller, request: RequestDigest) -> bool:
     return any(
         any(_is(subject, caller) for subject in rule["subjects"])
         and (
-            any(_covers_path(one, asked) for one in rule.get("nonResourceRules") or ())
-            if asked.path
-            else any(_covers(one, asked) for one in rule.get("resourceRules") or ())
+            any(_covers_path(one, request) for one in rule.get("nonResourceRules") or ())
+            if request.path
+            else any(_covers(one, request) for one in rule.get("resourceRules") or ())
         )
         for rule in spec.get("rules") or ()
     )
@@ -70,18 +70,18 @@ def _has(rule: Document, field: str, value: str) -> bool:
     return ANY in values or value in values
 
 
-def _covers(rule: Document, asked: Asked) -> bool:
+def _covers(rule: Document, request: RequestDigest) -> bool:
     return (
-        _has(rule, "verbs", asked.verb)
-        and _has(rule, "apiGroups", asked.group)
-        and _has(rule, "resources", asked.resource)
-        and (_has(rule, "namespaces", asked.namespace) if asked.namespace else bool(rule.get("clusterScope")))
+        _has(rule, "verbs", request.verb)
+        and _has(rule, "apiGroups", request.group)
+        and _has(rule, "resources", request.resource)
+        and (_has(rule, "namespaces", request.namespace) if request.namespace else bool(rule.get("clusterScope")))
     )
 
 
-def _covers_path(rule: Document, asked: Asked) -> bool:
+def _covers_path(rule: Document, request: RequestDigest) -> bool:
     """A URL that ends with `/*` means all below it."""
-    return _has(rule, "verbs", asked.verb) and (
-        _has(rule, "nonResourceURLs", asked.path)
-        or any(url.endswith("/*") and asked.path.startswith(url[:-1]) for url in rule["nonResourceURLs"])
+    return _has(rule, "verbs", request.verb) and (
+        _has(rule, "nonResourceURLs", request.path)
+        or any(url.endswith("/*") and request.path.startswith(url[:-1]) for url in rule["nonResourceURLs"])
     )

@@ -22,7 +22,7 @@ from multidict import istr
 from prometheus_client import CollectorRegistry
 
 from control import registry
-from control.api.flowcontrol.classification import Asked, Document, distinguisher, in_order, match
+from control.api.flowcontrol.classification import Document, RequestDigest, distinguisher, in_order, match
 from control.api.flowcontrol.defaults import LEVELS, MANDATORY, SCHEMAS
 from control.api.flowcontrol.levels import Flow, PriorityLevels, Seat, Tally
 from control.api.flowcontrol.metrics import FlowMetrics
@@ -93,7 +93,7 @@ class FlowControl:
             return self._known[key]
         except KeyError:
             resource = f"{found.plural}/{found.subresource}" if found.subresource else found.plural
-            return self._remember(key, self._find(caller, Asked(verb, found.group, resource, namespace)))
+            return self._remember(key, self._find(caller, RequestDigest(verb, found.group, resource, namespace)))
 
     def of_path(self, caller: Caller, verb: str, path: str) -> Flow | None:
         """The flow of a request for a path that is no resource's."""
@@ -101,7 +101,7 @@ class FlowControl:
         try:
             return self._known[key]
         except KeyError:
-            flow = self._find(caller, Asked(verb, path=path))
+            flow = self._find(caller, RequestDigest(verb, path=path))
             return flow if len(path) > LONG else self._remember(key, flow)
 
     def _remember(self, key: Hashable, flow: Flow | None) -> Flow | None:
@@ -110,13 +110,13 @@ class FlowControl:
         self._known[key] = flow
         return flow
 
-    def _find(self, caller: Caller, asked: Asked) -> Flow | None:
+    def _find(self, caller: Caller, request: RequestDigest) -> Flow | None:
         if caller.is_member or not self._schemas:
             return None
         try:
-            schema = match(self._schemas, caller, asked) or self._schemas[-1]  # catch-all is the last
+            schema = match(self._schemas, caller, request) or self._schemas[-1]  # catch-all is the last
         except Exception:  # an object that makes no sense must not keep requests out
-            log.exception("a FlowSchema cannot be matched with %s", asked)
+            log.exception("a FlowSchema cannot be matched with %s", request)
             return None
         name, level = schema["metadata"]["name"], self._levels.by_name[_level_of(schema)]
         uid = schema["metadata"].get("uid", "")
@@ -124,10 +124,10 @@ class FlowControl:
             self._levels,
             level,
             name,
-            f"{name}/{distinguisher(schema['spec'], caller, asked)}",
+            f"{name}/{distinguisher(schema['spec'], caller, request)}",
             self._tallies.setdefault((level.name, name), Tally()),
             self._now,
-            watch=asked.verb == "watch",
+            watch=request.verb == "watch",
             headers=((SCHEMA_HEADER, uid), (LEVEL_HEADER, level.uid)) if uid and level.uid else (),
         )
 

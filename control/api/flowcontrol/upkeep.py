@@ -84,7 +84,7 @@ async def keep(client: AsyncClient, every_s: float = LOOK_EVERY_S) -> None:
         await ensure(client)
 
 
-async def tell_dangling(context: ApiContext, client: AsyncClient) -> None:
+async def report_dangling(context: ApiContext, client: AsyncClient) -> None:
     """Keep the condition Dangling of every FlowSchema true, until cancelled."""
     client = client.acting_as(ACTOR)
     changes: Any = context.store.watch(PREFIX, context.store.revision)
@@ -103,9 +103,9 @@ async def look(context: ApiContext, client: AsyncClient) -> None:
     for kv in context.store.present(FLOW_SCHEMAS.prefix).kvs:
         schema = registry.decode_stored(kv.value)
         conditions = schema.get("status", {}).get("conditions") or []
-        told: Document = next((one for one in conditions if one["type"] == "Dangling"), {})
+        existing: Document = next((one for one in conditions if one["type"] == "Dangling"), {})
         wanted = _condition(schema["spec"]["priorityLevelConfiguration"]["name"], levels)
-        if wanted.items() <= told.items():
+        if wanted.items() <= existing.items():
             continue
         now = rfc3339(context.clock.now())
         others = [one for one in conditions if one["type"] != "Dangling"]

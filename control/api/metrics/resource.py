@@ -70,7 +70,7 @@ class ResourceMetrics(Virtual):
             if found is not None:
                 return self._with_history(found)
         else:
-            for document in await self._asked(namespace, caller, f"metadata.name={name}"):
+            for document in await self._list(namespace, caller, f"metadata.name={name}"):
                 if document["metadata"]["name"] == name:
                     return document
         shown = f"{namespace}/{name}" if self._resource.namespaced else name
@@ -79,7 +79,7 @@ class ResourceMetrics(Virtual):
     async def list(self, namespace: str, caller: Caller, selector: Selection) -> Documents:
         """Read those that match: labels are the pods' and nodes' own."""
         if not self._context.leadership.is_self:
-            return selected(await self._asked(namespace, caller), self._resource, selector)
+            return selected(await self._list(namespace, caller), self._resource, selector)
         documents: list[Document | None] = []
         if self._resource is NODE_METRICS:
             documents += [self._node(node) for node in self._metrics_cache.nodes()]
@@ -118,7 +118,7 @@ class ResourceMetrics(Virtual):
         pod = self._metrics_cache.pod_usage(namespace, name)
         return self._pod(pod) if pod is not None else None
 
-    async def _asked(self, namespace: str, caller: Caller, fields: str = "") -> Documents:
+    async def _list(self, namespace: str, caller: Caller, fields: str = "") -> Documents:
         resource = self._resource
         request = pb.ListRequest(
             type=pb.Type(api_version=resource.api_version, kind=resource.kind),

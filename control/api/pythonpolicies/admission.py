@@ -34,7 +34,7 @@ Function = Mapping[str, Any]
 class Policy:
     """One PythonPolicy. `off`: why it is asked nothing any more; empty: it works."""
 
-    def __init__(self, document: Document, threads: ThreadPoolExecutor, told: Callable[[Policy], None]) -> None:
+    def __init__(self, document: Document, threads: ThreadPoolExecutor, on_change: Callable[[Policy], None]) -> None:
         metadata, spec = document["metadata"], document["spec"]
         self.name: str = metadata["name"]
         self.generation: int = metadata.get("generation", 1)
@@ -44,7 +44,7 @@ class Policy:
             self.name, spec["source"], spec.get("timeoutSeconds", 1), spec.get("memoryMiB", 256) << 20
         )
         self._threads = threads
-        self._told = told
+        self._on_change = on_change
         self._failures = 0
 
     def of_role(self, *roles: str) -> Iterator[Function]:
@@ -53,15 +53,15 @@ class Policy:
 
     async def ask(self, function: Function, **question: Any) -> Any:
         """What a function answers. Raises PolicyError."""
-        asked = {"function": function["name"], **question}
+        call = {"function": function["name"], **question}
         try:
-            answer = await asyncio.get_running_loop().run_in_executor(self._threads, self._process.ask, asked)
+            answer = await asyncio.get_running_loop().run_in_executor(self._threads, self._process.ask, call)
         except PolicyError as error:
             self._failures += 1
             log.warning("policy %s: %s: %s", self.name, function["name"], error)
             if self._failures >= FAILURES_MAX and not self.off:
                 self.off = f"{function['name']}: {error}"
-                self._told(self)
+                self._on_change(self)
             raise
         self._failures = 0
         return answer
@@ -108,13 +108,13 @@ class PythonPolicies:
             if known is not None and known.generation == document["metadata"].get("generation", 1):
                 self._policies[key] = before.pop(key)
             else:
-                self._policies[key] = Policy(document, self._threads, self._tell)
+                self._policies[key] = Policy(document, self._threads, self._notify)
         for policy in before.values():
             policy.close()
         self.changed.set()
         self.changed = asyncio.Event()
 
-    def _tell(self, policy: Policy) -> None:
+    def _notify(self, policy: Policy) -> None:
         self.switched_off(policy)  # whoever listens by then
 
     def _about(self, resource: Resource, *roles: str) -> list[tuple[Policy, Function]]:
@@ -140,7 +140,7 @@ class PythonPolicies:
         """Let policies, then webhooks, change the object. Raises ApiError."""
         if request.document is not None and not request.subresource:
             for policy, function in self._about(request.resource, "mutate"):
-                changed = await self._asked(policy, function, request)
+                changed = await self._call(policy, function, request)
                 if isinstance(changed, dict) and isinstance(changed.get("metadata"), dict):
                     metadata = request.document["metadata"]
                     changed["metadata"] |= {name: metadata[name] for name in KEPT if name in metadata}
@@ -152,17 +152,17 @@ class PythonPolicies:
         """Let policies, then webhooks, refuse the object. Raises ApiError."""
         if not request.subresource:
             for policy, function in self._about(request.resource, "validate"):
-                why = await self._asked(policy, function, request)
+                why = await self._call(policy, function, request)
                 if why:
                     raise request.forbidden(f"policy {policy.name!r} ({function['name']}): {why}")
         if self._following.concerns(request.resource):
             await self._following.validate(request, view, answers)
 
-    async def _asked(self, policy: Policy, function: Function, request: Request) -> Any:
+    async def _call(self, policy: Policy, function: Function, request: Request) -> Any:
         """A function's answer; None also when it failed, which is a warning."""
         if request.operation not in function.get("operations", ()):
             return None
-        asked = {
+        summary = {
             "operation": request.operation,
             "user": request.user,
             "groups": sorted(request.caller.groups),
@@ -171,7 +171,7 @@ class PythonPolicies:
             "dry_run": request.dry_run,
         }
         try:
-            return await policy.ask(function, object=request.subject, request=asked)
+            return await policy.ask(function, object=request.subject, request=summary)
         except PolicyError as error:
             request.warnings.append(
                 f"policy {policy.name!r} was not heeded, because {function['name']} failed: {error}"

@@ -38,11 +38,11 @@ class PolicyControllers:
         self._client = client.acting_as("policies")
         self._clock = clock
         self._entropy = entropy
-        self._telling: set[asyncio.Task[None]] = set()
+        self._reports: set[asyncio.Task[None]] = set()
 
     async def run(self) -> None:
         """Until cancelled."""
-        self._policies.switched_off = self._tell
+        self._policies.switched_off = self._report
         running: dict[tuple[str, int, str], asyncio.Task[None]] = {}
         try:
             while True:
@@ -111,10 +111,10 @@ class PolicyControllers:
                 if result.error is not None:
                     log.warning("policy %s: %s: %s", policy.name, function["name"], result.error)
 
-    def _tell(self, policy: Policy) -> None:
+    def _report(self, policy: Policy) -> None:
         task = asyncio.ensure_future(self._write(policy))
-        self._telling.add(task)
-        task.add_done_callback(self._telling.discard)
+        self._reports.add(task)
+        task.add_done_callback(self._reports.discard)
 
     async def _write(self, policy: Policy) -> None:
         """Say in a policy's status that it is switched off."""

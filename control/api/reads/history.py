@@ -43,19 +43,19 @@ class HistoryReader:
         """The moment that a request's `at` means. Raises ApiError."""
         kept = self.kept()
         try:
-            moment = point_in_time.parse(text, self._context.clock.now())
+            parsed = point_in_time.parse(text, self._context.clock.now())
         except ValueError as error:
             raise bad_request(f"at: {error}") from None
         try:
             await self._context.barrier.wait()
-            return point_in_time.resolve(kept, moment)
+            return point_in_time.resolve(kept, parsed)
         except point_in_time.TooEarlyError:
             raise expired_before(text, kept.oldest, kept.since) from None
         except KeyError:
             newest = self._context.store.revision
-            if isinstance(moment, int) and moment <= newest:  # on etcd: it changed nothing of ours
-                return PointInTime(moment, text, None)
-            raise bad_request(f"at: revision {moment} has not happened yet: the newest is {newest}") from None
+            if isinstance(parsed, int) and parsed <= newest:  # on etcd: it changed nothing of ours
+                return PointInTime(parsed, text, None)
+            raise bad_request(f"at: revision {parsed} has not happened yet: the newest is {newest}") from None
         except StoreError as error:
             raise from_store(error) from None
 

@@ -55,7 +55,7 @@ class Listing:
     revision: int
     continue_token: str = ""
     remaining: int = 0
-    moment: PointInTime | None = None  # the past that was asked for
+    point: PointInTime | None = None  # the past that was asked for
 
 
 class ObjectReader:
@@ -72,11 +72,11 @@ class ObjectReader:
     async def get(self, request: pb.GetRequest, caller: Caller) -> pb.ObjectResponse:
         """Read one object, now or as of a revision."""
         resource = self._context.resource(request.type)
-        moment = await self._point_in_time(request.at, request.revision)
+        point = await self._point_in_time(request.at, request.revision)
         if resource.virtual:
             return pb.ObjectResponse(object=await self._virtual_one(resource, request, caller))
         kv = await self.find(
-            resource, request.namespace, request.name, caller, subresource=request.subresource, moment=moment
+            resource, request.namespace, request.name, caller, subresource=request.subresource, point=point
         )
         message = object_of_kv(resource, kv)
         if request.subresource == "scale":
@@ -84,7 +84,7 @@ class ObjectReader:
             message.api_version, message.kind = "autoscaling/v1", "Scale"
             resource = registry.SCALES
         if request.as_table:
-            message.json = self.table(resource, (message.json,), revision=kv.mod_revision, moment=moment)
+            message.json = self.table(resource, (message.json,), revision=kv.mod_revision, point=point)
         return pb.ObjectResponse(object=message)
 
     async def find(
@@ -95,7 +95,7 @@ class ObjectReader:
         caller: Caller,
         *,
         subresource: str = "",
-        moment: PointInTime | None = None,
+        point: PointInTime | None = None,
         stale_ok: bool = False,
     ) -> KeyValue:
         """One object's stored bytes, now, as of a moment, or (`stale_ok`) as this member knows it. Raises ApiError."""
@@ -111,9 +111,9 @@ class ObjectReader:
             )
         check_namespace(resource, namespace)
         try:
-            if moment is None and not stale_ok:
+            if point is None and not stale_ok:
                 await context.barrier.wait()
-            kv = await context.store.get(resource.key(namespace, name), moment.revision if moment is not None else 0)
+            kv = await context.store.get(resource.key(namespace, name), point.revision if point is not None else 0)
         except StoreError as error:
             raise from_store(error) from None
         if kv is None:
@@ -151,7 +151,7 @@ class ObjectReader:
         def fill() -> None:
             if request.as_table:
                 response.table = self.table(
-                    resource, values, revision=found.revision, following=response, moment=found.moment
+                    resource, values, revision=found.revision, following=response, point=found.point
                 )
             else:
                 response.items = array_of(values)
@@ -184,16 +184,16 @@ class ObjectReader:
             raise bad_request(f"limit must not be negative: {limit}")
         context.require(caller, verb, resource, namespace, selection.name, selection=selection)
         prefix = resource.namespace_prefix(namespace)
-        moment = None if continue_token else await self._point_in_time(at, revision)
+        point = None if continue_token else await self._point_in_time(at, revision)
         token = paging.decode(continue_token) if continue_token else None
         now = int(context.clock.now().timestamp())
         begun = now if token is None or token.revision == paging.LATEST else token.begun
         if token is not None and now - begun > paging.LIFE_S:
             raise _too_old(token, f"the list was begun {now - begun} s ago")
         try:
-            if token is None and moment is None:
+            if token is None and point is None:
                 await self.prepare_index(resource, prefix, selection)
-            shown, after = await self._list_start(token, prefix, moment, stale_ok=stale_ok)
+            shown, after = await self._list_start(token, prefix, point, stale_ok=stale_ok)
             kvs, more, left = await self._collect(resource, prefix, selection, shown, after, limit)
             if more and token is not None:
                 if token.revision == paging.LATEST:
@@ -211,8 +211,8 @@ class ObjectReader:
         except StoreError as error:
             raise from_store(error) from None
         if not more:
-            return Listing(kvs, shown, moment=moment)
-        return Listing(kvs, shown, paging.encode(shown, kvs[-1].key[len(prefix) :], left, begun), left, moment)
+            return Listing(kvs, shown, point=point)
+        return Listing(kvs, shown, paging.encode(shown, kvs[-1].key[len(prefix) :], left, begun), left, point)
 
     # --- virtual resources ---
 
@@ -257,14 +257,14 @@ class ObjectReader:
         *,
         revision: int,
         following: pb.ListResponse | None = None,
-        moment: PointInTime | None = None,
+        point: PointInTime | None = None,
     ) -> bytes:
         """A meta.k8s.io/v1 Table of objects; ages are as of the moment shown."""
         documents = [msgspec.json.decode(value) for value in values]
         table: dict[str, Any] = registry.table(
             resource,
             documents,
-            self._context.clock.now() if moment is None or moment.time is None else moment.time,
+            self._context.clock.now() if point is None or point.time is None else point.time,
             wide=True,
             include="Metadata",
             revision=revision,
@@ -329,7 +329,7 @@ class ObjectReader:
         return self.history.of_revision(revision)
 
     async def _list_start(
-        self, token: paging.Token | None, prefix: str, moment: PointInTime | None, *, stale_ok: bool
+        self, token: paging.Token | None, prefix: str, point: PointInTime | None, *, stale_ok: bool
     ) -> tuple[int, str]:
         """The revision to show, and the key after which to begin."""
         if token is not None and token.revision != paging.LATEST:
@@ -338,8 +338,8 @@ class ObjectReader:
         if token is not None:
             await self._context.barrier.wait()
             return self._context.store.revision, prefix + token.after
-        if moment is not None:
-            return moment.revision, ""
+        if point is not None:
+            return point.revision, ""
         if not stale_ok:
             await self._context.barrier.wait()
         return self._context.store.revision, ""

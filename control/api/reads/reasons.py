@@ -62,9 +62,9 @@ class ReasonReader:
         if request.client and resource.kind != "Service":
             raise bad_request("a client is asked about of a Service only")
         self._context.require(caller, "get", resource, request.namespace, request.name)
-        moment = await self._history.at(request.at or "0s")
+        point = await self._history.at(request.at or "0s")
         since = (await self._history.at(request.since)).revision if request.since else 0
-        view = self._view(caller, moment, present=not request.at)
+        view = self._view(caller, point, present=not request.at)
         ask = partial(why.answer, since=since, client=request.client)
         answer = await self.reasoned(ask, view, resource, request.namespace, request.name)
         return pb.WhyResponse(json=answer.encode())
@@ -120,16 +120,16 @@ class ReasonReader:
         """The present, as a caller may see it."""
         return self._view(caller, await self._history.at("0s"), present=True)
 
-    def _view(self, caller: Caller, moment: PointInTime, *, present: bool) -> View:
+    def _view(self, caller: Caller, point: PointInTime, *, present: bool) -> View:
         context = self._context
-        now = context.clock.now() if present or moment.time is None else moment.time
+        now = context.clock.now() if present or point.time is None else point.time
 
         def may(verb: str, wanted: Resource, namespace: str, name: str) -> bool:
             scope = namespace if wanted.namespaced else ""
             access = Access(verb, wanted.group, wanted.plural, scope, name)
             return context.authorizer.refusal(caller, access) is None
 
-        state = StateSource(self._history.kept(), context.index, may, moment.revision, lambda: context.store.revision)
+        state = StateSource(self._history.kept(), context.index, may, point.revision, lambda: context.store.revision)
         ask = self._ask(caller) if present else None
         return View(LoopSource(state, asyncio.get_running_loop(), ask), context.registry, now)
 

@@ -34,8 +34,8 @@ async def answer(path: str, query: str, checks: Checks) -> Response:
             raise unknown_path()
         why = await known[single]()
         return _text("ok" if why is None else f"internal server error: {why}\n", why is None)
-    asked = parse_qsl(query, keep_blank_values=True)
-    excluded = {check for key, value in asked if key == "exclude" for check in value.split(",") if check}
+    parameters = parse_qsl(query, keep_blank_values=True)
+    excluded = {check for key, value in parameters if key == "exclude" for check in value.split(",") if check}
     lines, healthy = [], True
     for check, ask in known.items():
         if check in excluded:
@@ -49,7 +49,7 @@ async def answer(path: str, query: str, checks: Checks) -> Response:
             f"warn: some health checks cannot be excluded: no matches for {','.join(map(json.dumps, strange))}"
         )
     lines.append(f"{name} check {'passed' if healthy else 'failed'}")
-    verbose = not healthy or any(key == "verbose" for key, _ in asked)
+    verbose = not healthy or any(key == "verbose" for key, _ in parameters)
     return _text("\n".join(lines) + "\n" if verbose else "ok", healthy)
 
 

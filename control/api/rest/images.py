@@ -232,8 +232,12 @@ class ImageRoutes:
             if mounted and await self._registry.has(mounted):
                 await contents.touch(mounted)
                 return _created(name, mounted)
-            told = request.query.get("size", "")  # by `steer`, so that a refusal comes before the content is sent
-            arrival = await contents.arrival(int(told) if told.isdecimal() else request.content_length or 0)
+            declared_size = request.query.get(
+                "size", ""
+            )  # by `steer`, so that a refusal comes before the content is sent
+            arrival = await contents.arrival(
+                int(declared_size) if declared_size.isdecimal() else request.content_length or 0
+            )
             if "digest" not in request.query:
                 return _accepted(name, arrival)
         else:
@@ -262,7 +266,7 @@ class ImageRoutes:
         headers = {name: request.headers[name] for name in PASSED_ON if name in request.headers} | {ACTOR: caller.user}
         try:
             body = request.content if request.can_read_body else None
-            async with self._registry.peers.asked(leader, request.method, request.raw_path, body, headers) as answer:
+            async with self._registry.peers.request(leader, request.method, request.raw_path, body, headers) as answer:
                 kept = {name: value for name, value in answer.headers.items() if name.lower() not in ("server", "date")}
                 return web.Response(status=answer.status, body=await answer.read(), headers=kept)
         except (OSError, aiohttp.ClientError, TimeoutError) as error:
@@ -273,8 +277,8 @@ class ImageRoutes:
         if not caller.is_member:
             raise RegistryError(403, "DENIED", "this is for members of the control plane")
         if path == COPIES_PATH:
-            asked = await request.json()
-            await self._registry.copy(asked["from"], asked["digests"])
+            body = await request.json()
+            await self._registry.copy(body["from"], body["digests"])
             return _json({})
         digest = path.removeprefix(CONTENTS_PATH)
         if not is_digest(digest) or await self._registry.contents.size(digest) is None:

@@ -39,12 +39,14 @@ class ReasonRoutes:
         self._handlers = handlers
         self._link = link
 
-    async def answer(self, path: str, asked: Query, caller: Caller) -> Response:
+    async def answer(self, path: str, parameters: Query, caller: Caller) -> Response:
         """Answer one request, whose method fits. Raises ApiError."""
         what, _, rest = path.removeprefix("/").partition("/")
         handlers = self._handlers
         if what == "changes":
-            changes = pb.ChangesRequest(namespace=asked.get("namespace", ""), limit=number(asked, "limit") or 0)
+            changes = pb.ChangesRequest(
+                namespace=parameters.get("namespace", ""), limit=number(parameters, "limit") or 0
+            )
             return _document((await handlers.changes(changes, caller)).json)
         if what == "why":
             found = _place(rest)
@@ -52,7 +54,7 @@ class ReasonRoutes:
                 type=_type(found),
                 namespace=found.namespace,
                 name=found.name,
-                **{name: asked.get(name, "") for name in ("at", "since", "client", "verb", "refusal")},
+                **{name: parameters.get(name, "") for name in ("at", "since", "client", "verb", "refusal")},
             )
             return _document((await handlers.why(question, caller)).json)
         if rest.isdecimal():
@@ -65,11 +67,11 @@ class ReasonRoutes:
 
         async def write(batch: pb.BatchRequest) -> pb.BatchResponse:
             answer: pb.BatchResponse = await self._link.call(
-                "Objects", "Batch", batch, caller, handlers.batch, timeout(asked)
+                "Objects", "Batch", batch, caller, handlers.batch, timeout(parameters)
             )
             return answer
 
-        request = pb.UndoRequest(change=change, dry_run=asked.get("dryRun") == "All")
+        request = pb.UndoRequest(change=change, dry_run=parameters.get("dryRun") == "All")
         return _document((await handlers.undo(request, caller, write)).json)
 
 

@@ -91,8 +91,8 @@ class RestServer:
 
     async def _handle(self, http: web.BaseRequest) -> web.StreamResponse:
         assert isinstance(http, _Streamed)
-        http.asked = Request(http.method, http.raw_path, http.headers, http.protocol, None, http)
-        answer = await self._router.handle(http.asked)
+        http.ours = Request(http.method, http.raw_path, http.headers, http.protocol, None, http)
+        answer = await self._router.handle(http.ours)
         if not isinstance(answer, Response):
             return answer
         if answer.packs:
@@ -118,14 +118,14 @@ class RestServer:
 
 
 class _Streamed(web.Request):
-    """A request as aiohttp has it; `asked`: as we do."""
+    """An aiohttp request that carries the router's view of the same request in `ours`."""
 
-    ATTRS = web.Request.ATTRS | {"asked"}
-    asked: Request | None = None
+    ATTRS = web.Request.ATTRS | {"ours"}
+    ours: Request | None = None
 
     async def _prepare_hook(self, response: web.StreamResponse) -> None:
-        if self.asked is not None:
-            self.asked.begins(response)
+        if self.ours is not None:
+            self.ours.begins(response)
 
 
 def _made(message: Any, payload: Any, protocol: Any, writer: Any, task: Any) -> web.Request:

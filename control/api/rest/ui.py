@@ -64,11 +64,11 @@ class PageRoutes:
         self._handlers = handlers
         self._calls: Mapping[str, Callable[[Query, Caller], Awaitable[Any]]] = {
             "me": self._me,
-            "moment": self._moment,
+            "moment": self._point_in_time,
             "history": self._history,
         }
 
-    async def answer(self, request: Request, path: str, asked: Query, caller: Caller) -> Response:
+    async def answer(self, request: Request, path: str, parameters: Query, caller: Caller) -> Response:
         """Answer one request. Raises ApiError."""
         if path == ROOT:
             return Response(b"", CIMultiDict({"Location": f"{ROOT}/"}), 301)
@@ -78,20 +78,20 @@ class PageRoutes:
             return await _file(request, name or START)
         if caller.is_anonymous:
             raise unauthorized()
-        return responses.document(await call(asked, caller))
+        return responses.document(await call(parameters, caller))
 
-    async def _me(self, _asked: Query, caller: Caller) -> Any:
+    async def _me(self, _parameters: Query, caller: Caller) -> Any:
         return {"user": caller.user, "groups": sorted(caller.groups)}
 
-    async def _moment(self, asked: Query, caller: Caller) -> Any:
-        return MessageToDict(await self._handlers.moment(pb.MomentRequest(at=asked.get("at", "")), caller))
+    async def _point_in_time(self, parameters: Query, caller: Caller) -> Any:
+        return MessageToDict(await self._handlers.moment(pb.MomentRequest(at=parameters.get("at", "")), caller))
 
-    async def _history(self, asked: Query, caller: Caller) -> Any:
+    async def _history(self, parameters: Query, caller: Caller) -> Any:
         wanted = pb.HistoryRequest(
-            type=_type(asked),
-            namespace=asked.get("namespace", ""),
-            name=asked.get("name", ""),
-            limit=query.number(asked, "limit") or 0,
+            type=_type(parameters),
+            namespace=parameters.get("namespace", ""),
+            name=parameters.get("name", ""),
+            limit=query.number(parameters, "limit") or 0,
         )
         found = await self._handlers.history(wanted, caller)
         for entry in found.entries:
@@ -99,8 +99,8 @@ class PageRoutes:
         return MessageToDict(found)
 
 
-def _type(asked: Query) -> pb.Type:
-    return pb.Type(api_version=asked.get("apiVersion", ""), kind=asked.get("kind", ""))
+def _type(parameters: Query) -> pb.Type:
+    return pb.Type(api_version=parameters.get("apiVersion", ""), kind=parameters.get("kind", ""))
 
 
 async def _file(request: Request, name: str) -> Response:

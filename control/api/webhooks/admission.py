@@ -138,11 +138,11 @@ class WebhooksAndPolicies:
             request.warnings += warnings
             return
         before = len(request.warnings)
-        asked: list[tuple[Mutator, bytes]] = []
+        called: list[tuple[Mutator, bytes]] = []
         for mutator in mutators:
             if await mutator.change(request, view):
-                asked.append((mutator, _shape(request.document)))
-        for mutator, left in asked:
+                called.append((mutator, _shape(request.document)))
+        for mutator, left in called:
             if mutator.again and _shape(request.document) != left:
                 await mutator.change(request, view)
         document = request.document
@@ -236,9 +236,9 @@ class WebhooksAndPolicies:
         if request.dry_run and hook.get("sideEffects") not in ("None", "NoneOnDryRun"):
             raise bad_request(f'admission webhook "{name}" does not support dry run')
         uid = self._context.entropy.uid()
-        asked = {**review_request(seen, request.resource, uid), "object": seen.document, "oldObject": seen.old}
+        review_body = {**review_request(seen, request.resource, uid), "object": seen.document, "oldObject": seen.old}
         version = next((one for one in hook["admissionReviewVersions"] if one in REVIEW_VERSIONS), "v1")
-        review = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "request": asked}
+        review = {"kind": "AdmissionReview", "apiVersion": f"admission.k8s.io/{version}", "request": review_body}
         labels = (name, request.operation, kind)
         started = self._context.clock.monotonic()
         try:
@@ -271,10 +271,10 @@ def _shape(document: Document | None) -> bytes:
     return msgspec.json.encode(document, order="deterministic")
 
 
-def _renewed(answer: Document, asked: Document | None) -> Document:
+def _renewed(answer: Document, submitted: Document | None) -> Document:
     """An answer that was given before, with what differs each time a write is planned as it is now."""
     document = registry.copy(answer)
-    present = asked["metadata"] if asked is not None else {}
+    present = submitted["metadata"] if submitted is not None else {}
     for name in VOLATILE:
         document["metadata"].pop(name, None)
         if name in present:

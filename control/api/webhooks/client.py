@@ -67,20 +67,20 @@ class WebhookClient:
         WebhookError.
         """
         query = f"?timeout={math.ceil(timeout_s)}s"
-        asked = f'Post "{shown(config)}{query}"'
+        operation = f'Post "{shown(config)}{query}"'
         try:
             async with asyncio.timeout(timeout_s):
                 return await self._post(config, query, body)
         except TimeoutError:
-            raise WebhookError(f"{asked}: context deadline exceeded") from None
+            raise WebhookError(f"{operation}: context deadline exceeded") from None
         except aiohttp.ClientSSLError as error:
-            raise WebhookError(f"{asked}: {error}") from None
+            raise WebhookError(f"{operation}: {error}") from None
         except aiohttp.ClientConnectorError as error:  # its own text shows how Python prints a TLS context
             number = error.os_error.errno or 0
             why = os.strerror(number).lower() if number > 0 else str(error.os_error)
-            raise WebhookError(f"{asked}: dial tcp {error.host}:{error.port}: {why}") from None
+            raise WebhookError(f"{operation}: dial tcp {error.host}:{error.port}: {why}") from None
         except (aiohttp.ClientError, OSError, ssl.SSLError, ApiError) as error:
-            raise WebhookError(f"{asked}: {error}") from None
+            raise WebhookError(f"{operation}: {error}") from None
 
     async def close(self) -> None:
         """Close kept connections."""
@@ -92,9 +92,9 @@ class WebhookClient:
         if config.get("url"):
             if self._session is None:
                 self._session = aiohttp.ClientSession()
-            return await _asked(self._session, config["url"] + query, body, tls)
+            return await _post(self._session, config["url"] + query, body, tls)
         async with self._tunnel(config["service"], tls) as (session, base):
-            return await _asked(session, base + (config["service"].get("path") or "") + query, body)
+            return await _post(session, base + (config["service"].get("path") or "") + query, body)
 
     @asynccontextmanager
     async def opened(
@@ -221,7 +221,7 @@ async def _connected(endpoint: Endpoint) -> socket.socket:
     return sock
 
 
-async def _asked(session: aiohttp.ClientSession, url: str, body: bytes, tls: ssl.SSLContext | None = None) -> bytes:
+async def _post(session: aiohttp.ClientSession, url: str, body: bytes, tls: ssl.SSLContext | None = None) -> bytes:
     headers = {"Content-Type": "application/json", "Accept": "application/json"}
     options: dict[str, Any] = {} if tls is None else {"ssl": tls}
     async with session.post(url, data=body, headers=headers, allow_redirects=False, **options) as answer:

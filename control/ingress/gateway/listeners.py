@@ -126,9 +126,11 @@ def _look(entry: Entry, references: References) -> None:
         known = ", ".join(KINDS)
         entry.refused = Problem("UnsupportedProtocol", f"{listener.protocol} is not served: {known} are")
         return
-    asked = listener.allowed_routes.kinds
-    entry.kinds = tuple(one.kind for one in asked if one.group == GROUP and one.kind in possible) if asked else possible
-    if len(entry.kinds) < len(asked):
+    allowed = listener.allowed_routes.kinds
+    entry.kinds = (
+        tuple(one.kind for one in allowed if one.group == GROUP and one.kind in possible) if allowed else possible
+    )
+    if len(entry.kinds) < len(allowed):
         entry.unresolved = Problem("InvalidRouteKinds", f"listeners for {listener.protocol} take {', '.join(possible)}")
     if not entry.terminates:
         return

@@ -97,9 +97,9 @@ class References:
 
     def policy(self, policy: BackendTLSPolicy) -> BackendTLS:
         """What a policy asks for. Raises Problem."""
-        asked = policy.spec.validation
+        validation = policy.spec.validation
         authorities = []
-        for ref in asked.ca_certificate_refs:
+        for ref in validation.ca_certificate_refs:
             key = f"{policy.namespace}/{ref.name}"
             if (ref.group or "", ref.kind) != ("", "ConfigMap"):
                 raise Problem("InvalidKind", f"CA certificates are read from ConfigMaps, not from a {ref.kind}")
@@ -109,12 +109,13 @@ class References:
                     "InvalidCACertificateRef", f"there is no ConfigMap {key} with a certificate in {AUTHORITY}"
                 )
             authorities.append(f"ConfigMap/{key}")
-        if not authorities and asked.well_known_ca_certificates != "System":
+        if not authorities and validation.well_known_ca_certificates != "System":
             raise Problem("Invalid", "of the well-known CA certificates only System is served")
         names = tuple(
-            f"DNS:{name.hostname}" if name.type == "Hostname" else f"URI:{name.uri}" for name in asked.subject_alt_names
+            f"DNS:{name.hostname}" if name.type == "Hostname" else f"URI:{name.uri}"
+            for name in validation.subject_alt_names
         )
-        return BackendTLS(hostname=asked.hostname, verified=True, authorities=tuple(authorities), names=names)
+        return BackendTLS(hostname=validation.hostname, verified=True, authorities=tuple(authorities), names=names)
 
     # --- certificates ---
 

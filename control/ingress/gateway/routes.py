@@ -150,15 +150,15 @@ def _text(match: ValueMatch, *, lower: bool = False) -> TextMatch:
 
 def _method(match: GRPCRouteMatch) -> PathMatch:
     """GRPC's path is /SERVICE/METHOD."""
-    asked = match.method
-    if asked is None:
+    wanted = match.method
+    if wanted is None:
         return PathMatch()
-    if asked.type == "RegularExpression" or not asked.service:
-        service, method = asked.service or "[^/]+", asked.method or "[^/]+"
+    if wanted.type == "RegularExpression" or not wanted.service:
+        service, method = wanted.service or "[^/]+", wanted.method or "[^/]+"
         return PathMatch(value=f"/{service}/{method}", kind="regex")
-    if asked.method:
-        return PathMatch(value=f"/{asked.service}/{asked.method}", kind="exact")
-    return PathMatch(value=f"/{asked.service}")
+    if wanted.method:
+        return PathMatch(value=f"/{wanted.service}/{wanted.method}", kind="exact")
+    return PathMatch(value=f"/{wanted.service}")
 
 
 def _unreadable(match: RequestMatch) -> str:
@@ -193,49 +193,49 @@ def _filtered(route: Route, one: Filter, kind: str, namespace: str, references: 
     return replace(route, status=500)  # whatever it was to do is not done, so the request must not pass
 
 
-def _changes(asked: HeaderFilter) -> HeaderChanges:
+def _changes(header_filter: HeaderFilter) -> HeaderChanges:
     return HeaderChanges(
-        set=tuple((one.name, one.value) for one in asked.set),
-        add=tuple((one.name, one.value) for one in asked.add),
-        remove=asked.remove,
+        set=tuple((one.name, one.value) for one in header_filter.set),
+        add=tuple((one.name, one.value) for one in header_filter.add),
+        remove=header_filter.remove,
     )
 
 
-def _path(asked: PathModifier | None) -> tuple[str, str | None]:
+def _path(modifier: PathModifier | None) -> tuple[str, str | None]:
     """The whole path, or what takes the place of the prefix."""
-    if asked is None:
+    if modifier is None:
         return "", None
     return (
-        (asked.replace_full_path or "/", None) if asked.type == "ReplaceFullPath" else ("", asked.replace_prefix_match)
+        (modifier.replace_full_path or "/", None)
+        if modifier.type == "ReplaceFullPath"
+        else ("", modifier.replace_prefix_match)
     )
 
 
-def _redirect(asked: RedirectFilter) -> Redirect:
-    path, prefix = _path(asked.path)
-    usual = {"http": 80, "https": 443}.get(asked.scheme)
-    port = 0 if asked.port == usual else asked.port
-    return Redirect(
-        scheme=asked.scheme, host=asked.hostname, port=port, path=path, prefix=prefix, code=asked.status_code
-    )
+def _redirect(spec: RedirectFilter) -> Redirect:
+    path, prefix = _path(spec.path)
+    usual = {"http": 80, "https": 443}.get(spec.scheme)
+    port = 0 if spec.port == usual else spec.port
+    return Redirect(scheme=spec.scheme, host=spec.hostname, port=port, path=path, prefix=prefix, code=spec.status_code)
 
 
-def _rewrite(asked: RewriteFilter) -> Rewrite:
-    path, prefix = _path(asked.path)
-    return Rewrite(host=asked.hostname, path=path.replace("\\", r"\\"), prefix=prefix)
+def _rewrite(spec: RewriteFilter) -> Rewrite:
+    path, prefix = _path(spec.path)
+    return Rewrite(host=spec.hostname, path=path.replace("\\", r"\\"), prefix=prefix)
 
 
-def _cors(asked: CORSFilter) -> CrossOrigin:
+def _cors(spec: CORSFilter) -> CrossOrigin:
     return CrossOrigin(
-        origins=asked.allow_origins,
-        methods=asked.allow_methods,
-        headers=asked.allow_headers,
-        exposed=asked.expose_headers,
-        max_age=asked.max_age,
-        credentials=asked.allow_credentials,
+        origins=spec.allow_origins,
+        methods=spec.allow_methods,
+        headers=spec.allow_headers,
+        exposed=spec.expose_headers,
+        max_age=spec.max_age,
+        credentials=spec.allow_credentials,
     )
 
 
-def _mirror(asked: MirrorFilter, backend: Backend) -> Mirror:
-    if asked.fraction is not None:
-        return Mirror(backend=backend, per_million=WHOLE * asked.fraction.numerator // asked.fraction.denominator)
-    return Mirror(backend=backend, per_million=WHOLE if asked.percent is None else WHOLE // 100 * asked.percent)
+def _mirror(spec: MirrorFilter, backend: Backend) -> Mirror:
+    if spec.fraction is not None:
+        return Mirror(backend=backend, per_million=WHOLE * spec.fraction.numerator // spec.fraction.denominator)
+    return Mirror(backend=backend, per_million=WHOLE if spec.percent is None else WHOLE // 100 * spec.percent)

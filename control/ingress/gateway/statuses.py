@@ -78,14 +78,14 @@ def gateway_status(
     addresses: tuple[str, ...],
 ) -> dict[str, Any]:
     conditions = _accepted(entries)
-    asked = gateway.spec.addresses
+    requested = gateway.spec.addresses
     if gateway.spec.infrastructure.parameters_ref is not None:
         why = "spec.infrastructure.parametersRef is not served: there are no parameters"
         conditions[0] = condition("Accepted", False, "InvalidParameters", why)
-    if any(one.type != "IPAddress" for one in asked):
+    if any(one.type != "IPAddress" for one in requested):
         why = "only addresses of type IPAddress are served"
         conditions[0] = condition("Accepted", False, "UnsupportedAddress", why)
-    elif wanted := {one.value for one in asked if one.value}:
+    elif wanted := {one.value for one in requested if one.value}:
         if wanted - set(addresses):
             others = ", ".join(sorted(wanted - set(addresses)))
             conditions[1] = condition("Programmed", False, "AddressNotUsable", f"no node has the address {others}")
@@ -140,15 +140,15 @@ def route_status(attached: Iterable[Attached], rules: Rules) -> dict[str, Any]:
             resolved(rules.unresolved),
         ]
         if problem is None and rules.refused:
-            told = f"Dropped Rule: {rules.refused[0].message}"
-            conditions.append(condition("PartiallyInvalid", True, rules.refused[0].reason, told))
+            message = f"Dropped Rule: {rules.refused[0].message}"
+            conditions.append(condition("PartiallyInvalid", True, rules.refused[0].reason, message))
         parents.append({"parentRef": _parent(one.parent), "controllerName": CONTROLLER, "conditions": conditions})
     return {"parents": parents}
 
 
 def _parent(parent: ParentReference) -> dict[str, Any]:
     """As the API keeps it, with its defaults."""
-    told = {
+    reference = {
         "group": parent.group,
         "kind": parent.kind,
         "namespace": parent.namespace,
@@ -156,7 +156,7 @@ def _parent(parent: ParentReference) -> dict[str, Any]:
         "sectionName": parent.section_name,
         "port": parent.port,
     }
-    return {name: value for name, value in told.items() if value or name == "group"}  # "" is that of Services
+    return {name: value for name, value in reference.items() if value or name == "group"}  # "" is that of Services
 
 
 def policy_status(policy: BackendTLSPolicy, references: References, users: Mapping[str, set[str]]) -> dict[str, Any]:

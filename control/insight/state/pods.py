@@ -120,12 +120,12 @@ def _why(where: str, which: str, kind: str) -> Series:
 
 def _container_info(where: str, specs: str) -> Series:
     def series(document: Document) -> Iterable[Sample]:
-        asked = {spec["name"]: spec.get("image", "") for spec in document["spec"].get(specs) or ()}
+        images = {spec["name"]: spec.get("image", "") for spec in document["spec"].get(specs) or ()}
         for status in _statuses(where)(document):
             yield (
                 {
                     "container": status["name"],
-                    "image_spec": asked.get(status["name"], ""),
+                    "image_spec": images.get(status["name"], ""),
                     "image": status.get("image", ""),
                     "image_id": status.get("imageID", ""),
                     "container_id": status.get("containerID", ""),
@@ -140,8 +140,8 @@ def _resources(specs: str, which: str) -> Series:
     def series(document: Document) -> Iterable[Sample]:
         node = document["spec"].get("nodeName", "")
         for spec in document["spec"].get(specs) or ():
-            asked: Mapping[str, Any] = spec.get("resources") or {}
-            for name, unit, amount in amounts(asked.get(which)):
+            resources: Mapping[str, Any] = spec.get("resources") or {}
+            for name, unit, amount in amounts(resources.get(which)):
                 yield {"container": spec["name"], "node": node, "resource": name, "unit": unit}, amount
 
     return series

@@ -81,7 +81,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
         state, one = absent.examine(view, resource, namespace, name)
         found = [one]
     else:
-        found = list(_asked(view, resource, document, since, client))
+        found = list(_requested(view, resource, document, since, client))
         found += gravest(_examine(view, resource, document)) or [Explanation(grade=Grade.FINE, state="is there")]
         state = STATES[found[0].grade]
         notes = list(_notes(view, resource, document))
@@ -109,7 +109,7 @@ def refused(view: View, resource: Resource, namespace: str, name: str, verb: str
     )
 
 
-def _asked(view: View, resource: Resource, document: Document, since: int, client: str) -> Iterator[Explanation]:
+def _requested(view: View, resource: Resource, document: Document, since: int, client: str) -> Iterator[Explanation]:
     """What was asked for in particular: it is answered first."""
     if since:
         yield changed.examine(view, resource, document, since)
@@ -160,14 +160,14 @@ def _answer(
         for one in rest
         if one.cause != first.cause and not (one.grade is Grade.FINE and first.grade is Grade.WRONG)
     ]
-    told = list(dict.fromkeys((*first.findings, *also, *notes)))
+    findings = list(dict.fromkeys((*first.findings, *also, *notes)))
     return Answer(
         object=ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name),
         state=state,
         answer=first.sentence(subject),
         cause=first.cause,
         remedy=first.remedy,
-        findings=tuple(told),
+        findings=tuple(findings),
         looked_at=tuple(view.looked_at),
         hidden=tuple(view.hidden),
         log=first.log,

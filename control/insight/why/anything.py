@@ -33,20 +33,24 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
     """What an object's conditions and events say."""
     about = PartialObject.from_dict(document)
     wrong = [one for one in conditions_of(document.get("status")) if _is_bad(one)]
-    told = warnings(view, about)
+    warned = warnings(view, about)
     for one in wrong[:3]:
         message = str(one.get("message") or one.get("reason") or "it does not say why")
         yield Explanation(
             grade=Grade.WRONG,
             state=f"has the condition {one['type']}={one['status']}",
             cause=message[:1].lower() + message[1:].rstrip("."),
-            findings=told,
+            findings=warned,
         )
-    if not wrong and told:
+    if not wrong and warned:
         yield Explanation(
-            grade=Grade.WAITING, state="has warnings", cause=told[0].text, findings=told, remedy="see the events below"
+            grade=Grade.WAITING,
+            state="has warnings",
+            cause=warned[0].text,
+            findings=warned,
+            remedy="see the events below",
         )
-    if not wrong and not told:
+    if not wrong and not warned:
         fine = [f"{one['type']}={one['status']}" for one in conditions_of(document.get("status"))]
         findings = [Finding(text=f"conditions: {listed(fine, 5)}")] if fine else []
         if resource.kind in ("ConfigMap", "Secret"):

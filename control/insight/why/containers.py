@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from control.insight.why.explanation import Explanation, Grade, listed, said, several
+from control.insight.why.explanation import Explanation, Grade, finding_of, listed, several
 from control.insight.why.missing import mend, missing
 from control.insight.why.view import View
 from steersman.answers import Finding, LogReference
@@ -109,7 +109,7 @@ class _Container:
         """Why an image can't be had, and what to do."""
         image = self.container.image
         text = message.lower()
-        said_by = message.rpartition("ErrImagePull: ")[2] or message
+        runtime_message = message.rpartition("ErrImagePull: ")[2] or message
         if any(sign in text for sign in ("http 404", "manifest_unknown", "manifest unknown", "name_unknown")):
             alike = self._alike(image)
             hint = f" (did you mean {alike}?)" if alike else ""
@@ -137,7 +137,7 @@ class _Container:
                 f"node {self.pod.spec.node_name} can't reach the registry of {image}",
                 "check the registry's name, and the node's way to it",
             )
-        return f"image {image} can't be pulled: {said_by}", f"correct the image: {self._set_image()}"
+        return f"image {image} can't be pulled: {runtime_message}", f"correct the image: {self._set_image()}"
 
     def _set_image(self, image: str = "") -> str:
         return f"steer set image {self.place} {self.container.name}={image or 'IMAGE'}"
@@ -232,11 +232,11 @@ class _Container:
             "startup": self.container.startup_probe,
         }
         probe, event = probes[kind], self._unhealthy(kind)
-        asked = action(probe) if probe is not None else ""
+        check = action(probe) if probe is not None else ""
         if event is None or probe is None:
-            return f"the {kind} probe of {self.what} ({asked}) has not succeeded yet", ""
+            return f"the {kind} probe of {self.what} ({check}) has not succeeded yet", ""
         words = event.message.partition("failed: ")[2].strip() or event.message
-        cause = f"the {kind} probe of {self.what} ({asked}) fails: {words.partition(chr(10))[0]}"
+        cause = f"the {kind} probe of {self.what} ({check}) fails: {words.partition(chr(10))[0]}"
         declared = [port.container_port for port in self.container.ports]
         port = probe_port(probe)
         if "statuscode: 404" in words:
@@ -254,7 +254,7 @@ class _Container:
 
     def _newest(self, most: int) -> tuple[Finding, ...]:
         warnings = [one for one in self.events if one.type == "Warning" and one.reason not in REPEATED]
-        return tuple(said(one) for one in reversed(warnings[-most:]))
+        return tuple(finding_of(one) for one in reversed(warnings[-most:]))
 
 
 def action(probe: Probe) -> str:
@@ -270,8 +270,8 @@ def action(probe: Probe) -> str:
 
 def probe_port(probe: Probe) -> int | str | None:
     """The port that a probe asks; None: it runs a command."""
-    asked = probe.http_get or probe.tcp_socket or probe.grpc
-    return asked.port if asked is not None else None
+    handler = probe.http_get or probe.tcp_socket or probe.grpc
+    return handler.port if handler is not None else None
 
 
 def _last_words(message: str) -> str:

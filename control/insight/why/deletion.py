@@ -32,28 +32,28 @@ HOLDERS: Final = {
 
 def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite]) -> Explanation:
     """Why an object is not there any more; `writes` are its own, newest first, its removal in front."""
-    asked = 0  # the write that asked for the removal: the first that marked the object, or the removal itself
+    first_write = 0  # the write that asked for the removal: the first that marked the object, or the removal itself
     for number, write in enumerate(writes[1:], 1):
         if MARK not in write.kv.value or write.deleted:
             break
-        asked = number
-    write = writes[asked]
+        first_write = number
+    write = writes[first_write]
     last: Document = msgspec.json.decode(next((one.kv.value for one in writes if one.kv.value), b"{}"))
-    told = story(view, resource, namespace, name, write.kv.mod_revision)
+    finding = story(view, resource, namespace, name, write.kv.mod_revision)
     age, cause = view.age(write.time), ""
     disruption = next((one for one in conditions_of(last.get("status")) if one.get("type") == "DisruptionTarget"), None)
     if disruption is not None and disruption.get("reason") in DISRUPTIONS:
         cause = DISRUPTIONS[disruption["reason"]]
-    begun = root(told) if told is not None else None
+    begun = root(finding) if finding is not None else None
     state = f"was deleted {age} ago by {writer(write.cause.actor)}"
-    if not cause and begun is not None and begun is not told:
+    if not cause and begun is not None and begun is not finding:
         cause = begun.text
     remedy = ""
     if successor := _successor(view, resource, namespace, last, write.time):
         remedy = f"{successor} took its place"
     elif is_person(write.cause.actor) and not _is_owned(last):
         remedy = f"bring it back: steer undo {write.kv.mod_revision}"
-    findings = [told] if told is not None else []
+    findings = [finding] if finding is not None else []
     if disruption is not None:
         findings.append(Finding(text=f"{disruption.get('reason')}: {disruption.get('message', '')}"))
     return Explanation(grade=Grade.PAST, state=state, cause=cause, remedy=remedy, findings=tuple(findings))
@@ -90,8 +90,8 @@ def held(view: View, resource: Resource, document: Document) -> Iterator[Explana
     marked = [write for write in writes if MARK in write.kv.value]
     findings = []
     if marked:
-        told = story(view, resource, namespace, name, marked[-1].kv.mod_revision)
-        findings += [told] if told is not None else []
+        finding = story(view, resource, namespace, name, marked[-1].kv.mod_revision)
+        findings += [finding] if finding is not None else []
     grade, cause, remedy = _holder(view, resource, document)
     since = f"has been going for {view.age(marked[-1].time)}" if marked else "is being deleted"
     yield Explanation(grade=grade, state=since, cause=cause, remedy=remedy, findings=tuple(findings))
@@ -147,15 +147,15 @@ def _stopping(view: View, pod: Pod) -> tuple[Grade, str, str]:
 
 def _content(document: Document) -> tuple[Grade, str, str]:
     """A namespace, which goes after all that is in it."""
-    told = {one["type"]: one for one in conditions_of(document.get("status")) if one.get("status") == "True"}
+    conditions = {one["type"]: one for one in conditions_of(document.get("status")) if one.get("status") == "True"}
     for kind, grade in (
         ("NamespaceDeletionContentFailure", Grade.WRONG),
         ("NamespaceFinalizersRemaining", Grade.WRONG),
         ("NamespaceDeletionDiscoveryFailure", Grade.WRONG),
         ("NamespaceContentRemaining", Grade.WAITING),
     ):
-        if kind in told:
-            message = str(told[kind].get("message", ""))
+        if kind in conditions:
+            message = str(conditions[kind].get("message", ""))
             remedy = "ask why of these objects" if grade is Grade.WRONG else ""
             return grade, message[:1].lower() + message[1:], remedy
     return Grade.WAITING, "what is in it is deleted first", ""

@@ -95,7 +95,7 @@ def listed(names: Iterable[str], most: int = 3) -> str:
     return " and ".join(filter(None, (", ".join(found[:-1]), found[-1]))) if found else "none"
 
 
-def said(event: Event) -> Finding:
+def finding_of(event: Event) -> Finding:
     """What an event tells."""
     times = f" ({event.count} times)" if event.count > 1 else ""
     message = event.message.strip().partition("\n")[0]
@@ -105,7 +105,7 @@ def said(event: Event) -> Finding:
 def warnings(view: View, obj: KubeObject, most: int = 3) -> tuple[Finding, ...]:
     """The newest warnings about an object."""
     found = [event for event in view.events(obj.uid, obj.namespace) if event.type == "Warning"]
-    return tuple(said(event) for event in reversed(found[-most:]))
+    return tuple(finding_of(event) for event in reversed(found[-most:]))
 
 
 def conditions_of(status: Any) -> tuple[Any, ...]:

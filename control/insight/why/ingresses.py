@@ -40,12 +40,12 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
             cause=cause,
             remedy=f"see whether that controller runs, or set ingressClassName: {ours[0]}",
         )
-    told = []
+    routes = []
     for host, path, backend in _backends(spec):
         service = backend.get("service") or {}
         port = service.get("port") or {}
         wanted = str(port.get("name") or port.get("number") or "")
-        told.append(f"{host or '*'}{path} -> {service.get('name')}:{wanted}")
+        routes.append(f"{host or '*'}{path} -> {service.get('name')}:{wanted}")
         if service and (trouble := services.of(view, namespace, service["name"], wanted)) is not None:
             yield trouble.behind(DEAD, Finding(text=f"{host or '*'}{path} leads to Service {service['name']}"))
     for one in spec.get("tls") or ():
@@ -69,7 +69,7 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     yield Explanation(
         grade=Grade.FINE,
         state=f"is served at {listed(map(str, addresses))}",
-        findings=(Finding(text="; ".join(told) or f"Ingress {name} has no rules"), *([hint] if hint else [])),
+        findings=(Finding(text="; ".join(routes) or f"Ingress {name} has no rules"), *([hint] if hint else [])),
     )
 
 

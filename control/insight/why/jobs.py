@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 from control import cron
 from control.insight.why import pods, workloads
-from control.insight.why.explanation import Explanation, Grade, label, listed, said, several, warnings
+from control.insight.why.explanation import Explanation, Grade, finding_of, label, listed, several, warnings
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.clock import rfc3339
@@ -28,7 +28,7 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
     trouble = pods.in_trouble(view, found)
     failed = next((one for one in status.conditions if one.type == "Failed" and one.status == "True"), None)
     if failed is not None:
-        told = Finding(text=f"{failed.reason}: {failed.message}", time=failed.last_transition_time)
+        finding = Finding(text=f"{failed.reason}: {failed.message}", time=failed.last_transition_time)
         gave_up = f"gave up after {several(status.failed, 'failed pod')}"
         if failed.reason == "DeadlineExceeded":
             yield Explanation(
@@ -36,12 +36,12 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
                 state=gave_up if status.failed else "was ended",
                 cause=f"it was not done within {job.spec.active_deadline_seconds} s (activeDeadlineSeconds)",
                 remedy="give it more time, or make it faster; a Job that ended has to be made anew",
-                findings=(told,),
+                findings=(finding,),
             )
         elif trouble is not None:
-            yield trouble.behind(gave_up, told)
+            yield trouble.behind(gave_up, finding)
         else:
-            yield Explanation(grade=Grade.WRONG, state=gave_up, cause=failed.message, findings=(told,))
+            yield Explanation(grade=Grade.WRONG, state=gave_up, cause=failed.message, findings=(finding,))
         return
     if job.spec.suspend:
         yield Explanation(
@@ -85,13 +85,13 @@ def examine_cron_job(view: View, cron_job: CronJob) -> Iterator[Explanation]:
     running = [one for one in jobs if not one.status.finished]
     if running and spec.concurrency_policy == "Forbid":
         trouble = next((one for one in examine(view, running[0]) if one.grade is Grade.WRONG), None)
-        told = Finding(text=f"Job {listed(one.name for one in running)} still runs, and concurrencyPolicy is Forbid")
+        finding = Finding(text=f"Job {listed(one.name for one in running)} still runs, and concurrencyPolicy is Forbid")
         if trouble is not None:
-            yield trouble.behind("starts no other Job", told, due)
+            yield trouble.behind("starts no other Job", finding, due)
     missed = next((one for one in reversed(events) if one.reason in ("MissSchedule", "FailedCreate")), None)
     if missed is not None:
         yield Explanation(
-            grade=Grade.WRONG, state="could not start a Job", cause=missed.message, findings=(said(missed), due)
+            grade=Grade.WRONG, state="could not start a Job", cause=missed.message, findings=(finding_of(missed), due)
         )
     newest = max(jobs, key=lambda one: one.metadata.creation_timestamp, default=None)
     if newest is not None and newest.status.holds("Failed"):

@@ -20,17 +20,17 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
     pods = [pod for pod in view.list(Pod) if pod.spec.node_name == node.name and not pod.finished]
     ready = node.condition("Ready")
     if ready is None or ready.status != "True":
-        told = ready.message if ready is not None else "it has never said how it is"
+        message = ready.message if ready is not None else "it has never said how it is"
         silent = ready is None or ready.status == "Unknown"
         since = f" for {view.age(ready.last_transition_time)}" if ready is not None else ""
         yield Explanation(
             grade=Grade.WRONG,
             state=f"has not been ready{since}",
-            cause="its agent has not been heard from" if silent else told,
+            cause="its agent has not been heard from" if silent else message,
             remedy="see whether the host is up, steer-node runs there (systemctl status steer-node), and reaches the members"
             if silent
             else "see the agent's log on the host",
-            findings=(Finding(text=told), *warnings(view, node)),
+            findings=(Finding(text=message), *warnings(view, node)),
         )
     for kind, what in PRESSURES.items():
         condition = node.condition(kind)

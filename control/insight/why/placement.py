@@ -69,11 +69,11 @@ def pending(view: View, pod: Pod, mended_at: str) -> Explanation:
             cause=f"it waits for a scheduler called {pod.spec.scheduler_name}, which is not the cluster's own",
             remedy="start that scheduler, or leave out schedulerName",
         )
-    told = pod.condition("PodScheduled")
+    scheduled = pod.condition("PodScheduled")
     nodes = table(view)
     hidden = {"nodes", "pods"} & view.hidden.keys()
     if hidden:  # then the scheduler's own words must do
-        message = told.message if told is not None else ""
+        message = scheduled.message if scheduled is not None else ""
         cause = f"the scheduler says: {message.rstrip('.')}" if message else ""
         return Explanation(grade=Grade.WRONG if cause else Grade.WAITING, state=STATE, cause=cause)
     info = pod_info(pod)
@@ -86,7 +86,9 @@ def pending(view: View, pod: Pod, mended_at: str) -> Explanation:
         )
     if decision.node:
         cause = (
-            "the scheduler has not decided about it yet" if told is None else f"there is room now on {decision.node}"
+            "the scheduler has not decided about it yet"
+            if scheduled is None
+            else f"there is room now on {decision.node}"
         )
         return Explanation(grade=Grade.WAITING, state=STATE, cause=cause, remedy="wait a few seconds")
     if not decision.nodes:
@@ -146,14 +148,14 @@ def _room(nodes: NodeTable, pod: PodInfo, refused: RefusalCount, place_of: str) 
     resource = refused.reason.removeprefix("Insufficient ")
     if refused.reason == "Too many pods":
         return "every node has as many pods as it may have", "delete some, or add a node"
-    asked, alive = pod.requests[resource], nodes.alive
+    requested, alive = pod.requests[resource], nodes.alive
     row = nodes.resources[resource]
     largest = int(nodes.allocatable[row][alive].max(initial=0))
     free = int(np.where(alive, nodes.free(resource), 0).max(initial=0))
-    text = quantity.render(resource, asked)
+    text = quantity.render(resource, requested)
     if not largest:
         return f"it requests {text} {resource}, which no node has", f"correct the requests in {place_of}"
-    if asked > largest:
+    if requested > largest:
         most = quantity.render(resource, largest)
         return f"it requests {text} {resource}, and the largest node has {most}", (
             f"request less in {place_of}, or add a larger node"

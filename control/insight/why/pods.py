@@ -7,7 +7,7 @@ from typing import Final
 
 from control import views
 from control.insight.why import claims, containers, placement
-from control.insight.why.explanation import Explanation, Grade, gravest, label, said, warnings
+from control.insight.why.explanation import Explanation, Grade, finding_of, gravest, label, warnings
 from control.insight.why.missing import missing
 from control.insight.why.view import View
 from steersman.answers import Finding
@@ -92,8 +92,12 @@ def _silent(view: View, pod: Pod) -> Explanation | None:
         return None
     name = pod.spec.node_name
     node = view.get(Node, "", name)
-    told = node.condition("Ready") if node is not None else None
-    since = f" for {view.age(told.last_transition_time)}" if told is not None and told.status != "True" else ""
+    node_ready = node.condition("Ready") if node is not None else None
+    since = (
+        f" for {view.age(node_ready.last_transition_time)}"
+        if node_ready is not None and node_ready.status != "True"
+        else ""
+    )
     return Explanation(
         grade=Grade.WRONG,
         state="counts as not ready",
@@ -115,7 +119,7 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
             state="does not start",
             cause=cause or f"a volume can't be mounted: {failed.message}",
             remedy=remedy,
-            findings=(said(failed),),
+            findings=(finding_of(failed),),
         )
     if trouble := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
         return trouble.behind("does not start")
@@ -125,7 +129,7 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
             grade=Grade.WRONG,
             state="does not start",
             cause=f"its node can't set it up: {sandbox.message.partition(': ')[2] or sandbox.message}",
-            findings=(said(sandbox),),
+            findings=(finding_of(sandbox),),
         )
     condition = pod.condition("Ready")
     if condition is not None and condition.reason == "ReadinessGatesNotReady":
@@ -146,7 +150,7 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
         grade=Grade.WAITING,
         state="is not ready yet",
         cause=f"{what} (for {begun})",
-        findings=(said(doing),) if doing is not None else (),
+        findings=(finding_of(doing),) if doing is not None else (),
     )
 
 

@@ -66,7 +66,7 @@ def _quota(_view: View, namespace: str, found: re.Match[str]) -> Reason:
     ), f"delete something, ask for less, or have the quota raised: steer edit quota/{found['quota']}"
 
 
-def _unsaid(_view: View, namespace: str, found: re.Match[str]) -> Reason:
+def _unspecified(_view: View, namespace: str, found: re.Match[str]) -> Reason:
     return (
         f"ResourceQuota {found['quota']} of namespace {namespace} wants to know {found['what']}"
     ), "set these for every container (resources), or give the namespace a LimitRange with defaults"
@@ -139,7 +139,7 @@ _READERS: Final[tuple[tuple[re.Pattern[str], Read], ...]] = (
         ),
         _quota,
     ),
-    (re.compile(r"failed quota: (?P<quota>[^:]+): must specify (?P<what>.+)"), _unsaid),
+    (re.compile(r"failed quota: (?P<quota>[^:]+): must specify (?P<what>.+)"), _unspecified),
     (re.compile(r"error looking up service account (?P<account>[^:\s]+)"), _account),
     (re.compile(r'admission webhook "(?P<hook>[^"]+)" denied the request(?P<why>.*)', re.DOTALL), _denied),
     (re.compile(r'failed calling webhook "(?P<hook>[^"]+)": (?P<why>.*)', re.DOTALL), _failed),

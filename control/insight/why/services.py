@@ -82,10 +82,10 @@ def _nobody(view: View, service: Service) -> Explanation:
             template = maker["spec"].get("template", {}).get("metadata", {}).get("labels") or {}
             if selector.matches(template):
                 name = maker["metadata"]["name"]
-                asked = f"steer why {label(kind, name)}"
+                command = f"steer why {label(kind, name)}"
                 wants = maker["spec"].get("replicas", 1)
                 why = f"{kind} {name} makes pods with the labels {text}, and has {'no' if wants == 0 else 'none'}"
-                remedy = f"start some: steer scale {label(kind, name)} --replicas 1" if wants == 0 else f"ask {asked}"
+                remedy = f"start some: steer scale {label(kind, name)} --replicas 1" if wants == 0 else f"ask {command}"
                 return Explanation(grade=Grade.WRONG, state=DEAD, cause=why, remedy=remedy)
     near = _nearest(view.list(Pod, service.namespace), wanted)
     if near is not None:
@@ -144,19 +144,19 @@ def _port(view: View, service: Service, port: ServicePort, found: Sequence[Pod])
             cause=f"its targetPort {target} is no name that its pods give to a port (they have {names})",
             remedy=f"correct targetPort: steer edit service/{service.name}",
         )
-    heard = view.hears(found[0], target) if port.protocol == "TCP" else None
-    if heard is None and (not numbers or target in numbers):
+    listening = view.is_listening(found[0], target) if port.protocol == "TCP" else None
+    if listening is None and (not numbers or target in numbers):
         return None
-    if heard is None:
+    if listening is None:
         return Explanation(
             grade=Grade.WAITING,
             state="probably does not answer",
             cause=f"its port {port.port} leads to port {target}, and its pods declare {names}",
             remedy=f"if nothing listens on {target}, correct targetPort: steer edit service/{service.name}",
         )
-    if heard:
+    if listening:
         return None
-    local = view.hears(found[0], target, local=True)
+    local = view.is_listening(found[0], target, local=True)
     if local:
         return Explanation(
             grade=Grade.WRONG,

@@ -35,11 +35,11 @@ def examine(view: View, resource: Resource, document: Document, revision: int) -
         for number, write in enumerate(writes):
             if write.kv.mod_revision <= revision:
                 break
-            told = finding(*place, writes, number)
-            if told is not None and (is_person(write.cause.actor) or "autoscaler" in write.cause.actor):
-                found.append((told, write.cause.actor))
+            change = finding(*place, writes, number)
+            if change is not None and (is_person(write.cause.actor) or "autoscaler" in write.cause.actor):
+                found.append((change, write.cause.actor))
     found.sort(key=lambda one: -one[0].revision)
-    changes = tuple(told for told, _ in found)
+    changes = tuple(change for change, _ in found)
     broke = _broke(view, (resource, metadata.get("namespace", ""), metadata["name"]))
     suspect = _suspect(changes, broke[0]) if broke is not None else None
     if suspect is not None and broke is not None:

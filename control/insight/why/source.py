@@ -68,7 +68,7 @@ class Source(Protocol):
         """What a revision was; None: it is forgotten."""
         ...
 
-    def hears(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:
+    def is_listening(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:
         """Whether something in a pod listens on a port; None: that can't be told."""
         ...
 
@@ -121,7 +121,7 @@ class StateSource:
         except (CompactedError, FutureRevisionError, KeyError):
             return None
 
-    def hears(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:  # noqa: ARG002
+    def is_listening(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:  # noqa: ARG002
         return None  # the state does not say
 
     def search(self, after: int, wanted: Wanted) -> tuple[int, Sequence[int]]:
@@ -164,9 +164,9 @@ class LoopSource:
     def written(self, revision: int) -> Written | None:
         return self._turn(self._source.written, revision)
 
-    def hears(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:
+    def is_listening(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:
         if self._ask is None:
-            return self._source.hears(namespace, pod, port, local)
+            return self._source.is_listening(namespace, pod, port, local)
         return asyncio.run_coroutine_threadsafe(self._ask(namespace, pod, port, local), self._loop).result(TURN_S)
 
     def search(self, after: int, wanted: Wanted) -> tuple[int, Sequence[int]]:

@@ -133,9 +133,9 @@ class View:
 
     # --- the network ---
 
-    def hears(self, pod: KubeObject, port: int, *, local: bool = False) -> bool | None:
+    def is_listening(self, pod: KubeObject, port: int, *, local: bool = False) -> bool | None:
         """Whether something in a pod listens on a port of its address (`local`: of its loopback); None: nobody can tell."""
-        return self._source.hears(pod.namespace, pod.name, port, local)
+        return self._source.is_listening(pod.namespace, pod.name, port, local)
 
     # --- time ---
 
@@ -143,8 +143,8 @@ class View:
         """How long ago something was: "5m"; "" when that is not known."""
         if not time:
             return ""
-        moment = parse_time(time) if isinstance(time, str) else time
-        return str(human_duration(max((self.now - moment).total_seconds(), 0.0)))
+        when = parse_time(time) if isinstance(time, str) else time
+        return str(human_duration(max((self.now - when).total_seconds(), 0.0)))
 
     # --- inside ---
 

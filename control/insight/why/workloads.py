@@ -93,9 +93,9 @@ def change_of(view: View, obj: KubeObject, path: str) -> Finding | None:
     writes = view.writes(resource, obj.namespace, obj.name)
     for number, write in enumerate(writes[:-1]):
         if is_person(write.cause.actor):
-            told = finding(resource, obj.namespace, obj.name, writes, number)
-            if told is not None and path in told.text:
-                return told
+            change = finding(resource, obj.namespace, obj.name, writes, number)
+            if change is not None and path in change.text:
+                return change
     return None
 
 
@@ -118,7 +118,7 @@ def _none_wanted(view: View, workload: Replicated) -> Explanation:
 
 def refusal(view: View, maker: Any, state: str) -> Explanation | None:
     """Why the API refuses the pods that a workload makes; None: it does not."""
-    told: Condition | None = next(
+    condition: Condition | None = next(
         (
             one
             for one in getattr(maker.status, "conditions", ())
@@ -126,8 +126,8 @@ def refusal(view: View, maker: Any, state: str) -> Explanation | None:
         ),
         None,
     )
-    message = told.message if told is not None else ""
-    if told is None:
+    message = condition.message if condition is not None else ""
+    if condition is None:
         events = [one for one in view.events(maker.uid, maker.namespace) if one.reason == FAILED]
         made = [one for one in view.events(maker.uid, maker.namespace) if one.reason == "SuccessfulCreate"]
         if not events or (made and (made[-1].last_timestamp or "") > (events[-1].last_timestamp or "")):
@@ -169,11 +169,11 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
         yield refused
     if not wanted:
         selector = workload.spec.template.spec.node_selector
-        asked = ",".join(f"{key}={value}" for key, value in selector.items())
+        labels = ",".join(f"{key}={value}" for key, value in selector.items())
         yield Explanation(
             grade=Grade.WRONG,
             state="runs no pods",
-            cause=f"no node has the labels {asked}" if asked else "no node suits its affinity and tolerations",
+            cause=f"no node has the labels {labels}" if labels else "no node suits its affinity and tolerations",
             remedy=f"correct them (steer edit {label('daemonset', workload.name)}), or label a node",
         )
         return

@@ -23,9 +23,9 @@ HOST_LABEL_MAX: Final = 63
 Check = Callable[[str], bool]
 
 
-def fits(form: str, text: str) -> bool:
+def fits(format_name: str, text: str) -> bool:
     """Whether a text is of a format; any is of one that is not checked."""
-    check = _FORMATS.get(form.replace("-", ""))
+    check = _FORMATS.get(format_name.replace("-", ""))
     return check is None or check(text)
 
 
@@ -125,7 +125,7 @@ def _uuid(version: str = _HEX, variant: str = _HEX) -> Check:
 
 _FORMATS: Final[Mapping[str, Check]] = {
     "bsonobjectid": _matches(f"{_HEX}{{24}}"),
-    "byte": lambda text: bool(text) and _parses(lambda told: base64.b64decode(told, validate=True))(text),
+    "byte": lambda text: bool(text) and _parses(lambda encoded: base64.b64decode(encoded, validate=True))(text),
     "cidr": _cidr,
     "date": _date,
     "datetime": _date_time,

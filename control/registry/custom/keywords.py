@@ -81,9 +81,9 @@ def _text(raw: Json, value: str, path: str, body: str, errors: ErrorList) -> Non
         errors.invalid(path, value, f"{body} should be at least {shortest} chars long")
     if (pattern := raw.get("pattern")) and not _matches(pattern, value):
         errors.invalid(path, value, f"{body} should match '{pattern}'")
-    form = raw.get("format")
-    if form and not fits(str(form), value):
-        errors.mistyped(path, value, f'{body} must be of type {form}: "{value}"')
+    format_name = raw.get("format")
+    if format_name and not fits(str(format_name), value):
+        errors.mistyped(path, value, f'{body} must be of type {format_name}: "{value}"')
 
 
 def _matches(pattern: str, value: str) -> bool:
@@ -127,8 +127,8 @@ def _number(raw: Json, value: float, path: str, body: str, errors: ErrorList) ->
         ("Minimum boundary", low),
     ):
         if number is not None and not _in_range(raw, number):
-            form = f"with format {raw['format']}" if raw.get("format") else "(default format)"
-            _tell(errors, f"{what} value must be of type {raw['type']} {form} in {path}")
+            detail = f"with format {raw['format']}" if raw.get("format") else "(default format)"
+            _invalid(errors, f"{what} value must be of type {raw['type']} {detail} in {path}")
     if low is not None:
         if raw.get("exclusiveMinimum") and value <= low:
             errors.invalid(path, value, f"{body} should be greater than {low}")
@@ -154,7 +154,7 @@ def _in_range(raw: Json, number: float) -> bool:
 # --- allOf, anyOf, oneOf and not ---
 
 
-def _tell(errors: ErrorList, text: str) -> None:
+def _invalid(errors: ErrorList, text: str) -> None:
     errors.invalid(NO_FIELD, "", text)
 
 
@@ -166,25 +166,25 @@ def _junctors(raw: Json, value: Any, path: str, errors: ErrorList) -> None:
             if not found[-1]:
                 break
         else:
-            _tell(errors, f'"{path}" must validate at least one schema (anyOf)')
+            _invalid(errors, f'"{path}" must validate at least one schema (anyOf)')
             _add(errors, _nearest(some, found, value))
     if one_of := raw.get("oneOf"):
         found = _tried(one_of, value, path)
         valid = sum(not one for one in found)
         if valid != 1:
             count = f"{valid} valid alternatives" if valid else "none valid"
-            _tell(errors, f'"{path}" must validate one and only one schema (oneOf). Found {count}')
+            _invalid(errors, f'"{path}" must validate one and only one schema (oneOf). Found {count}')
         if not valid:
             _add(errors, _nearest(one_of, found, value))
     if every := raw.get("allOf"):
         found = _tried(every, value, path)
         if any(found):
             none = ". None validated" if all(found) else ""
-            _tell(errors, f'"{path}" must validate all the schemas (allOf){none}')
+            _invalid(errors, f'"{path}" must validate all the schemas (allOf){none}')
         for one in found:
             _add(errors, one)
     if raw.get("not") is not None and not _problems(raw["not"], value, path):
-        _tell(errors, f'"{path}" must not validate the schema (not)')
+        _invalid(errors, f'"{path}" must not validate the schema (not)')
 
 
 def _tried(alternatives: Sequence[Any], value: Any, path: str) -> list[ErrorList]:

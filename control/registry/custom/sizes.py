@@ -37,13 +37,13 @@ def least(schema: StructuralSchema) -> int:
 
 def most(schema: StructuralSchema) -> int:
     """The most members or characters of a value; 0 of what has none."""
-    raw, form = schema.raw, str(schema.raw.get("format"))
+    raw, format_name = schema.raw, str(schema.raw.get("format"))
     if schema.int_or_string or schema.type == "string":
-        if form in _FORMATS and not schema.int_or_string:
-            return _FORMATS[form][1]
+        if format_name in _FORMATS and not schema.int_or_string:
+            return _FORMATS[format_name][1]
         if "maxLength" in raw:
-            return max(int(raw["maxLength"]), 0) * (1 if form == "byte" else CHARACTER_BYTES)
-        if raw.get("enum") and form != "byte" and not schema.int_or_string:
+            return max(int(raw["maxLength"]), 0) * (1 if format_name == "byte" else CHARACTER_BYTES)
+        if raw.get("enum") and format_name != "byte" and not schema.int_or_string:
             return max(len(value) if isinstance(value, str) else 0 for value in raw["enum"])
         return REQUEST_BYTES - 2
     if schema.type == "array" and schema.items is not None:

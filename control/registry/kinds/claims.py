@@ -50,11 +50,11 @@ def validate_claim_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -
     validate_modes(spec, path, errors)
     if "selector" in spec:
         validate_selector(spec["selector"], f"{path}.selector", errors)
-    asked = spec.get("resources", {}).get("requests", {}).get("storage")
-    if asked is None:
+    requested = spec.get("resources", {}).get("requests", {}).get("storage")
+    if requested is None:
         errors.required(keyed(f"{path}.resources", "storage"))
-    elif quantity.parse(asked) <= 0:
-        errors.invalid(keyed(f"{path}.resources", "storage"), asked, "must be greater than zero")
+    elif quantity.parse(requested) <= 0:
+        errors.invalid(keyed(f"{path}.resources", "storage"), requested, "must be greater than zero")
     if spec.get("storageClassName"):
         name = spec["storageClassName"]
         errors.format(f"{path}.storageClassName", name, formats.dns_subdomain(name))

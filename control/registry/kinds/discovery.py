@@ -61,9 +61,9 @@ def _validate_endpoint(endpoint: dict[str, Any], kind: str, path: str, errors: E
         errors.too_many(f"{path}.addresses", len(addresses), ADDRESSES_MAX)
     for index, address in enumerate(addresses):
         errors.format(at(f"{path}.addresses", index), address, _address_problem(address, kind))
-    for name, form in (("hostname", formats.dns_label), ("nodeName", formats.dns_subdomain)):
+    for name, check in (("hostname", formats.dns_label), ("nodeName", formats.dns_subdomain)):
         if name in endpoint:
-            errors.format(f"{path}.{name}", endpoint[name], form(endpoint[name]))
+            errors.format(f"{path}.{name}", endpoint[name], check(endpoint[name]))
 
 
 def _address_problem(address: str, kind: str) -> str | None:

@@ -52,8 +52,8 @@ _CLAIM: Final = {
     "properties": {
         "timestamp": _MEASURED["timestamp"],
         **{
-            name: {"type": "integer", "format": "int64", "description": told}
-            for name, told in (
+            name: {"type": "integer", "format": "int64", "description": description}
+            for name, description in (
                 ("capacityBytes", "What the volume holds."),
                 ("usedBytes", "What is written to it."),
                 ("availableBytes", "What can still be written."),

@@ -238,11 +238,11 @@ def _validate_claim_update(new: Document, old: Document, errors: ErrorList) -> N
         after.pop("volumeName")
         if "storageClassName" in after and not before.get("storageClassName"):
             after["storageClassName"] = before.get("storageClassName", after["storageClassName"])
-    asked, had = (spec.get("resources", {}).get("requests", {}).get("storage") for spec in (after, before))
-    if bound and asked != had:
+    requested, had = (spec.get("resources", {}).get("requests", {}).get("storage") for spec in (after, before))
+    if bound and requested != had:
         floor = old.get("status", {}).get("capacity", {}).get("storage", "0")
-        shrinks = asked is not None and had is not None and quantity.parse(asked) < quantity.parse(had)
-        if shrinks and quantity.parse(asked) <= quantity.parse(floor):
+        shrinks = requested is not None and had is not None and quantity.parse(requested) < quantity.parse(had)
+        if shrinks and quantity.parse(requested) <= quantity.parse(floor):
             errors.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity")
         after.setdefault("resources", {}).setdefault("requests", {})["storage"] = had
     if "volumeAttributesClassName" in after:

@@ -214,7 +214,7 @@ async def applied(kind: Kind, live: Document, config: Document, who: Who, *, for
     if managers.same_but_time(result, stored) and document == body:
         result = stored
     if who.manager == KUBECTL:
-        _tell_last_applied(document, config)
+        _update_last_applied(document, config)
     return Applied(document, result)
 
 
@@ -225,12 +225,12 @@ class _Outcome(NamedTuple):
 
 
 async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entry], who: Who) -> _Outcome:
-    says = kind.settled(walks.owned(kind.shape, config), who.subresource)
+    applied = kind.settled(walks.owned(kind.shape, config), who.subresource)
     last = next((entry for entry in stored if identity(entry) == who.identity), None)
     others = [entry for entry in stored if entry is not last]
     merged = walks.merged(kind.shape, live, config)
     if last is not None:
-        owners = [*others, managers.made(who, says)]
+        owners = [*others, managers.made(who, applied)]
         merged = await _pruned(kind, merged, last, owners)
     difference = walks.compared(kind.shape, live, merged)
     difference = kind.settled(difference[0], who.subresource), kind.settled(difference[1], who.subresource)
@@ -249,8 +249,8 @@ async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entr
         kept = fieldset.difference(fieldset.difference(fields, contested), here[1])
         if kept:
             result.append(entry if kept == fields else {**entry, "fieldsV1": kept})
-    if says:
-        result.append(managers.made(who, says))
+    if applied:
+        result.append(managers.made(who, applied))
     return _Outcome(merged, result, conflicts)
 
 
@@ -318,7 +318,7 @@ def _unexpected(kind: Kind, live: Document, conflicts: list[_Conflict], who: Who
     return [found for found in conflicts if found.path not in allowed]
 
 
-def _tell_last_applied(document: Document, config: Document) -> None:
+def _update_last_applied(document: Document, config: Document) -> None:
     """Keep the annotation of client-side apply, if there is one, in step with what was applied."""
     annotations = document["metadata"].get("annotations") or {}
     if not annotations.get(LAST_APPLIED):

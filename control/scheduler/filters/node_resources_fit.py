@@ -31,8 +31,8 @@ def _numbers(resource: str, amount: int, nodes: NodeTable, refused: Mask) -> str
     left = quantity.render(resource, max(int(free[row]), 0))
     if resource == PODS:
         return f"{nodes.names[row]} has {total - int(free[row])} of {total}"
-    asked = quantity.render(resource, amount)
-    return f"{asked} requested, at most {left} of {quantity.render(resource, total)} free on {nodes.names[row]}"
+    requested = quantity.render(resource, amount)
+    return f"{requested} requested, at most {left} of {quantity.render(resource, total)} free on {nodes.names[row]}"
 
 
 FILTER = Filter(

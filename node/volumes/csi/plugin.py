@@ -77,12 +77,12 @@ class CSIPlugin(VolumePlugin):
         return wanted.target
 
     def _mount(self, wanted: Wanted, record: VolumeRecord) -> None:
-        told = wanted.use.around.csi_drivers.get(wanted.driver)
+        csi_driver = wanted.use.around.csi_drivers.get(wanted.driver)
         driver = self._drivers.get(wanted.driver)
-        if why := request.refusal(wanted, told):
+        if why := request.refusal(wanted, csi_driver):
             raise ConfigError(why)
         attachment: dict[str, str] = {}
-        if request.is_attached(wanted, told):
+        if request.is_attached(wanted, csi_driver):
             attached, attachment = request.publish_context(wanted, self._around.node, wanted.use.around)
             if not attached:
                 raise NotReadyYetError(f'volume "{wanted.name}" is not attached to this node yet')
@@ -98,13 +98,13 @@ class CSIPlugin(VolumePlugin):
             self._stage(wanted, record, driver, attachment)
         target = record.targets.get(wanted.use.pod.uid)
         if target is None or target.published != "done":
-            self._publish(wanted, record, driver, told, attachment)
-        if request.gives_group(wanted, told, driver):
+            self._publish(wanted, record, driver, csi_driver, attachment)
+        if request.gives_group(wanted, csi_driver, driver):
             give_to_pod(wanted.target, wanted.use.pod)
         self._expand(wanted, record, driver)
 
     def _stage(self, wanted: Wanted, record: VolumeRecord, driver: Driver, attachment: dict[str, str]) -> None:
-        asked = csi.NodeStageVolumeRequest(
+        call = csi.NodeStageVolumeRequest(
             volume_id=wanted.handle,
             publish_context=attachment,
             staging_target_path=str(wanted.staging),
@@ -122,7 +122,7 @@ class CSIPlugin(VolumePlugin):
         record.targets.setdefault(wanted.use.pod.uid, Target(str(wanted.target)))
         self._records.save(record)
         try:
-            driver.call("NodeStageVolume", asked)
+            driver.call("NodeStageVolume", call)
         except DriverError as error:
             if error.is_final and not before:
                 record.staged = ""
@@ -132,13 +132,18 @@ class CSIPlugin(VolumePlugin):
         self._records.save(record)
 
     def _publish(
-        self, wanted: Wanted, record: VolumeRecord, driver: Driver, told: CSIDriver | None, attachment: dict[str, str]
+        self,
+        wanted: Wanted,
+        record: VolumeRecord,
+        driver: Driver,
+        csi_driver: CSIDriver | None,
+        attachment: dict[str, str],
     ) -> None:
-        context, secrets = request.context(wanted, told), request.secrets(wanted, "nodePublishSecretRef")
-        if told is not None and told.spec.token_requests and not wanted.use.is_block:
-            into = secrets if told.spec.service_account_token_in_secrets else context
-            into[request.TOKENS] = self._tokens(wanted.use.pod, told)
-        asked = csi.NodePublishVolumeRequest(
+        context, secrets = request.context(wanted, csi_driver), request.secrets(wanted, "nodePublishSecretRef")
+        if csi_driver is not None and csi_driver.spec.token_requests and not wanted.use.is_block:
+            into = secrets if csi_driver.spec.service_account_token_in_secrets else context
+            into[request.TOKENS] = self._tokens(wanted.use.pod, csi_driver)
+        call = csi.NodePublishVolumeRequest(
             volume_id=wanted.handle,
             publish_context=attachment,
             staging_target_path=record.staging,
@@ -153,7 +158,7 @@ class CSIPlugin(VolumePlugin):
         before, target.published = target.published, target.published or "begun"
         self._records.save(record)
         try:
-            driver.call("NodePublishVolume", asked)
+            driver.call("NodePublishVolume", call)
         except DriverError as error:
             if error.is_final and not before:
                 target.published = ""
@@ -171,10 +176,10 @@ class CSIPlugin(VolumePlugin):
         else:
             self._records.remove(record)
 
-    def _tokens(self, pod: Pod, told: CSIDriver) -> str:
+    def _tokens(self, pod: Pod, csi_driver: CSIDriver) -> str:
         """The tokens that a driver asks for, as Kubernetes hands them over: TokenRequests' statuses by audience."""
         found: dict[str, Any] = {}
-        for one in told.spec.token_requests:
+        for one in csi_driver.spec.token_requests:
             token, ends = self._around.token(pod, one.audience, one.expiration_seconds or TOKEN_S)
             found[one.audience] = {"token": token, "expirationTimestamp": ends}
         return msgspec.json.encode(found).decode()
@@ -186,14 +191,14 @@ class CSIPlugin(VolumePlugin):
         have changed.
         """
         wanted = request.wanted(use, self._kubelet)
-        told = use.around.csi_drivers.get(wanted.driver)
+        csi_driver = use.around.csi_drivers.get(wanted.driver)
         with self._records.turn(wanted.driver, wanted.handle):
             record = self._records.get(wanted.driver, wanted.handle)
             if record is None or use.pod.uid not in record.targets:
                 return
-            if told is not None and told.spec.requires_republish:
+            if csi_driver is not None and csi_driver.spec.requires_republish:
                 _, attachment = request.publish_context(wanted, self._around.node, use.around)
-                self._publish(wanted, record, self._drivers.get(wanted.driver), told, attachment)
+                self._publish(wanted, record, self._drivers.get(wanted.driver), csi_driver, attachment)
             self._expand(wanted, record, None)
 
     def _expand(self, wanted: Wanted, record: VolumeRecord, driver: Driver | None) -> None:
@@ -210,7 +215,7 @@ class CSIPlugin(VolumePlugin):
             return  # the volume is not told of yet, or was brought up to date before
         driver = driver or self._drivers.get(wanted.driver)
         if driver.can(Capability.EXPAND_VOLUME):
-            asked = csi.NodeExpandVolumeRequest(
+            call = csi.NodeExpandVolumeRequest(
                 volume_id=wanted.handle,
                 volume_path=str(wanted.target),
                 capacity_range=csi.CapacityRange(required_bytes=quantity.units(size)),
@@ -218,7 +223,7 @@ class CSIPlugin(VolumePlugin):
                 volume_capability=request.capability(wanted, driver),
                 secrets=request.secrets(wanted, "nodeExpandSecretRef"),
             )
-            driver.call("NodeExpandVolume", asked)
+            driver.call("NodeExpandVolume", call)
         self._around.grown(claim, size)
 
     def measure(self, use: Use, place: Path) -> VolumeUsage | None:
@@ -227,12 +232,14 @@ class CSIPlugin(VolumePlugin):
         if not driver.can(Capability.GET_VOLUME_STATS):
             return super().measure(use, place)
         record = self._records.of(wanted.driver, wanted.handle)
-        asked = csi.NodeGetVolumeStatsRequest(
+        call = csi.NodeGetVolumeStatsRequest(
             volume_id=wanted.handle, volume_path=str(place), staging_target_path=record.staging
         )
-        found = driver.call("NodeGetVolumeStats", asked, STATS_S)
-        told = {usage.unit: usage for usage in found.usage}
-        size, inodes = (told.get(unit, csi.VolumeUsage()) for unit in (csi.VolumeUsage.BYTES, csi.VolumeUsage.INODES))
+        found = driver.call("NodeGetVolumeStats", call, STATS_S)
+        by_unit = {usage.unit: usage for usage in found.usage}
+        size, inodes = (
+            by_unit.get(unit, csi.VolumeUsage()) for unit in (csi.VolumeUsage.BYTES, csi.VolumeUsage.INODES)
+        )
         return VolumeUsage(size.total, size.used, size.available, inodes.total, inodes.used, inodes.available)
 
     # --- tear down ---
@@ -246,8 +253,8 @@ class CSIPlugin(VolumePlugin):
     def _unmount(self, record: VolumeRecord, uid: str) -> None:
         target = record.targets[uid]
         if target.published:
-            asked = csi.NodeUnpublishVolumeRequest(volume_id=record.handle, target_path=target.path)
-            self._drivers.get(record.driver).call("NodeUnpublishVolume", asked)
+            call = csi.NodeUnpublishVolumeRequest(volume_id=record.handle, target_path=target.path)
+            self._drivers.get(record.driver).call("NodeUnpublishVolume", call)
             target.published = ""
             self._records.save(record)
         place = Path(target.path)

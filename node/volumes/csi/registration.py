@@ -72,7 +72,7 @@ class Registration:
                 del self._known[socket]
                 if socket not in present and self._drivers.remove(socket):
                     log.info("the driver at %s is gone", socket)
-                    self._tell()
+                    self._notify()
         for socket, seen in present.items():
             if socket not in self._known:
                 self._known[socket] = seen, asyncio.create_task(self._register(socket), name=f"register {socket}")
@@ -89,10 +89,10 @@ class Registration:
             else:
                 log.info("driver %s is registered", driver.name)
                 self._drivers.add(socket, driver)
-                self._tell()
+                self._notify()
                 return
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         if self.complete:
             self._changed()
 
@@ -127,6 +127,6 @@ def _driver(socket: Path, info: registration.PluginInfo) -> Driver:
     if info.type != KIND:
         raise ConfigError(f"no handler registered for plugin type: {info.type} at socket {socket}")
     if not any(version.removeprefix("v").startswith("1.") for version in info.supported_versions):
-        told = ", ".join(info.supported_versions) or "none"
-        raise ConfigError(f'CSI driver "{info.name}" speaks no version 1 of CSI, but {told}')
+        versions = ", ".join(info.supported_versions) or "none"
+        raise ConfigError(f'CSI driver "{info.name}" speaks no version 1 of CSI, but {versions}')
     return introduced(info.name, Path(info.endpoint or socket))

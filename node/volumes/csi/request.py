@@ -93,10 +93,10 @@ def capability(of: Wanted, driver: Driver) -> csi.VolumeCapability:
     return found
 
 
-def context(of: Wanted, told: CSIDriver | None) -> dict[str, str]:
+def context(of: Wanted, csi_driver: CSIDriver | None) -> dict[str, str]:
     """What the volume was made with, and the pod, if the driver wants to know it (podInfoOnMount)."""
     found = {str(key): str(value) for key, value in (of.use.source.get("volumeAttributes") or {}).items()}
-    if told is not None and told.spec.pod_info_on_mount:
+    if csi_driver is not None and csi_driver.spec.pod_info_on_mount:
         pod = of.use.pod
         found |= {
             "csi.storage.k8s.io/pod.name": pod.name,
@@ -121,16 +121,16 @@ def secrets(of: Wanted, field: str) -> dict[str, str]:
     return {key: base64.b64decode(value).decode("utf-8", "replace") for key, value in held.data.items()}
 
 
-def refusal(of: Wanted, told: CSIDriver | None) -> str:
+def refusal(of: Wanted, csi_driver: CSIDriver | None) -> str:
     """Why a driver has no volumes of this life; "" when it has. Without a CSIDriver it has those of claims."""
     mode = "Ephemeral" if of.is_ephemeral else "Persistent"
-    if told is None:
+    if csi_driver is None:
         return (
             ""
             if not of.is_ephemeral
             else f'volume mode "{mode}" not supported by driver {of.driver} (no CSIDriver object)'
         )
-    modes = told.spec.volume_lifecycle_modes
+    modes = csi_driver.spec.volume_lifecycle_modes
     return (
         ""
         if mode in modes
@@ -138,9 +138,9 @@ def refusal(of: Wanted, told: CSIDriver | None) -> str:
     )
 
 
-def is_attached(of: Wanted, told: CSIDriver | None) -> bool:
+def is_attached(of: Wanted, csi_driver: CSIDriver | None) -> bool:
     """Whether the control plane attaches the volume to its node before it is used."""
-    return not of.is_ephemeral and (told is None or told.spec.attach_required)
+    return not of.is_ephemeral and (csi_driver is None or csi_driver.spec.attach_required)
 
 
 def publish_context(of: Wanted, node: str, around: Surroundings) -> tuple[bool, dict[str, str]]:
@@ -151,11 +151,11 @@ def publish_context(of: Wanted, node: str, around: Surroundings) -> tuple[bool, 
     return True, dict(found.status.attachment_metadata)
 
 
-def gives_group(of: Wanted, told: CSIDriver | None, driver: Driver) -> bool:
+def gives_group(of: Wanted, csi_driver: CSIDriver | None, driver: Driver) -> bool:
     """Whether the agent lets the pod's group have the files (fsGroupPolicy), because the driver doesn't."""
     if of.use.is_block or of.use.read_only or group_of(of.use.pod) is None or driver.can(Capability.VOLUME_MOUNT_GROUP):
         return False
-    policy = told.spec.fs_group_policy if told is not None else "ReadWriteOnceWithFSType"
+    policy = csi_driver.spec.fs_group_policy if csi_driver is not None else "ReadWriteOnceWithFSType"
     if policy != "ReadWriteOnceWithFSType":
         return policy == "File"
     volume = of.use.volume

@@ -19,7 +19,7 @@ from steersman.cli.manifests import (
     recursive_option,
     targets_of,
 )
-from steersman.cli.output import warned
+from steersman.cli.output import print_warnings
 from steersman.cli.session import FIELD_MANAGER, Session
 from steersman.cli.writes import WriteOptions, each, writes, written
 from steersman.client import AsyncClient, encode
@@ -82,7 +82,7 @@ def apply(
             field_manager=how.field_manager,
             timeout=session.timeout,
         )
-        warned(result.warnings)
+        print_warnings(result.warnings)
         if server_side and result.error is not None and result.error.reason == "Conflict":
             raise click.ClickException(
                 f"{result.error.message}\nLeave these fields out of the manifest, give them the values that they have, "

@@ -7,7 +7,7 @@ from typing import Final
 import click
 
 from steersman.cli.groups import LazyGroup
-from steersman.cli.output import said
+from steersman.cli.output import print_line
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
@@ -44,7 +44,7 @@ async def _decide(session: Session, client: AsyncClient, name: str, verb: str) -
             }
         )
         await client.update(document, subresource="approval", timeout=session.timeout)
-    said(f"certificatesigningrequest.certificates.k8s.io/{name} {kind.lower()}")
+    print_line(f"certificatesigningrequest.certificates.k8s.io/{name} {kind.lower()}")
 
 
 def _command(verb: str, text: str) -> None:

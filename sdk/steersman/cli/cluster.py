@@ -12,7 +12,7 @@ from steersman.cli import members, snapshots
 from steersman.cli.durations import seconds_of
 from steersman.cli.encryption import encryption, rotate_encryption
 from steersman.cli.groups import ExtensibleGroup
-from steersman.cli.output import form_option, print_rows, said, shown
+from steersman.cli.output import format_option, print_json, print_line, print_rows
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -45,13 +45,13 @@ def cluster() -> None:
 
 
 @cluster.command()
-@form_option
+@format_option
 @click.pass_obj
 def status(session: Session, output: str) -> None:
     """Show members, leader, term and revision."""
     answer = session.run(lambda client: client.cluster_status(timeout=session.timeout))
     if output == "json":
-        shown(_document(answer))
+        print_json(_document(answer))
         return
     rows = [["MEMBER", "ROLE", "GRPC", "RAFT", "MATCH", "REACHABLE", "PROBLEM"]]
     for member in answer.members:
@@ -113,7 +113,7 @@ def token() -> None:
 @click.option("--ttl", default="24h", show_default=True, help="How long it is good for, as 30m or 24h.")
 @click.option("--uses", default=0, help="How many nodes may use it; 0: any number.")
 @click.option("--description", default="", help="What it is for.")
-@form_option
+@format_option
 @click.pass_obj
 def create(session: Session, ttl: str, uses: int, description: str, output: str) -> None:
     """Make a token, on standard output, and show the command line that joins a node with a file that holds it."""
@@ -126,7 +126,7 @@ def create(session: Session, ttl: str, uses: int, description: str, output: str)
     made, answer = session.run(work)
     servers = [member.grpc_address for member in answer.members if member.grpc_address]
     if output == "json":
-        shown({"token": made.token, "caHash": made.ca_hash, "expires": made.expires, "members": servers})
+        print_json({"token": made.token, "caHash": made.ca_hash, "expires": made.expires, "members": servers})
         return
     click.echo(made.token)
     where = " ".join(f"--server {address}" for address in servers)
@@ -134,7 +134,7 @@ def create(session: Session, ttl: str, uses: int, description: str, output: str)
 
 
 @token.command("list")
-@form_option
+@format_option
 @click.pass_obj
 def list_tokens(session: Session, output: str) -> None:
     """List the tokens that are still good."""
@@ -155,7 +155,7 @@ def list_tokens(session: Session, output: str) -> None:
             }
             for entry in found
         ]
-        shown({"tokens": tokens})
+        print_json({"tokens": tokens})
         return
     rows = [["ID", "EXPIRES", "USES LEFT", "DESCRIPTION"]]
     for entry in found:
@@ -172,7 +172,7 @@ def list_tokens(session: Session, output: str) -> None:
 
 @token.command("revoke")
 @click.argument("id_", metavar="ID")
-@form_option
+@format_option
 @click.pass_obj
 def revoke(session: Session, id_: str, output: str) -> None:
     """Make a token useless."""
@@ -184,13 +184,13 @@ def revoke(session: Session, id_: str, output: str) -> None:
     session.run(work)
     identity = id_.partition(".")[0]
     if output == "json":
-        shown({"id": identity, "revoked": True})
+        print_json({"id": identity, "revoked": True})
         return
-    said(f"token/{identity} revoked")
+    print_line(f"token/{identity} revoked")
 
 
 @click.command()
-@form_option
+@format_option
 @click.option("--client", "client_only", is_flag=True, help="Do not ask the cluster.")
 @click.pass_obj
 def version(session: Session, output: str, client_only: bool) -> int:

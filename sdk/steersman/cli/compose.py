@@ -16,7 +16,7 @@ from steersman.cli.documents import yaml_text
 from steersman.cli.durations import seconds_of
 from steersman.cli.exec import exec_
 from steersman.cli.logs import logs as show_logs
-from steersman.cli.output import form_option, print_rows, said, shown, warned
+from steersman.cli.output import format_option, print_json, print_line, print_rows, print_warnings
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.compose import project as projects
@@ -32,7 +32,7 @@ from steersman.types import Pod
 
 
 @dataclass
-class _Asked:
+class _Invocation:
     """What the options before the command name."""
 
     session: Session
@@ -73,7 +73,7 @@ class _Asked:
             raise click.ClickException(str(error)) from None
         for path, why in made.left_out:
             place = self.project.line(*path)
-            warned([f"{place + ': ' if place else ''}{'.'.join(path)} has no effect: {why}"])
+            print_warnings([f"{place + ': ' if place else ''}{'.'.join(path)} has no effect: {why}"])
         return made
 
     def checked(self, services: Sequence[str]) -> tuple[str, ...]:
@@ -111,7 +111,7 @@ def compose(
 
     The project gets a namespace of its own. Published ports answer on this machine where the cluster is a lab.
     """
-    ctx.obj = _Asked(ctx.obj, files, project_name, profiles, env_files)
+    ctx.obj = _Invocation(ctx.obj, files, project_name, profiles, env_files)
 
 
 @compose.command()
@@ -120,31 +120,33 @@ def compose(
 @click.option("--build", is_flag=True, help="Build images anew.")
 @click.option("--wait-timeout", default="5m", show_default=True, help="For every service to run.")
 @click.pass_obj
-def up(asked: _Asked, services: tuple[str, ...], detach: bool, build: bool, wait_timeout: str) -> None:
+def up(invocation: _Invocation, services: tuple[str, ...], detach: bool, build: bool, wait_timeout: str) -> None:
     """Build what is missing, start the services in their order, and wait until they run."""
-    wanted = asked.checked(services)
-    _build(asked, wanted, anew=build)
-    made = asked.converted(digests(asked.project, asked.cluster))
+    wanted = invocation.checked(services)
+    _build(invocation, wanted, anew=build)
+    made = invocation.converted(digests(invocation.project, invocation.cluster))
     limit = seconds_of(wait_timeout)
     try:
-        asked.session.run(lambda client: asked.running(client).up(made, asked.project, wanted, limit))
+        invocation.session.run(lambda client: invocation.running(client).up(made, invocation.project, wanted, limit))
     except StartError as error:
         raise click.ClickException(str(error)) from None
-    for line in asked.session.run(lambda client: _published(asked, client)):
-        said(line)
+    for line in invocation.session.run(lambda client: _published(invocation, client)):
+        print_line(line)
     if detach:
         return
     try:
-        _logs(asked, wanted, follow=True, tail=-1)
+        _logs(invocation, wanted, follow=True, tail=-1)
     except KeyboardInterrupt:
         click.echo("\nStopping; `up --detach` leaves the services running", err=True)
-        asked.session.run(lambda client: _stop(asked, client, wanted))
+        invocation.session.run(lambda client: _stop(invocation, client, wanted))
 
 
-async def _published(asked: _Asked, client: AsyncClient) -> list[str]:
+async def _published(invocation: _Invocation, client: AsyncClient) -> list[str]:
     """Where published ports answer."""
     found = []
-    for service in (await client.list("services", asked.namespace, labels=f"{PROJECT}={asked.project.name}")).items:
+    for service in (
+        await client.list("services", invocation.namespace, labels=f"{PROJECT}={invocation.project.name}")
+    ).items:
         balancer = (service.get("status") or {}).get("loadBalancer") or {}
         where = [ingress.get("ip") or ingress.get("hostname") for ingress in balancer.get("ingress") or ()]
         for port in service["spec"]["ports"] if where else ():
@@ -153,10 +155,10 @@ async def _published(asked: _Asked, client: AsyncClient) -> list[str]:
     return found
 
 
-def _build(asked: _Asked, services: Sequence[str], *, anew: bool) -> list[str]:
+def _build(invocation: _Invocation, services: Sequence[str], *, anew: bool) -> list[str]:
     try:
         return build_images(
-            asked.project, asked.cluster, services, anew=anew, say=lambda text: click.echo(text, err=True)
+            invocation.project, invocation.cluster, services, anew=anew, say=lambda text: click.echo(text, err=True)
         )
     except BuildError as error:
         raise click.ClickException(str(error)) from None
@@ -164,36 +166,36 @@ def _build(asked: _Asked, services: Sequence[str], *, anew: bool) -> list[str]:
 
 @compose.command("build")
 @click.argument("services", nargs=-1)
-@form_option
+@format_option
 @click.pass_obj
-def build_(asked: _Asked, services: tuple[str, ...], output: str) -> None:
+def build_(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
     """Build the images of services that say how."""
-    names = _build(asked, asked.checked(services), anew=True)
+    names = _build(invocation, invocation.checked(services), anew=True)
     if output == "json":
-        shown({"images": names})
+        print_json({"images": names})
         return
     for name in names:
-        said(f"image/{name} built")
+        print_line(f"image/{name} built")
 
 
 @compose.command()
 @click.option("-v", "--volumes", is_flag=True, help="Remove the named volumes, too: their data is lost.")
 @click.pass_obj
-def down(asked: _Asked, volumes: bool) -> None:
+def down(invocation: _Invocation, volumes: bool) -> None:
     """Stop and remove the services. Volumes stay."""
-    if not asked.session.run(lambda client: asked.running(client).down(volumes=volumes)):
-        said(f"there is nothing of project {asked.project.name}")
+    if not invocation.session.run(lambda client: invocation.running(client).down(volumes=volumes)):
+        print_line(f"there is nothing of project {invocation.project.name}")
 
 
 @compose.command()
 @click.argument("services", nargs=-1)
 @click.pass_obj
-def stop(asked: _Asked, services: tuple[str, ...]) -> None:
+def stop(invocation: _Invocation, services: tuple[str, ...]) -> None:
     """Stop services and keep all that belongs to them."""
-    asked.session.run(lambda client: _stop(asked, client, asked.checked(services)))
+    invocation.session.run(lambda client: _stop(invocation, client, invocation.checked(services)))
 
 
-async def _stop(asked: _Asked, client: AsyncClient, services: Sequence[str]) -> None:
+async def _stop(invocation: _Invocation, client: AsyncClient, services: Sequence[str]) -> None:
     """Deployments get no pods, Jobs are suspended, DaemonSets find no node."""
     patches = {
         "deployments": {"spec": {"replicas": 0}},
@@ -201,11 +203,11 @@ async def _stop(asked: _Asked, client: AsyncClient, services: Sequence[str]) -> 
         "daemonsets": {"spec": {"template": {"spec": {"nodeSelector": {"compose.steersman.io/stopped": "true"}}}}},
     }
     for kind, patch in patches.items():
-        for one in (await client.list(kind, asked.namespace, labels=f"{PROJECT}={asked.project.name}")).items:
+        for one in (await client.list(kind, invocation.namespace, labels=f"{PROJECT}={invocation.project.name}")).items:
             name = one["spec"]["template"]["metadata"]["labels"][SERVICE]
             if not services or name in services:
-                await client.patch(kind, one["metadata"]["name"], patch, asked.namespace)
-                said(f"service/{name} stopped")
+                await client.patch(kind, one["metadata"]["name"], patch, invocation.namespace)
+                print_line(f"service/{name} stopped")
 
 
 @compose.command()
@@ -219,40 +221,42 @@ def start(ctx: click.Context, services: tuple[str, ...]) -> None:
 @compose.command()
 @click.argument("services", nargs=-1)
 @click.pass_obj
-def restart(asked: _Asked, services: tuple[str, ...]) -> None:
+def restart(invocation: _Invocation, services: tuple[str, ...]) -> None:
     """End the containers of services; new ones take their places."""
-    labels = asked.select(services)
+    labels = invocation.select(services)
 
     async def work(client: AsyncClient) -> list[str]:
-        pods = (await client.list(Pod, asked.namespace, labels=labels)).items
+        pods = (await client.list(Pod, invocation.namespace, labels=labels)).items
         for pod in pods:
-            await client.delete(Pod, pod.name, asked.namespace)
+            await client.delete(Pod, pod.name, invocation.namespace)
         return sorted({pod.metadata.labels[SERVICE] for pod in pods})
 
-    for name in asked.session.run(work):
-        said(f"service/{name} restarted")
+    for name in invocation.session.run(work):
+        print_line(f"service/{name} restarted")
 
 
 @compose.command()
 @click.argument("services", nargs=-1)
-@form_option
+@format_option
 @click.pass_obj
-def ps(asked: _Asked, services: tuple[str, ...], output: str) -> None:
+def ps(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
     """List the services' containers."""
-    labels = asked.select(services)
+    labels = invocation.select(services)
 
     async def work(client: AsyncClient) -> tuple[list[Pod], list[str]]:
-        return list((await client.list(Pod, asked.namespace, labels=labels)).items), await _published(asked, client)
+        return list((await client.list(Pod, invocation.namespace, labels=labels)).items), await _published(
+            invocation, client
+        )
 
-    pods, published = asked.session.run(work)
+    pods, published = invocation.session.run(work)
     rows = [[pod.name, pod.metadata.labels[SERVICE], _status(pod), pod.spec.node_name or "-"] for pod in pods]
     if output == "json":
         keys = ("name", "service", "status", "node")
-        shown({"containers": [dict(zip(keys, row, strict=True)) for row in rows], "published": published})
+        print_json({"containers": [dict(zip(keys, row, strict=True)) for row in rows], "published": published})
         return
     print_rows([["NAME", "SERVICE", "STATUS", "NODE"], *sorted(rows, key=lambda row: row[1])])
     for line in published:
-        said(line)
+        print_line(line)
 
 
 def _status(pod: Pod) -> str:
@@ -274,15 +278,15 @@ def _status(pod: Pod) -> str:
 @click.option("-f", "--follow", is_flag=True, help="Go on with what is written.")
 @click.option("-n", "--tail", type=int, default=-1, help="Only the last lines.")
 @click.pass_obj
-def logs(asked: _Asked, services: tuple[str, ...], follow: bool, tail: int) -> None:
+def logs(invocation: _Invocation, services: tuple[str, ...], follow: bool, tail: int) -> None:
     """Show what services have written."""
-    _logs(asked, services, follow=follow, tail=tail)
+    _logs(invocation, services, follow=follow, tail=tail)
 
 
-def _logs(asked: _Asked, services: Sequence[str], *, follow: bool, tail: int) -> None:
-    labels, asked.session.namespace = asked.select(services), asked.namespace
+def _logs(invocation: _Invocation, services: Sequence[str], *, follow: bool, tail: int) -> None:
+    labels, invocation.session.namespace = invocation.select(services), invocation.namespace
     context = click.get_current_context()
-    with click.Context(show_logs, parent=context, obj=asked.session) as inner:
+    with click.Context(show_logs, parent=context, obj=invocation.session) as inner:
         inner.invoke(show_logs, what=(), selector=labels, follow=follow, tail=tail, prefix=True)
 
 
@@ -291,41 +295,41 @@ def _logs(asked: _Asked, services: Sequence[str], *, follow: bool, tail: int) ->
 @click.argument("service")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 @click.pass_obj
-def exec_in(asked: _Asked, no_tty: bool, service: str, command: tuple[str, ...]) -> int:
+def exec_in(invocation: _Invocation, no_tty: bool, service: str, command: tuple[str, ...]) -> int:
     """Run a command in a service's container: `steer compose exec db psql`."""
-    labels = asked.select((service,))
+    labels = invocation.select((service,))
 
     async def find(client: AsyncClient) -> str:
-        pods = [pod for pod in (await client.list(Pod, asked.namespace, labels=labels)).items if not pod.deleting]
+        pods = [pod for pod in (await client.list(Pod, invocation.namespace, labels=labels)).items if not pod.deleting]
         if not pods:
             raise ApiError("NotFound", f"service {service} has no container: `steer compose up` starts it")
         return min(pods, key=lambda pod: (pod.status.phase != "Running", not pod.ready, pod.name)).name
 
-    pod, asked.session.namespace = asked.session.run(find), asked.namespace
+    pod, invocation.session.namespace = invocation.session.run(find), invocation.namespace
     terminal = not no_tty and sys.stdin.isatty()
-    with click.Context(exec_, parent=click.get_current_context(), obj=asked.session) as inner:
+    with click.Context(exec_, parent=click.get_current_context(), obj=invocation.session) as inner:
         words = (pod, "--", *command)
         return int(inner.invoke(exec_, words=words, stdin=True, terminal=terminal, container="", both=False))
 
 
 @compose.command()
-@form_option
+@format_option
 @click.pass_obj
-def config(asked: _Asked, output: str) -> None:
+def config(invocation: _Invocation, output: str) -> None:
     """Show the project as it is read: variables filled in, files joined."""
     if output == "json":
-        shown(asked.project.document)
+        print_json(invocation.project.document)
     else:
-        click.echo(yaml_text(asked.project.document), nl=False)
+        click.echo(yaml_text(invocation.project.document), nl=False)
 
 
 @compose.command("convert")
-@form_option
+@format_option
 @click.pass_obj
-def convert_(asked: _Asked, output: str) -> None:
+def convert_(invocation: _Invocation, output: str) -> None:
     """Show the project as Kubernetes' objects, to go on with `steer apply` or kubectl."""
-    documents = asked.converted().documents
+    documents = invocation.converted().documents
     if output == "json":
-        shown({"apiVersion": "v1", "kind": "List", "items": documents})
+        print_json({"apiVersion": "v1", "kind": "List", "items": documents})
     else:
         click.echo("---\n".join(map(yaml_text, documents)), nl=False)

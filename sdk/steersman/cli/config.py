@@ -13,7 +13,7 @@ import click
 from steersman import config as configuration
 from steersman.cli.documents import yaml_text
 from steersman.cli.groups import LazyGroup
-from steersman.cli.output import print_rows, said
+from steersman.cli.output import print_line, print_rows
 from steersman.cli.session import Session
 
 
@@ -63,7 +63,7 @@ def use_context(session: Session, name: str) -> None:
     if name not in configuration.read(session.config or configuration.default_path())["clusters"]:
         raise click.ClickException(f'no context exists with the name: "{name}"')
     configuration.save(configuration.load(session.config, name), session.config)
-    said(f'Switched to context "{name}".')
+    print_line(f'Switched to context "{name}".')
 
 
 @config.command()
@@ -78,4 +78,4 @@ def set_context(session: Session, name: str | None, current: bool) -> None:
         raise click.UsageError("say which --namespace")
     found = configuration.load(session.config, name or "")
     configuration.save(replace(found, namespace=session.namespace), session.config, make_current=False)
-    said(f'Context "{found.name}" modified.')
+    print_line(f'Context "{found.name}" modified.')

@@ -71,7 +71,7 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
     container = container_of(list(words[1:]), options)
     if target.info.kind == "Node":
         made = node_pod(name, f"node-debugger-{name}-{SystemEntropy().suffix()}", container, options["profile"])
-        _tell(
+        _inform(
             options,
             f"Creating debugging pod {made['metadata']['name']} with container {container['name']} on node {name}.",
         )
@@ -79,7 +79,7 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
     else:
         pod = (await pods_of(session, client, target, name))[0]
         if not options["container"]:
-            _tell(options, f"Defaulting debug container name to {container['name']}.")
+            _inform(options, f"Defaulting debug container name to {container['name']}.")
         if options["copy_to"]:
             document = await client.get("pods", pod.name, pod.namespace, timeout=session.timeout)
             made = copy_of(document, options["copy_to"], container, same_node=options["same_node"])
@@ -99,7 +99,7 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
     return 0
 
 
-def _tell(options: dict[str, Any], text: str) -> None:
+def _inform(options: dict[str, Any], text: str) -> None:
     if not options["quiet"]:
         click.echo(text, err=True)
 
@@ -129,7 +129,7 @@ async def _added(client: AsyncClient, pod: Pod, container: Document, options: di
     """Put an ephemeral container into a running pod."""
     if options["target"]:
         container = {**container, "targetContainerName": options["target"]}
-        _tell(options, f'Targeting container "{options["target"]}".')
+        _inform(options, f'Targeting container "{options["target"]}".')
     await client.patch(
         Pod,
         pod.name,

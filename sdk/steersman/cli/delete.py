@@ -12,7 +12,7 @@ from steersman.cli.documents import output_option, print_documents
 from steersman.cli.durations import DURATION
 from steersman.cli.errors import because, print_errors
 from steersman.cli.manifests import read_manifests, targets_of
-from steersman.cli.output import said
+from steersman.cli.output import print_line
 from steersman.cli.selection import Chosen, choices, chosen
 from steersman.cli.session import Session, Target, qualified
 from steersman.cli.writes import dry_run_option
@@ -101,7 +101,7 @@ class Deletion:
             print_documents([document], self.output, single=True)
         elif not self.quiet:
             how = ("force deleted" if self.force else "deleted") + (" (server dry run)" if self.dry_run else "")
-            said(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {how}')
+            print_line(f'{qualified(target.info.singular, target.info.api_version)} "{name}" {how}')
         going = result.outcome == "DELETING" and result.object is not None and not self.dry_run
         return result.object.uid if going and result.object is not None else ""
 

@@ -107,14 +107,14 @@ async def _planned(session: Session, client: AsyncClient, found: list[Manifest],
 
 
 async def _past(
-    session: Session, client: AsyncClient, what: tuple[str, ...], moments: tuple[str, str], options: dict[str, Any]
+    session: Session, client: AsyncClient, what: tuple[str, ...], times: tuple[str, str], options: dict[str, Any]
 ) -> list[Pair]:
     """The objects meant as they were at two moments."""
     everywhere = options["all_namespaces"]
     found = await targets(session, client, what) if what else await _everything(session, client)
     if everywhere and any(target.names for target in found):
         raise click.UsageError("a name belongs to one namespace: leave out --all-namespaces")
-    first, last = [await client.moment(moment, timeout=session.timeout) for moment in moments]
+    first, last = [await client.moment(at, timeout=session.timeout) for at in times]
     if first.revision > last.revision:
         raise click.UsageError(f"--from (revision {first.revision}) comes after --to (revision {last.revision})")
     pairs: list[Pair] = []

@@ -36,7 +36,7 @@ _FROM_FILES: Final = {
 }
 
 
-class _Form(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument
+class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument
     """The value of `-o`: a plain form's name, or `FORM=TEMPLATE`; a template's file is read at once."""
 
     name = "form"
@@ -45,35 +45,35 @@ class _Form(click.ParamType):  # type: ignore[type-arg]  # older releases of cli
         self.plain = (*PLAIN, *others)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:  # noqa: ARG002
-        form, _, template = str(value).partition("=")
-        form = "go-template" if form == "template" else form
-        if form in self.plain and not template:
-            return form
-        if form not in (*TEMPLATES, *_FROM_FILES):
+        output, _, template = str(value).partition("=")
+        output = "go-template" if output == "template" else output
+        if output in self.plain and not template:
+            return output
+        if output not in (*TEMPLATES, *_FROM_FILES):
             allowed = ",".join(sorted((*self.plain, *TEMPLATES, *_FROM_FILES)))
             raise click.ClickException(
                 f'unable to match a printer suitable for the output format "{value}", allowed formats are: {allowed}'
             )
         if not template:
-            raise click.ClickException(f"template format specified but no template given: write -o {form}=…")
-        if form in _FROM_FILES:
+            raise click.ClickException(f"template format specified but no template given: write -o {output}=…")
+        if output in _FROM_FILES:
             try:
                 template = read_text(Path(template))
             except OSError as error:
                 raise click.ClickException(f"error reading template {template}, {error.strerror}") from None
             except ValueError as error:
                 raise click.ClickException(f"error reading template {template}, {error}") from None
-            if form == "custom-columns-file":
+            if output == "custom-columns-file":
                 heads, paths = (line.split() for line in template.splitlines()[:2])
                 template = ",".join(f"{head}:{path}" for head, path in zip(heads, paths, strict=True))
-            form = _FROM_FILES[form]
-        return f"{form}={template}"
+            output = _FROM_FILES[output]
+        return f"{output}={template}"
 
 
 def output_option(*others: str, help: str = "Form of the answer.") -> Callable[[F], F]:  # noqa: A002 - as click calls it
     """The option `-o` of a command that shows objects; `others` are forms of its own."""
     metavar = "|".join((*PLAIN, *others, "jsonpath=…", "custom-columns=…"))
-    return click.option("-o", "--output", type=_Form(*others), metavar=metavar, help=help)
+    return click.option("-o", "--output", type=_OutputFormat(*others), metavar=metavar, help=help)
 
 
 managed_fields_option = click.option(
@@ -82,29 +82,29 @@ managed_fields_option = click.option(
 
 
 def print_documents(
-    documents: Iterable[Document], form: str, *, single: bool, managed: bool = False, headers: bool = True
+    documents: Iterable[Document], output: str, *, single: bool, managed: bool = False, headers: bool = True
 ) -> None:
     """Print documents in a form of `-o`; unless a `single` one is meant, they are items of a List."""
     found = list(documents)
-    form, _, template = form.partition("=")
-    if form == "name":
+    output, _, template = output.partition("=")
+    if output == "name":
         for document in found:
             click.echo(label_of(document["apiVersion"], document["kind"], document["metadata"]["name"]))
         return
-    if form == "custom-columns":
+    if output == "custom-columns":
         from steersman.cli.columns import table_of  # noqa: PLC0415 - seldom needed
 
         print_rows(table_of(template, found, headers=headers))
         return
-    if form in ("json", "yaml") and not managed:
+    if output in ("json", "yaml") and not managed:
         found = [without_managers(document) for document in found]
     whole = found[0] if single and len(found) == 1 else list_of(found)
-    if form == "json":
+    if output == "json":
         click.echo(msgspec.json.format(msgspec.json.encode(whole, order="sorted"), indent=4))
-    elif form == "yaml":
+    elif output == "yaml":
         click.echo(yaml_text(whole), nl=False)
     else:
-        click.echo(_by_template(form, template, whole), nl=False)
+        click.echo(_by_template(output, template, whole), nl=False)
 
 
 def list_of(documents: Sequence[Document]) -> Document:
@@ -120,8 +120,8 @@ def without_managers(document: Document) -> Document:
     return {**document, "metadata": {key: value for key, value in metadata.items() if key != "managedFields"}}
 
 
-def _by_template(form: str, template: str, document: Document) -> str:
-    if form == "go-template":
+def _by_template(output: str, template: str, document: Document) -> str:
+    if output == "go-template":
         from steersman.cli.gotemplate import GoTemplate, GoTemplateError  # noqa: PLC0415 - seldom needed
 
         try:
@@ -135,7 +135,7 @@ def _by_template(form: str, template: str, document: Document) -> str:
     except JsonPathError as error:
         raise click.ClickException(f"error parsing jsonpath {template}, {error}") from None
     try:
-        if form == "jsonpath":
+        if output == "jsonpath":
             return parsed.render(document)
         values = msgspec.json.encode(parsed.values(document), order="sorted")
         return msgspec.json.format(values, indent=4).decode() + "\n"

@@ -9,7 +9,7 @@ import click
 
 from steersman.cli.durations import DURATION
 from steersman.cli.get import selector_option
-from steersman.cli.output import said
+from steersman.cli.output import print_line
 from steersman.cli.session import Session
 from steersman.cli.writes import dry_run_option
 from steersman.client import AsyncClient
@@ -28,11 +28,11 @@ async def _set_unschedulable(client: AsyncClient, name: str, *, wanted: bool, dr
     node = await client.get(Node, name)
     word = ("cordoned" if wanted else "uncordoned") + _marked(dry_run)
     if node.spec.unschedulable == wanted:
-        said(f"node/{name} already {word}")
+        print_line(f"node/{name} already {word}")
         return
     if dry_run != "client":
         await client.patch(Node, name, {"spec": {"unschedulable": wanted or None}}, dry_run=dry_run == "server")
-    said(f"node/{name} {word}")
+    print_line(f"node/{name} {word}")
 
 
 async def _meant(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
@@ -154,15 +154,15 @@ async def _evict_all(
         raise click.ClickException(f'unable to drain node "{name}" due to error: {", ".join(problems)}')
     if dry_run != "none":
         for pod in leaving:
-            said(f"evicting pod {pod.namespace}/{pod.name}{_marked(dry_run)}")
-        said(f"node/{name} drained{_marked(dry_run)}")
+            print_line(f"evicting pod {pod.namespace}/{pod.name}{_marked(dry_run)}")
+        print_line(f"node/{name} drained{_marked(dry_run)}")
         return
     try:
         async with asyncio.timeout(timeout or None):
             await asyncio.gather(*(_evict(client, pod, grace_period) for pod in leaving))
     except TimeoutError:
         raise click.ClickException(f"node {name} was not drained within {timeout:g} s") from None
-    said(f"node/{name} drained")
+    print_line(f"node/{name} drained")
 
 
 def _partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], list[str]]:
@@ -194,7 +194,7 @@ async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:
     }
     if grace >= 0:
         eviction["deleteOptions"] = {"gracePeriodSeconds": grace}
-    said(f"evicting pod {pod.namespace}/{pod.name}")
+    print_line(f"evicting pod {pod.namespace}/{pod.name}")
     while True:
         request = client.create_request(eviction, pod.namespace, subresource="eviction", name=pod.name)
         try:
@@ -212,4 +212,4 @@ async def _evict(client: AsyncClient, pod: Pod, grace: int) -> None:
         ):
             if event.type == "DELETED" and event.object.uid == pod.uid:
                 break
-    said(f"pod/{pod.name} evicted")
+    print_line(f"pod/{pod.name} evicted")

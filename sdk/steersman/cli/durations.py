@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-_FORM = re.compile(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s?)?")
+_PATTERN = re.compile(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s?)?")
 
 
 def seconds_of(text: str) -> float:
@@ -16,7 +16,7 @@ def seconds_of(text: str) -> float:
     Raises:
         click.UsageError: it is no length of time.
     """
-    match = _FORM.fullmatch(text)
+    match = _PATTERN.fullmatch(text)
     if not text or match is None:
         raise click.UsageError(f"{text!r} is not a duration: write 10s, 5m or 1h30m")
     hours, minutes, seconds = match.groups()

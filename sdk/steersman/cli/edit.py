@@ -16,7 +16,7 @@ import click
 from steersman.cli.documents import without_managers, yaml_text
 from steersman.cli.errors import print_errors, reasons
 from steersman.cli.mergepatch import difference
-from steersman.cli.output import said
+from steersman.cli.output import print_line
 from steersman.cli.session import Session, namespace_for, one
 from steersman.cli.writes import WriteOptions, writes, written
 from steersman.client import AsyncClient
@@ -83,7 +83,7 @@ def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
             changed = await asyncio.to_thread(edited, HELP + "".join(f"# {line}\n" for line in why) + text)
             if not changed.strip() or changed in (before, text):
                 if not why:
-                    said(CANCELLED)
+                    print_line(CANCELLED)
                     return
                 _kept(changed)
                 raise click.ClickException("Edit cancelled, no valid changes were saved.")

@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from steersman.cli.durations import seconds_of
-from steersman.cli.output import form_option, print_rows, shown
+from steersman.cli.output import format_option, print_json, print_rows
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.v1 import encryption_pb2 as pb
@@ -17,7 +17,7 @@ POLL_S = 0.5
 
 
 @click.command()
-@form_option
+@format_option
 @click.pass_obj
 def encryption(session: Session, output: str) -> None:
     """Show which member holds which encryption keys, and which its disk needs."""
@@ -31,7 +31,7 @@ def encryption(session: Session, output: str) -> None:
 
 @click.command("rotate-encryption")
 @click.option("--timeout", default="5m", show_default=True, help="How long to wait for every member.")
-@form_option
+@format_option
 @click.pass_obj
 def rotate_encryption(session: Session, timeout: str, output: str) -> None:
     """Have every member write its disk anew with the first key of its file, and say which keys can be dropped then.
@@ -46,16 +46,16 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
         answer: pb.EncryptionStatusResponse = await client.transport.unary(
             "Encryption", "RotateEncryption", request, timeout=session.timeout
         )
-        asked = answer.requested
+        requested = answer.requested
         try:
             async with asyncio.timeout(patience):
-                while not (answer.done and answer.requested >= asked):
+                while not (answer.done and answer.requested >= requested):
                     await asyncio.sleep(POLL_S)
                     answer = await client.transport.unary(
                         "Encryption", "EncryptionStatus", pb.EncryptionStatusRequest(), timeout=session.timeout
                     )
         except TimeoutError:
-            late = ", ".join(member.name for member in answer.members if member.rewritten < asked)
+            late = ", ".join(member.name for member in answer.members if member.rewritten < requested)
             raise click.ClickException(
                 f"{late}: not done within {timeout}; they go on, `steer cluster encryption` shows how far they are"
             ) from None
@@ -91,7 +91,7 @@ def document(answer: pb.EncryptionStatusResponse) -> dict[str, Any]:
 
 def _show(answer: pb.EncryptionStatusResponse, output: str) -> None:
     if output == "json":
-        shown(document(answer))
+        print_json(document(answer))
         return
     rows = [["MEMBER", "KEYS", "ENCRYPTS WITH", "DISK NEEDS", "REWRITTEN", "PROBLEM"]]
     for member in answer.members:

@@ -333,7 +333,7 @@ def _decoded(value: Any) -> str:
         raise GoTemplateError(f"error calling base64decode: {text_of(value)} is not base64") from None
 
 
-def _formatted(form: str, *values: Any) -> str:
+def _formatted(template: str, *values: Any) -> str:
     rest = iter(values)
 
     def fill(match: re.Match[str]) -> str:
@@ -345,7 +345,7 @@ def _formatted(form: str, *values: Any) -> str:
         text = text_of(value)
         return f"%{match[1]}s" % (f'"{text}"' if match[2] == "q" else text)
 
-    return re.sub(r"%([-+ 0]*\d*(?:\.\d+)?)([vsdqftx%])", fill, form)
+    return re.sub(r"%([-+ 0]*\d*(?:\.\d+)?)([vsdqftx%])", fill, template)
 
 
 def _chosen(*values: Any, until: bool) -> Any:

@@ -11,7 +11,7 @@ from typing import IO
 import click
 
 from steersman import config as configuration
-from steersman.cli.output import form_option, print_rows, said, shown
+from steersman.cli.output import format_option, print_json, print_line, print_rows
 from steersman.cli.session import Session, program
 from steersman.images import archives, buildah, transfer
 from steersman.images.reference import ImageNameError, Reference, parse
@@ -54,10 +54,10 @@ def _buildah(session: Session) -> Iterator[buildah.Buildah]:
 
 def _done(names: Sequence[Reference], what: str, output: str) -> None:
     if output == "json":
-        shown({"images": [name.familiar for name in names]})
+        print_json({"images": [name.familiar for name in names]})
         return
     for name in names:
-        said(f"image/{name.familiar} {what}")
+        print_line(f"image/{name.familiar} {what}")
 
 
 @click.group()
@@ -79,7 +79,7 @@ def image() -> None:
 @click.option("--no-cache", is_flag=True, help="Do every step again.")
 @click.option("--pull", is_flag=True, help="Look for newer base images.")
 @click.option("--load/--no-load", default=True, help="Whether to put it into the cluster.")
-@form_option
+@format_option
 @click.pass_obj
 def build(
     session: Session,
@@ -119,7 +119,7 @@ def build(
 @click.argument("source", default="-")
 @click.option("-i", "--input", "given", metavar="FILE", help="As SOURCE, for who is used to Docker's.")
 @click.option("-t", "--tag", "names", type=NAME, multiple=True, help="Its name.  [default: those in the file]")
-@form_option
+@format_option
 @click.pass_obj
 def load_images(session: Session, source: str, given: str | None, names: tuple[Reference, ...], output: str) -> None:
     """Put images of a file into the cluster: `docker save web | steer image load`.
@@ -146,14 +146,14 @@ def load_images(session: Session, source: str, given: str | None, names: tuple[R
 
 
 @image.command("list")
-@form_option
+@format_option
 @click.pass_obj
 def list_images(session: Session, output: str) -> None:
     """List the cluster's own images."""
     with _registry(session) as registry:
         images = registry.list()
     if output == "json":
-        shown({"images": [found._asdict() for found in images]})
+        print_json({"images": [found._asdict() for found in images]})
         return
     rows = [["NAME", "TAG", "DIGEST", "SIZE", "PUSHED", "BY"]]
     print_rows(rows + [_row(found) for found in images])
@@ -189,7 +189,7 @@ def save_images(session: Session, names: tuple[Reference, ...], target: str | No
 @image.command("tag")
 @click.argument("source", type=NAME)
 @click.argument("name", type=NAME)
-@form_option
+@format_option
 @click.pass_obj
 def tag_image(session: Session, source: Reference, name: Reference, output: str) -> None:
     """Give an image of the cluster one more name."""
@@ -200,7 +200,7 @@ def tag_image(session: Session, source: Reference, name: Reference, output: str)
 
 @image.command("pull")
 @click.argument("names", type=NAME, nargs=-1, required=True)
-@form_option
+@format_option
 @click.pass_obj
 def pull_images(session: Session, names: tuple[Reference, ...], output: str) -> None:
     """Copy images from the registries that their names tell into the cluster: nodes need no way there then."""
@@ -214,7 +214,7 @@ def pull_images(session: Session, names: tuple[Reference, ...], output: str) -> 
 @image.command("push")
 @click.argument("name", type=NAME)
 @click.argument("to", type=NAME, required=False)
-@form_option
+@format_option
 @click.pass_obj
 def push_image(session: Session, name: Reference, to: Reference | None, output: str) -> None:
     """Copy an image of the cluster to the registry that its name tells, or that of TO.
@@ -229,7 +229,7 @@ def push_image(session: Session, name: Reference, to: Reference | None, output: 
 
 @image.command("remove")
 @click.argument("names", type=NAME, nargs=-1, required=True)
-@form_option
+@format_option
 @click.pass_obj
 def remove_images(session: Session, names: tuple[Reference, ...], output: str) -> None:
     """Remove images from the cluster. Containers that run go on."""

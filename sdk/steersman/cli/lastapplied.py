@@ -13,7 +13,7 @@ from steersman.changes import LAST_APPLIED
 from steersman.cli.documents import print_documents, yaml_text
 from steersman.cli.edit import CANCELLED, edited
 from steersman.cli.manifests import files_option, parsed, read_manifests, recursive_option, targets_of
-from steersman.cli.output import said
+from steersman.cli.output import print_line
 from steersman.cli.session import Session, Target, label_of, namespace_for, one
 from steersman.cli.writes import WriteOptions, each, noted, writes, written
 from steersman.client import AsyncClient
@@ -103,7 +103,7 @@ def edit_last_applied(session: Session, what: tuple[str, ...], how: WriteOptions
         text = yaml_text(applied)
         changed = await asyncio.to_thread(edited, text)
         if not changed.strip() or changed == text:
-            said(CANCELLED)
+            print_line(CANCELLED)
             return
         (manifest,) = parsed(label_of(document["apiVersion"], document["kind"], name), changed)
         chosen = Target(target.info, (name,))

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import click
 
-from steersman.cli.output import warned
+from steersman.cli.output import print_warnings
 from steersman.cli.session import Session, Target
 from steersman.client import AsyncClient
 from steersman.manifests import flattened, parsed_text
@@ -118,7 +118,7 @@ def parsed(source: str, text: str) -> Iterable[Manifest]:
     repeated: list[str] = []
     with _naming_source(source):
         found = flattened(parsed_text(text, repeated))
-    warned(f"{source}: {one}" for one in repeated)
+    print_warnings(f"{source}: {one}" for one in repeated)
     for document in found:
         for field in ("kind", "apiVersion"):
             if not isinstance(document.get(field), str):

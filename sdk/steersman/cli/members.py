@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 
 from steersman.cli.durations import DURATION
-from steersman.cli.output import form_option, print_rows, said, shown
+from steersman.cli.output import format_option, print_json, print_line, print_rows
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -18,13 +18,13 @@ POLL_S: Final = 0.5  # how often a member that catches up is looked at
 
 
 @click.command()
-@form_option
+@format_option
 @click.pass_obj
 def members(session: Session, output: str) -> None:
     """List the members as the leader knows them."""
     answer = session.run(lambda client: client.members(timeout=session.timeout))
     if output == "json":
-        shown(_document(answer))
+        print_json(_document(answer))
         return
     rows = [["NAME", "ROLE", "RAFT", "GRPC", "BEHIND", "REACHABLE", "PROBLEM"]]
     for member in answer.members:
@@ -120,15 +120,15 @@ def member_document(member: pb.Member) -> dict[str, Any]:
 @click.command()
 @click.argument("name")
 @click.argument("address", metavar="HOST:PORT")
-@form_option
+@format_option
 @click.pass_obj
 def add(session: Session, name: str, address: str, output: str) -> None:
     """Add a member that listens for the others on HOST:PORT; it gets the log and does not vote yet."""
     answer = session.run(lambda client: client.add_member(name, address, timeout=session.timeout))
     if output == "json":
-        shown(_document(answer))
+        print_json(_document(answer))
         return
-    said(f"member/{name} added")
+    print_line(f"member/{name} added")
     servers = ",".join(member.grpc_address for member in answer.members if member.grpc_address)
     click.echo(
         f"Start it with `steer-control run --name {name} --raft-listen {address} --join {servers} …` on an empty data folder\n"
@@ -141,7 +141,7 @@ def add(session: Session, name: str, address: str, output: str) -> None:
 @click.argument("name")
 @click.option("--wait/--no-wait", default=True, help="Wait until it has caught up.")
 @click.option("--timeout", type=DURATION, default="10m", show_default=True, help="How long to wait.")
-@form_option
+@format_option
 @click.pass_obj
 def promote(session: Session, name: str, wait: bool, timeout: float, output: str) -> None:
     """Let a member vote that was added, once it has caught up."""
@@ -162,34 +162,34 @@ def promote(session: Session, name: str, wait: bool, timeout: float, output: str
 
     answer = session.run(work)
     if output == "json":
-        shown(_document(answer))
+        print_json(_document(answer))
         return
-    said(f"member/{name} votes")
+    print_line(f"member/{name} votes")
     click.echo(margin(answer), err=True)
 
 
 @click.command()
 @click.argument("name")
-@form_option
+@format_option
 @click.pass_obj
 def remove(session: Session, name: str, output: str) -> None:
     """Take a member out for good; a leader hands over first."""
     answer = session.run(lambda client: client.remove_member(name, timeout=session.timeout))
     if output == "json":
-        shown(_document(answer))
+        print_json(_document(answer))
         return
-    said(f"member/{name} removed")
+    print_line(f"member/{name} removed")
     click.echo(f"{margin(answer)}; stop {name}, and empty its data folder before it is added again", err=True)
 
 
 @click.command("transfer-leader")
 @click.argument("name")
-@form_option
+@format_option
 @click.pass_obj
 def transfer_leader(session: Session, name: str, output: str) -> None:
     """Make another member the leader."""
     answer = session.run(lambda client: client.transfer_leader(name, timeout=session.timeout))
     if output == "json":
-        shown({"leader": answer.leader, "term": answer.term})
+        print_json({"leader": answer.leader, "term": answer.term})
         return
-    said(f"member/{answer.leader} leads")
+    print_line(f"member/{answer.leader} leads")

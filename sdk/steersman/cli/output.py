@@ -48,21 +48,21 @@ def print_rows(rows: Sequence[Sequence[str]], widths: list[int] | None = None) -
         click.echo(line)
 
 
-form_option = click.option(
+format_option = click.option(
     "-o", "--output", type=click.Choice(["text", "json"]), default="text", show_default=True, help="Form of the answer."
 )
 
 
-def shown(document: Any) -> None:
+def print_json(document: Any) -> None:
     """A document as JSON, for programs."""
     click.echo(json.dumps(document, indent=2))
 
 
-def said(text: str) -> None:
+def print_line(text: str) -> None:
     """One line of what was done."""
     click.echo(text)
 
 
-def warned(warnings: Iterable[str]) -> None:
+def print_warnings(warnings: Iterable[str]) -> None:
     for warning in warnings:
         click.secho(f"Warning: {warning}", err=True, fg="yellow")

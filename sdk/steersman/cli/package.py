@@ -15,7 +15,7 @@ from steersman import goyaml, kubeconfig
 from steersman.cli.diff import Pair, differ, identity, unified
 from steersman.cli.documents import yaml_text
 from steersman.cli.durations import seconds_of
-from steersman.cli.output import form_option, print_rows, said, shown
+from steersman.cli.output import format_option, print_json, print_line, print_rows
 from steersman.cli.session import Session
 from steersman.packages import repositories
 from steersman.packages.charts import ChartError, ChartName, Values, chart_name, merged, read_values
@@ -81,7 +81,7 @@ _waiting = _options(
 )
 
 
-def _asked_values(options: Mapping[str, Any]) -> Values:
+def _requested_values(options: Mapping[str, Any]) -> Values:
     library = _helm()
     parts = [
         read_values(options["files"]),
@@ -105,13 +105,13 @@ def _arguments(chart: ChartName, options: Mapping[str, Any]) -> dict[str, Any]:
 
 def _released(release: Mapping[str, Any], what: str, output: str) -> None:
     if output == "json":
-        shown(release)
+        print_json(release)
         return
-    said(
+    print_line(
         f"package/{release['name']} {what}: {release['chart_name']} {release['chart_version']}, revision {release['revision']}"
     )
     if release.get("notes"):
-        said(f"\n{release['notes'].strip()}")
+        print_line(f"\n{release['notes'].strip()}")
 
 
 @click.group()
@@ -127,7 +127,7 @@ def package() -> None:
 @_waiting
 @click.option("--create-namespace", is_flag=True)
 @click.option("--dry-run", is_flag=True, help="Only show what would be made.")
-@form_option
+@format_option
 @click.pass_obj
 def install(
     session: Session, /, name: str, chart: str, create_namespace: bool, dry_run: bool, output: str, **options: Any
@@ -138,13 +138,13 @@ def install(
         release = opened.install(
             found.reference,
             name,
-            _asked_values(options),
+            _requested_values(options),
             create_namespace=create_namespace,
             dry_run="server" if dry_run else None,
             **_arguments(found, options),
         )
     if dry_run and output == "text":
-        said(release["manifest"])
+        print_line(release["manifest"])
         return
     _released(release, "installed", output)
 
@@ -158,7 +158,7 @@ def install(
 @click.option("-i", "--install", "or_install", is_flag=True, help="Install it if it is not there.")
 @click.option("--create-namespace", is_flag=True)
 @click.option("--reuse-values", is_flag=True, help="Begin with the values of the last release.")
-@form_option
+@format_option
 @click.pass_obj
 def upgrade(
     session: Session,
@@ -173,7 +173,7 @@ def upgrade(
 ) -> None:
     """Upgrade a package to another version of its chart, or to other values."""
     with _opened(session) as opened:
-        found, values = chart_name(chart, options["repo"]), _asked_values(options)
+        found, values = chart_name(chart, options["repo"]), _requested_values(options)
         arguments = _arguments(found, options)
         if or_install and not opened.list(all_states=True, name_filter=f"^{name}$"):
             release = opened.install(found.reference, name, values, create_namespace=create_namespace, **arguments)
@@ -197,7 +197,7 @@ def diff(session: Session, /, name: str, chart: str, reuse_values: bool, **optio
         planned = opened.upgrade(
             found.reference,
             name,
-            _asked_values(options),
+            _requested_values(options),
             dry_run="server",
             reuse_values=reuse_values,
             chart_repo_url=found.repository,
@@ -220,7 +220,7 @@ def _objects(manifest: str) -> dict[Any, Any]:
 @click.argument("name")
 @click.argument("revision", type=int, required=False)
 @click.option("--wait", is_flag=True, help="Until everything runs.")
-@form_option
+@format_option
 @click.pass_obj
 def rollback(session: Session, name: str, revision: int | None, wait: bool, output: str) -> None:
     """Go back to a revision; the one before when none is named."""
@@ -235,7 +235,7 @@ def rollback(session: Session, name: str, revision: int | None, wait: bool, outp
 @click.option("--keep-history", is_flag=True, help="So that `rollback` can bring it back.")
 @click.option("--ignore-not-found", is_flag=True)
 @click.option("--wait", is_flag=True, help="Until everything is gone.")
-@form_option
+@format_option
 @click.pass_obj
 def uninstall(
     session: Session, names: tuple[str, ...], keep_history: bool, ignore_not_found: bool, wait: bool, output: str
@@ -250,36 +250,36 @@ def uninstall(
                 wait="watcher" if wait else None,
             )
     if output == "json":
-        shown({"packages": names})
+        print_json({"packages": names})
         return
     for name in names:
-        said(f"package/{name} uninstalled")
+        print_line(f"package/{name} uninstalled")
 
 
 @package.command("list")
 @click.option("-A", "--all-namespaces", is_flag=True)
-@form_option
+@format_option
 @click.pass_obj
 def list_packages(session: Session, all_namespaces: bool, output: str) -> None:
     """List packages, also those that failed."""
     with _opened(session) as opened:
         releases = opened.list(all_states=True, all_namespaces=all_namespaces)
     if output == "json":
-        shown({"packages": releases})
+        print_json({"packages": releases})
         return
     _print_releases(releases, "name", "namespace")
 
 
 @package.command()
 @click.argument("name")
-@form_option
+@format_option
 @click.pass_obj
 def history(session: Session, name: str, output: str) -> None:
     """List a package's revisions."""
     with _opened(session) as opened:
         releases = opened.history(name)
     if output == "json":
-        shown({"revisions": releases})
+        print_json({"revisions": releases})
         return
     _print_releases(releases)
 
@@ -292,7 +292,7 @@ def _print_releases(releases: list[dict[str, Any]], *first: str) -> None:
 
 @package.command()
 @click.argument("name")
-@form_option
+@format_option
 @click.pass_obj
 def status(session: Session, name: str, output: str) -> None:
     """Show how a package is, and its notes."""
@@ -306,7 +306,7 @@ def status(session: Session, name: str, output: str) -> None:
 @click.argument("name")
 @click.option("--revision", type=int)
 @click.option("-a", "--all", "computed", is_flag=True, help="With the chart's own values.")
-@form_option
+@format_option
 @click.pass_obj
 def get_(session: Session, what: str, name: str, revision: int | None, computed: bool, output: str) -> None:
     """Show the values, objects or notes of a package."""
@@ -318,7 +318,7 @@ def get_(session: Session, what: str, name: str, revision: int | None, computed:
             release = opened.get_all(name, revision=revision)
             found = release if what == "all" else release["summary"].get(what) or ""
     if output == "json":
-        shown(found)
+        print_json(found)
     else:
         click.echo(found if isinstance(found, str) else yaml_text(found), nl=not isinstance(found, dict))
 
@@ -336,7 +336,7 @@ def template(session: Session, /, name: str, chart: str, **options: Any) -> None
         release = opened.install(
             found.reference,
             name,
-            _asked_values(options),
+            _requested_values(options),
             dry_run="client",
             chart_repo_url=found.repository,
             chart_version=options["version"],
@@ -348,15 +348,15 @@ def template(session: Session, /, name: str, chart: str, **options: Any) -> None
 @click.argument("chart", default=".")
 @_values
 @click.option("--strict", is_flag=True, help="Warnings fail, too.")
-@form_option
+@format_option
 def lint(chart: str, strict: bool, output: str, **options: Any) -> int:
     """Look for mistakes in a chart's folder."""
     with _helm_errors() as library:
-        report = library.lint(chart, _asked_values(options), strict=strict)
+        report = library.lint(chart, _requested_values(options), strict=strict)
     if output == "json":
-        shown(report)
+        print_json(report)
     for message in report["messages"] if output == "text" else ():
-        said(f"[{SEVERITIES[message['severity']]}] {message['path']}: {message['error']}")
+        print_line(f"[{SEVERITIES[message['severity']]}] {message['path']}: {message['error']}")
     worst = max((message["severity"] for message in report["messages"]), default=0)
     return 1 if report["errors"] or worst >= (2 if strict else 3) else 0
 
@@ -365,18 +365,18 @@ def lint(chart: str, strict: bool, output: str, **options: Any) -> int:
 @click.argument("name")
 @click.option("--logs", is_flag=True, help="Show what the tests wrote.")
 @click.option("--timeout", default="5m", show_default=True)
-@form_option
+@format_option
 @click.pass_obj
 def test(session: Session, name: str, logs: bool, timeout: str, output: str) -> None:
     """Run the tests that a package's chart has."""
     with _opened(session) as opened:
         result = opened.test(name, logs=logs, timeout=int(seconds_of(timeout)))
     if output == "json":
-        shown(result)
+        print_json(result)
         return
     if logs:
         click.echo(result.get("logs", ""))
-    said(f"package/{name} tested: all tests succeeded")
+    print_line(f"package/{name} tested: all tests succeeded")
 
 
 @package.group()
@@ -395,16 +395,16 @@ def add_repository(name: str, url: str) -> None:
         )
     kept = [entry for entry in repositories.repositories() if entry["name"] != name]
     repositories.save([*kept, {"name": name, "url": url}])
-    said(f"repository/{name} added")
+    print_line(f"repository/{name} added")
 
 
 @repo.command("list")
-@form_option
+@format_option
 def list_repositories(output: str) -> None:
     """List the repositories."""
     found = [{"name": entry["name"], "url": entry["url"]} for entry in repositories.repositories()]
     if output == "json":
-        shown({"repositories": found})
+        print_json({"repositories": found})
         return
     print_rows([["NAME", "URL"], *([entry["name"], entry["url"]] for entry in found)])
 
@@ -418,4 +418,4 @@ def remove_repository(name: str) -> None:
     if len(kept) == len(known):
         raise click.ClickException(f"there is no repository {name}")
     repositories.save(kept)
-    said(f"repository/{name} removed")
+    print_line(f"repository/{name} removed")

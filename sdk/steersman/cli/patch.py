@@ -8,7 +8,7 @@ import click
 
 from steersman import goyaml
 from steersman.cli.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman.cli.output import warned
+from steersman.cli.output import print_warnings
 from steersman.cli.session import Session, Target, namespace_for, one
 from steersman.cli.writes import WriteOptions, each, writes
 from steersman.client import AsyncClient
@@ -42,7 +42,9 @@ def _text_of(file: Any) -> str:
 @recursive_option
 @click.option("-p", "--patch", "text", default="", help="The patch, JSON or YAML.")
 @click.option("--patch-file", type=click.File("rb"), help="File with the patch.")
-@click.option("--type", "form", default="strategic", show_default=True, metavar="|".join(PATCH_TYPES), help="Its form.")
+@click.option(
+    "--type", "patch_type", default="strategic", show_default=True, metavar="|".join(PATCH_TYPES), help="Its form."
+)
 @click.option("--subresource", default="", help="status or scale.")
 @writes("steer-patch", client=False)
 @click.pass_obj
@@ -53,24 +55,24 @@ def patch(
     recursive: bool,
     text: str,
     patch_file: Any,
-    form: Any,
+    patch_type: Any,
     subresource: str,
     how: WriteOptions,
 ) -> int:
     """Change parts of an object: `steer patch deploy/web -p '{"spec":{"paused":true}}'`."""
-    if form not in PATCH_TYPES:
-        raise click.ClickException(f'--type must be one of [{" ".join(PATCH_TYPES)}], not "{form}"')
+    if patch_type not in PATCH_TYPES:
+        raise click.ClickException(f'--type must be one of [{" ".join(PATCH_TYPES)}], not "{patch_type}"')
     document = _patch_of(_text_of(patch_file) if patch_file else text)
     if not document:
         raise click.ClickException("must specify --patch or --patch-file containing the contents of the patch")
 
     async def change(client: AsyncClient, target: Target, namespace: str) -> None:
         request = client.patch_request(
-            target.key, target.names[0], document, namespace, format=form, subresource=subresource
+            target.key, target.names[0], document, namespace, format=patch_type, subresource=subresource
         )
         request.options.CopyFrom(how.options(client))
         answer = await client.transport.unary("Objects", "Patch", request, timeout=session.timeout)
-        warned(answer.warnings)
+        print_warnings(answer.warnings)
         unchanged = answer.outcome == pb.WriteResponse.UNCHANGED
         (stored,) = manifests(answer.object.json)
         how.print_result(stored, "patched (no change)" if unchanged else "patched")

@@ -11,7 +11,7 @@ import click
 
 from steersman import policyworker
 from steersman.cli.groups import LazyGroup
-from steersman.cli.output import form_option, said, shown
+from steersman.cli.output import format_option, print_json, print_line
 from steersman.cli.session import Session
 from steersman.cli.whatif import lines_of
 from steersman.client import AsyncClient
@@ -39,7 +39,7 @@ def policy() -> None:
 @click.option("--timeout", default=1.0, show_default=True, help="Seconds that a function may take.")
 @click.option("--memory", default=MEMORY, show_default=True, help="MiB that the file's process may take.")
 @click.option("--dry-run", is_flag=True, help="Only try it on a copy of the cluster.")
-@form_option
+@format_option
 @click.pass_obj
 def apply(session: Session, file: Path, name: str, timeout: float, memory: int, dry_run: bool, output: str) -> None:
     """Try the functions of FILE on a copy of the cluster, then let them count."""
@@ -73,17 +73,17 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
     refused, forecast = session.run(work)
     done = "tried" if dry_run else "applied"
     if output == "json":
-        shown({"name": name, "done": done, "functions": document["spec"]["functions"], "refused": dict(refused)})  # type: ignore[index]
+        print_json({"name": name, "done": done, "functions": document["spec"]["functions"], "refused": dict(refused)})  # type: ignore[index]
         return
-    said(f"pythonpolicy.steersman.io/{name} {done}")
+    print_line(f"pythonpolicy.steersman.io/{name} {done}")
     for reason, count in refused.most_common():
-        said(f"{count} present objects would not be admitted again: {reason}")
+        print_line(f"{count} present objects would not be admitted again: {reason}")
     mine = [one for one in forecast.made if one.kind != "PythonPolicy"]
     if mine:
-        said("It makes:")
-        told = simulation_pb2.Forecast(revision=forecast.revision, seconds=forecast.seconds, made=mine)
-        for line in list(lines_of(told, session.namespace))[:-1]:
-            said(f"  {line}")
+        print_line("It makes:")
+        own = simulation_pb2.Forecast(revision=forecast.revision, seconds=forecast.seconds, made=mine)
+        for line in list(lines_of(own, session.namespace))[:-1]:
+            print_line(f"  {line}")
 
 
 def described(name: str, source: str, memory: int = MEMORY) -> list[Document]:

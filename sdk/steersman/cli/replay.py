@@ -7,21 +7,21 @@ from pathlib import Path
 
 import click
 
-from steersman.cli.output import form_option
+from steersman.cli.output import format_option
 
 
 @click.command()
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
 @click.option("--decisions", is_flag=True, help="Print each decision, a line of JSON.")
 @click.option("--debug", "stop_at", type=int, default=0, metavar="REVISION", help="Stop in Python's debugger there.")
-@form_option
+@format_option
 def replay(file: Path, decisions: bool, stop_at: int, output: str) -> None:
     """Make the decisions of a bug report again, as `steer report` wrote it."""
     try:
         import steersman_servers  # noqa: PLC0415 - who has the client alone lacks it
     except ImportError:
         raise click.ClickException("this needs Steersman's servers: pip install steersman") from None
-    form = "decisions" if decisions else output
-    command = steersman_servers.command("replay", str(file), form, str(stop_at))
+    mode = "decisions" if decisions else output
+    command = steersman_servers.command("replay", str(file), mode, str(stop_at))
     # Sets of texts have another order in each process, unless they are told not to.
     os.execve(command[0], command, {**os.environ, "PYTHONHASHSEED": "0"})  # noqa: S606

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from steersman.cli.output import form_option, said, shown
+from steersman.cli.output import format_option, print_json, print_line
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.v1 import simulation_pb2 as pb
@@ -16,7 +16,7 @@ from steersman.v1 import simulation_pb2 as pb
 @click.command()
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False), default="steersman-report.gz")
 @click.option("--since", default="", metavar="MOMENT", help="10m, a time or a revision.  [default: 10m]")
-@form_option
+@format_option
 @click.pass_obj
 def report(session: Session, file: Path, since: str, output: str) -> None:
     """Write what happened in the cluster lately to FILE, for `steer replay`. Values of Secrets are taken out."""
@@ -34,6 +34,8 @@ def report(session: Session, file: Path, since: str, output: str) -> None:
     session.run(work)
     size = file.stat().st_size
     if output == "json":
-        shown({"file": str(file), "bytes": size})
+        print_json({"file": str(file), "bytes": size})
         return
-    said(f"{file}: {size} bytes. ConfigMaps and containers' environment are in it as they are: look before you send it")
+    print_line(
+        f"{file}: {size} bytes. ConfigMaps and containers' environment are in it as they are: look before you send it"
+    )

@@ -11,7 +11,7 @@ import click
 from steersman.cli.descriptions.workloads import template_text
 from steersman.cli.durations import DURATION
 from steersman.cli.groups import LazyGroup
-from steersman.cli.output import print_rows, said
+from steersman.cli.output import print_line, print_rows
 from steersman.cli.rollout_history import revisions, roll_back
 from steersman.cli.rollout_status import Workload, rollout_state
 from steersman.cli.selection import CHOICES, choices, chosen
@@ -87,8 +87,8 @@ def status(watch: bool, timeout: float) -> Step:
     """Show how far a rollout is, until it is done."""
 
     async def follow(client: AsyncClient, workload: Workload) -> None:
-        said_last, done = rollout_state(workload)
-        click.echo(said_last)
+        message, done = rollout_state(workload)
+        click.echo(message)
         if done or not watch:
             return
         fields = f"metadata.name={workload.name}"
@@ -96,9 +96,9 @@ def status(watch: bool, timeout: float) -> Step:
             if event.type == "DELETED":
                 raise click.ClickException(f'{workload.KIND.lower()} "{workload.name}" was deleted')
             text, done = rollout_state(event.object)
-            if text != said_last:
+            if text != message:
                 click.echo(text)
-                said_last = text
+                message = text
             if done:
                 return
 
@@ -147,7 +147,7 @@ def undo(to_revision: int) -> Step:
     """Go back to an earlier pod template."""
 
     async def back(client: AsyncClient, workload: Workload) -> None:
-        said(f"{_label(workload)} {await roll_back(client, workload, to_revision)}")
+        print_line(f"{_label(workload)} {await roll_back(client, workload, to_revision)}")
 
     return back
 
@@ -160,7 +160,7 @@ def _paused(*, wanted: bool) -> Step:
             raise click.ClickException(f"{_named(workload)} is {'already' if wanted else 'not'} paused")
         patch = {"spec": {"paused": wanted or None}}
         await client.patch(Deployment, workload.name, patch, workload.namespace)
-        said(f"{_label(workload)} {'paused' if wanted else 'resumed'}")
+        print_line(f"{_label(workload)} {'paused' if wanted else 'resumed'}")
 
     return change
 
@@ -187,6 +187,6 @@ def restart() -> Step:
         note = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
         patch = {"spec": {"template": {"metadata": {"annotations": note}}}}
         await client.patch(type(workload), workload.name, patch, workload.namespace)
-        said(f"{_label(workload)} restarted")
+        print_line(f"{_label(workload)} restarted")
 
     return mark

@@ -275,11 +275,13 @@ def env(
 ) -> int:
     """Set containers' environment: `steer set env deploy/web LOG=debug OLD-`, or `--from=configmap/settings`."""
     what, changes = _split(words)
-    told = [*changes, *more]
-    if "-" in told:
-        told = [word for word in told if word != "-"] + [line for line in sys.stdin.read().split("\n") if "=" in line]
-    removed = {word[:-1] for word in told if "=" not in word}
-    variables = [dict(zip(("name", "value"), word.split("=", 1), strict=True)) for word in told if "=" in word]
+    entries = [*changes, *more]
+    if "-" in entries:
+        entries = [word for word in entries if word != "-"] + [
+            line for line in sys.stdin.read().split("\n") if "=" in line
+        ]
+    removed = {word[:-1] for word in entries if "=" not in word}
+    variables = [dict(zip(("name", "value"), word.split("=", 1), strict=True)) for word in entries if "=" in word]
 
     async def change(client: AsyncClient, document: Document) -> None:
         added = [*variables, *(await _from(session, client, source, keys, prefix) if source else ())]

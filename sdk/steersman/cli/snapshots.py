@@ -18,7 +18,7 @@ from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, Trans
 
 from steersman import config as configuration
 from steersman import snapshots
-from steersman.cli.output import form_option, print_rows, said, shown
+from steersman.cli.output import format_option, print_json, print_line, print_rows
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
@@ -36,7 +36,7 @@ def snapshot() -> None:
 
 @snapshot.command()
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
-@form_option
+@format_option
 @click.pass_obj
 def save(session: Session, file: Path, output: str) -> None:
     """Save the state, with everything acknowledged up to now, to a new FILE."""
@@ -54,7 +54,7 @@ def save(session: Session, file: Path, output: str) -> None:
     except snapshots.SnapshotFileError as error:
         raise click.ClickException(str(error)) from None
     if output == "json":
-        shown(
+        print_json(
             {
                 "file": str(file),
                 "revision": header.revision,
@@ -66,7 +66,7 @@ def save(session: Session, file: Path, output: str) -> None:
             }
         )
         return
-    said(f"snapshot/{file} saved")
+    print_line(f"snapshot/{file} saved")
     click.echo(
         f"revision {header.revision}, {header.keys} keys, {file.stat().st_size} bytes, of cluster {header.cluster_id}, "
         f"given by {header.member}; `steer cluster snapshot verify {file}` reads it back",
@@ -76,7 +76,7 @@ def save(session: Session, file: Path, output: str) -> None:
 
 @snapshot.command()
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
-@form_option
+@format_option
 def verify(file: Path, output: str) -> None:
     """Read FILE from end to end and compare everything that it says of itself."""
     report = _verified(file)
@@ -100,7 +100,7 @@ def verify(file: Path, output: str) -> None:
         "version": header.version,
     }
     if output == "json":
-        shown(document)
+        print_json(document)
         return
     print_rows([[name, str(value)] for name, value in document.items()])
     click.echo(f"\n{file} is whole")
@@ -119,7 +119,7 @@ def _verified(file: Path) -> snapshots.Report:
     "--initial-cluster", required=True, metavar="NAME=HOST:PORT,…", help="Raft addresses of the new cluster's members."
 )
 @click.option("--data-dir", required=True, help="Where each member keeps its log, on its own host; must be empty.")
-@form_option
+@format_option
 def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> None:
     """Check FILE and print what to run on each member's host to begin a new cluster with it."""
     report = _verified(file)
@@ -134,7 +134,7 @@ def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> Non
     }
     if output == "json":
         header = report.header
-        shown(
+        print_json(
             {"file": str(file), "revision": header.revision, "keys": report.keys, "encrypted": report.sealed}
             | {"run": commands}
         )
@@ -153,14 +153,14 @@ def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> Non
 
 
 @click.command()
-@form_option
+@format_option
 @click.pass_obj
 def recover(session: Session, output: str) -> None:
     """After the loss of a majority: ask every member, say what can be saved, and print what to run. Changes nothing."""
     found = configuration.load(session.config, session.cluster)
     answers = asyncio.run(_ask_each(found))
     if output == "json":
-        shown(_recovery_document(answers))
+        print_json(_recovery_document(answers))
         return
     rows = [["MEMBER", "ADDRESS", "TERM", "LAST ENTRY", "REVISION", "LEADER"]]
     rows += [

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from steersman.cli.output import said
+from steersman.cli.output import print_line
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 
@@ -70,6 +70,6 @@ def taint(session: Session, words: tuple[str, ...], overwrite: bool) -> None:
             }
             await client.patch("v1/Node", name, patch, "")
             replaced = overwrite and len(taints) <= len(document.get("spec", {}).get("taints") or [])
-            said(f"node/{name} {'untainted' if removed else 'modified' if replaced else 'tainted'}")
+            print_line(f"node/{name} {'untainted' if removed else 'modified' if replaced else 'tainted'}")
 
     session.run(work)

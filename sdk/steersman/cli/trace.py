@@ -12,7 +12,7 @@ from typing import Final
 import click
 
 from steersman.cli.changes import change_named
-from steersman.cli.output import form_option
+from steersman.cli.output import format_option
 from steersman.cli.session import Session
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
@@ -26,7 +26,7 @@ COLOURS: Final = {"schedule": "cyan", "setup": "blue", "pull": "magenta", "start
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
-@form_option
+@format_option
 @click.pass_obj
 def trace(session: Session, what: tuple[str, ...], output: str) -> int:
     """Show what a change led to, decision by decision, until its containers were ready: `steer trace deploy/web`.

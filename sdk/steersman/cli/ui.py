@@ -88,7 +88,7 @@ def _ask(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[str, str], t
     try:
         connection.request("GET", "/ui/api/me", headers=headers)
         answer = connection.getresponse()
-        said: Any = answer.read()
+        body: Any = answer.read()
     except (http.client.HTTPException, OSError) as error:
         raise click.ClickException(
             f"cluster {cluster.name} does not answer at {server}: {error or type(error).__name__}"
@@ -101,7 +101,7 @@ def _ask(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[str, str], t
         )
     if answer.status != 200:
         try:
-            said = json.loads(said)["message"]
+            body = json.loads(body)["message"]
         except (ValueError, KeyError, TypeError):
-            said = f"HTTP {answer.status}"
-        raise click.ClickException(f"{server}: {said}")
+            body = f"HTTP {answer.status}"
+        raise click.ClickException(f"{server}: {body}")

@@ -8,7 +8,7 @@ from typing import Final
 import click
 
 from steersman.cli.changes import change_named
-from steersman.cli.output import form_option
+from steersman.cli.output import format_option
 from steersman.cli.session import Session, label_of
 from steersman.client import AsyncClient
 from steersman.undoing import Step, Undoing
@@ -24,7 +24,7 @@ DONE: Final = {
 @click.command()
 @click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
 @click.option("--dry-run", is_flag=True, help="Only say what would be done.")
-@form_option
+@format_option
 @click.pass_obj
 def undo(session: Session, what: tuple[str, ...], dry_run: bool, output: str) -> int:
     """Take a change back: all that one command wrote, as `steer history` lists it; or the last change of an object.

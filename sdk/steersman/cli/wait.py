@@ -10,7 +10,7 @@ import click
 
 from steersman.cli.durations import seconds_of
 from steersman.cli.jsonpath import JsonPathError, relaxed, text_of
-from steersman.cli.output import said
+from steersman.cli.output import print_line
 from steersman.cli.selection import choices, chosen
 from steersman.cli.session import Session, Target, label_of
 from steersman.cli.writes import each
@@ -25,10 +25,10 @@ def condition_of(text: str) -> Callable[[Document], bool]:
     Raises:
         click.UsageError: it is none of these.
     """
-    form, _, rest = text.partition("=")
-    if form == "create" and not rest:
+    condition_type, _, rest = text.partition("=")
+    if condition_type == "create" and not rest:
         return lambda _: True
-    if form == "condition" and rest:
+    if condition_type == "condition" and rest:
         kind, _, wanted = rest.partition("=")
         wanted = (wanted or "true").lower()
 
@@ -37,7 +37,7 @@ def condition_of(text: str) -> Callable[[Document], bool]:
             return any(c["type"].lower() == kind.lower() and c["status"].lower() == wanted for c in conditions)
 
         return has_condition
-    if form == "jsonpath" and rest:
+    if condition_type == "jsonpath" and rest:
         path, found, value = rest.partition("}=")
         path = path + "}" if found else path
         if not found and not rest.startswith("{"):
@@ -79,7 +79,9 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
         except TimeoutError:
             place = f"{target.info.plural}/{name}"
             raise click.ClickException(f"timed out waiting for the condition on {place}") from None
-        said(f"{label_of(target.info.api_version, target.info.kind, name)} {'deleted' if gone else 'condition met'}")
+        print_line(
+            f"{label_of(target.info.api_version, target.info.kind, name)} {'deleted' if gone else 'condition met'}"
+        )
 
     async def work(client: AsyncClient) -> int:
         meant = await chosen(session, client, what, options)

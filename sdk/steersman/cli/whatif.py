@@ -15,7 +15,7 @@ import click
 from google.protobuf.json_format import MessageToDict
 
 from steersman.cli.groups import LazyGroup
-from steersman.cli.output import aligned, form_option, said, shown
+from steersman.cli.output import aligned, format_option, print_json, print_line
 from steersman.cli.session import Session, label_of
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
@@ -84,10 +84,10 @@ class _Whatif(LazyGroup):
         return super().parse_args(ctx, first + rest)
 
     def invoke(self, ctx: click.Context) -> int:
-        told, problems = io.StringIO(), io.StringIO()
+        output, problems = io.StringIO(), io.StringIO()
         failure: Exception | None = None
         code: Any = 0
-        with redirect_stdout(told), redirect_stderr(problems):
+        with redirect_stdout(output), redirect_stderr(problems):
             try:
                 code = super().invoke(ctx)
             except (ApiError, click.ClickException) as error:
@@ -101,18 +101,18 @@ class _Whatif(LazyGroup):
         if forecast is None or (failure is not None and not refused):
             if failure is not None:
                 raise failure
-            said(told.getvalue().rstrip())  # it asked nothing of the cluster
+            print_line(output.getvalue().rstrip())  # it asked nothing of the cluster
             return int(code or 0)
         if ctx.params["output"] == "json":
-            shown(MessageToDict(forecast, always_print_fields_with_no_presence=True))
+            print_json(MessageToDict(forecast, always_print_fields_with_no_presence=True))
         else:
             for line in lines_of(forecast, trial.namespace):
-                said(line)
+                print_line(line)
         return 1 if failure is not None else int(code or 0)
 
 
 @click.group(cls=_Whatif, modules=COMMANDS)
-@form_option
+@format_option
 @click.pass_context
 def whatif(ctx: click.Context, output: str) -> None:  # noqa: ARG001 - read by `_Whatif`
     """Say what a command would lead to, and change nothing: `steer whatif drain node-1`.
@@ -205,9 +205,9 @@ def _place(word: str, pods: list[Thing]) -> str:
 
 
 def _fields(thing: Thing) -> str:
-    told = [f"{one.path}: {_short(one.before)} → {_short(one.after)}" for one in thing.changes[:VALUES_SHOWN]]
-    left = len(thing.changes) - len(told)
-    return ", ".join([*told, *([f"and {left} more fields"] if left else [])])
+    changes = [f"{one.path}: {_short(one.before)} → {_short(one.after)}" for one in thing.changes[:VALUES_SHOWN]]
+    left = len(thing.changes) - len(changes)
+    return ", ".join([*changes, *([f"and {left} more fields"] if left else [])])
 
 
 def _short(value: str) -> str:

@@ -21,7 +21,7 @@ import click
 from steersman.answers import Answer, Finding, LogReference
 from steersman.cli.descriptions.page import human_duration
 from steersman.cli.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman.cli.output import form_option
+from steersman.cli.output import format_option
 from steersman.cli.session import Session, Target, namespace_for, one, targets
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
@@ -43,10 +43,10 @@ Found = tuple[Answer, list[str]]  # with the end of the output that it points to
 @click.option("--at", default="", metavar="REVISION|10m|TIME", help="Why it was so at that moment.")
 @click.option("--since", default="", metavar="REVISION|10m|TIME", help="What changed since then, when it worked.")
 @click.option("--from", "client", default="", metavar="POD", help="Of a Service: why this pod does not reach it.")
-@form_option
+@format_option
 @click.pass_obj
 def why(
-    session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recursive: bool, output: str, **asked: str
+    session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recursive: bool, output: str, **options: str
 ) -> int:
     """Say why an object is as it is, and what to do: `steer why pod/web`.
 
@@ -63,18 +63,18 @@ def why(
             place = namespace_for(target.info, session)
             return [(await api.why(target.key, name, place, verb=what[0], timeout=session.timeout), [])]
         target, name = await _meant(session, api, what)
-        pod = asked["client"].removeprefix("pod/").removeprefix("pods/")
+        pod = options["client"].removeprefix("pod/").removeprefix("pods/")
         found = await api.why(
             target.key,
             name,
             namespace_for(target.info, session),
-            at=asked["at"],
-            since=asked["since"],
+            at=options["at"],
+            since=options["since"],
             client=pod,
             timeout=session.timeout,
         )
-        told = found.log is not None and not asked["at"]
-        return [(found, await last_lines(api, found.object.namespace, found.log) if told and found.log else [])]
+        has_log = found.log is not None and not options["at"]
+        return [(found, await last_lines(api, found.object.namespace, found.log) if has_log and found.log else [])]
 
     answers = session.run(work)
     if output == "json":

@@ -14,7 +14,7 @@ from steersman.changes import LAST_APPLIED
 from steersman.cli.documents import managed_fields_option, output_option, print_documents
 from steersman.cli.errors import because, print_errors
 from steersman.cli.options import F
-from steersman.cli.output import said, warned
+from steersman.cli.output import print_line, print_warnings
 from steersman.cli.session import FIELD_MANAGER, Session, label_of
 from steersman.client import AsyncClient, encode
 from steersman.errors import ApiError
@@ -53,7 +53,7 @@ class WriteOptions:
             print_documents([document], self.output, single=True, managed=self.managed)
             return
         note = {"server": " (server dry run)", "client": " (dry run)"}.get(self.dry_run, "")
-        said(f"{label_of(document['apiVersion'], document['kind'], document['metadata']['name'])} {done}{note}")
+        print_line(f"{label_of(document['apiVersion'], document['kind'], document['metadata']['name'])} {done}{note}")
 
     async def create(
         self, session: Session, client: AsyncClient, document: Document, done: str = "created", validation: str = ""
@@ -102,7 +102,7 @@ async def written(session: Session, client: AsyncClient, method: str, request: A
     answer = await client.transport.unary(
         "Objects", method, request, timeout=session.timeout, idempotent=method != "Create"
     )
-    warned(answer.warnings)
+    print_warnings(answer.warnings)
     return json.loads(answer.object.json)
 
 

@@ -120,11 +120,11 @@ def _security(service: Document, notes: Notes) -> Document:
 def _resources(service: Document) -> Document:
     deployed = (service.get("deploy") or {}).get("resources") or {}
     limits, reserved = deployed.get("limits") or {}, deployed.get("reservations") or {}
-    asked = {
+    resources = {
         "limits": _amounts(limits.get("cpus") or service.get("cpus"), limits.get("memory") or service.get("mem_limit")),
         "requests": _amounts(reserved.get("cpus"), reserved.get("memory") or service.get("mem_reservation")),
     }
-    return {key: amounts for key, amounts in asked.items() if amounts}
+    return {key: amounts for key, amounts in resources.items() if amounts}
 
 
 def _amounts(cpus: Any, memory: Any) -> Document:

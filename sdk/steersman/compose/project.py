@@ -73,12 +73,12 @@ def load(
     words += [word for profile in profiles for word in ("--profile", profile)]
     words += [word for file in env_files for word in ("--env-file", str(file))]
     words += ["--project-name", name] if name else []
-    document = _unescaped(json.loads(_asked(*words, "config", "--format", "json")))
+    document = _unescaped(json.loads(_run_compose(*words, "config", "--format", "json")))
     held = [
         one for part in ("secrets", "configs") for one in (document.get(part) or {}).values() if "environment" in one
     ]
     if held:  # docker-compose knows the variables of .env files, too
-        lines = _asked(*words, "config", "--environment").splitlines()
+        lines = _run_compose(*words, "config", "--environment").splitlines()
         variables = dict(line.split("=", 1) for line in lines if "=" in line)
         for one in held:
             if one["environment"] in variables:
@@ -86,7 +86,7 @@ def load(
     return Project(document["name"], document, tuple(files) or _found())
 
 
-def _asked(*words: str) -> str:
+def _run_compose(*words: str) -> str:
     """What docker-compose prints. Raises ProjectError."""
     beside = Path(sys.executable).parent / "docker-compose"
     command = str(beside) if beside.exists() else shutil.which("docker-compose")

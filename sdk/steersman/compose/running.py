@@ -98,8 +98,8 @@ class Running:
                     if waiting:
                         await asyncio.sleep(0.2)
         except TimeoutError:
-            told = "; ".join(f"{name}: {why.get(name) or 'no container runs yet'}" for name in sorted(waiting))
-            raise StartError(f"not running after {timeout_s:g} s: {told}") from None
+            reasons = "; ".join(f"{name}: {why.get(name) or 'no container runs yet'}" for name in sorted(waiting))
+            raise StartError(f"not running after {timeout_s:g} s: {reasons}") from None
 
     async def _state(self, service: str, *, ended: bool) -> str | None:
         """What a service waits for; None: nothing. Raises StartError when it has failed for good."""

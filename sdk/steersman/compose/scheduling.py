@@ -17,27 +17,27 @@ _KNOWN: Final = frozenset(
 
 def replicas(service: Document) -> int:
     """How many containers a service has."""
-    asked = (service.get("deploy") or {}).get("replicas", service.get("scale"))
-    return 1 if asked is None else int(asked)
+    replicas = (service.get("deploy") or {}).get("replicas", service.get("scale"))
+    return 1 if replicas is None else int(replicas)
 
 
 def placement(service: Document, selector: Document, notes: Notes) -> Document:
     """The fields of a pod that say where it may run."""
     deploy = service.get("deploy") or {}
     notes.unknown(deploy, _KNOWN, "deploy")
-    asked = deploy.get("placement") or {}
+    placement = deploy.get("placement") or {}
     found: Document = {}
-    terms = [term for text in asked.get("constraints") or () if (term := _term(text, notes))]
+    terms = [term for text in placement.get("constraints") or () if (term := _term(text, notes))]
     if terms:
         required = {"nodeSelectorTerms": [{"matchExpressions": terms}]}
         found["affinity"] = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}
     spread = [
         _spread(_label(preference["spread"]), 1, "ScheduleAnyway", selector)
-        for preference in asked.get("preferences") or ()
+        for preference in placement.get("preferences") or ()
         if preference.get("spread")
     ]
-    if asked.get("max_replicas_per_node"):
-        most = int(asked["max_replicas_per_node"])
+    if placement.get("max_replicas_per_node"):
+        most = int(placement["max_replicas_per_node"])
         if most == 1:
             term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": selector}}
             anti = {"requiredDuringSchedulingIgnoredDuringExecution": [term]}

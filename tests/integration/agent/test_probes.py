@@ -32,7 +32,7 @@ def target(port: int = 0) -> Target:
 
 
 @asynccontextmanager
-async def server(answers: Sequence[bytes], requests: list[bytes], *, asked: bool = True) -> AsyncIterator[int]:
+async def server(answers: Sequence[bytes], requests: list[bytes], *, reads_request: bool = True) -> AsyncIterator[int]:
     """A port that gives one answer after the other, and the last one again and again."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -48,7 +48,7 @@ async def server(answers: Sequence[bytes], requests: list[bytes], *, asked: bool
     listening = await asyncio.start_server(serve, "127.0.0.1", 0)
     async with listening:
         yield listening.sockets[0].getsockname()[1]
-        if asked:
+        if reads_request:
             await done.wait()
 
 
@@ -74,7 +74,7 @@ async def test_an_http_answer_below_400_is_well(answer: bytes, ok: bool, message
 
 
 @pytest.mark.parametrize(
-    ("location", "then", "ok", "message", "asked"),
+    ("location", "then", "ok", "message", "paths"),
     [
         ("/sick?why=1", b"HTTP/1.1 500 Oh\r\n\r\n", False, "statuscode: 500", [b"/", b"/sick?why=1"]),
         ("well", b"HTTP/1.1 200 OK\r\n\r\n", True, "", [b"/", b"/well"]),
@@ -84,7 +84,7 @@ async def test_an_http_answer_below_400_is_well(answer: bytes, ok: bool, message
     ],
 )
 async def test_redirects_are_followed_on_the_same_host_only(
-    location: str, then: bytes | None, ok: bool, message: str, asked: list[bytes]
+    location: str, then: bytes | None, ok: bool, message: str, paths: list[bytes]
 ) -> None:
     requests: list[bytes] = []
     found = f"HTTP/1.1 302 Found\r\nLocation: {location}\r\nContent-Length: 5\r\n\r\nthere!".encode()
@@ -93,7 +93,7 @@ async def test_redirects_are_followed_on_the_same_host_only(
     assert outcome.ok is ok
     assert message in outcome.message
     assert outcome.warning is ("terminated" in message)
-    assert [request.split()[1] for request in requests] == asked
+    assert [request.split()[1] for request in requests] == paths
 
 
 async def test_a_hook_has_reached_a_server_that_answers_whatever_it_says() -> None:
@@ -104,7 +104,7 @@ async def test_a_hook_has_reached_a_server_that_answers_whatever_it_says() -> No
 
 
 async def test_a_closed_port_is_told_as_the_kubelet_tells_it() -> None:
-    async with server([b""], [], asked=False) as port:
+    async with server([b""], [], reads_request=False) as port:
         pass
     for action in ({"tcpSocket": {"port": port}}, {"httpGet": {"port": port}}):
         outcome = await check(probe(**action), target())
@@ -147,8 +147,8 @@ async def test_metrics_are_served_and_garbage_is_survived(tmp_path: Path) -> Non
     problem = {"is": ""}
     runtime, clock = FakeRuntime(ManualClock()), ManualClock()
     reader = Reader(runtime, Host(), "none", tmp_path, tmp_path, Size(1, 1 << 30), clock)
-    told = PageSources("node-1", lambda: problem["is"], lambda: [b'{"secret":"told to nobody here"}'], dict, {})
-    listener = MetricsServer(Pages(metrics, reader, told).public)
+    sources = PageSources("node-1", lambda: problem["is"], lambda: [b'{"secret":"told to nobody here"}'], dict, {})
+    listener = MetricsServer(Pages(metrics, reader, sources).public)
     port = await listener.start("127.0.0.1:0")
 
     async def ask(request: bytes) -> bytes:

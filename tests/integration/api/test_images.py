@@ -108,6 +108,6 @@ def test_docker_login_is_any_user_with_a_token(control):
     status, _ = control.members[0].ask("/v2/")
     assert status == 401
     wrong = base64.b64encode(b"me:no-token").decode()
-    asked = urllib.request.Request(url, headers={"Authorization": f"Basic {wrong}"})
-    with urllib.request.urlopen(asked, context=tls) as answer:  # the certificate counts first
+    request = urllib.request.Request(url, headers={"Authorization": f"Basic {wrong}"})
+    with urllib.request.urlopen(request, context=tls) as answer:  # the certificate counts first
         assert answer.headers["Docker-Distribution-Api-Version"] == "registry/2.0"

@@ -183,8 +183,8 @@ async def test_health_and_reflection_answer(control):
         for service in ("", "steersman.v1.Objects"):
             answer = await health.Check(health_pb2.HealthCheckRequest(service=service))
             assert answer.status == health_pb2.HealthCheckResponse.SERVING
-        asked = reflection_pb2.ServerReflectionRequest(list_services="")
-        call = reflection_pb2_grpc.ServerReflectionStub(connection).ServerReflectionInfo(iter([asked]))
+        request = reflection_pb2.ServerReflectionRequest(list_services="")
+        call = reflection_pb2_grpc.ServerReflectionStub(connection).ServerReflectionInfo(iter([request]))
         answer = await anext(aiter(call))
         names = {service.name for service in answer.list_services_response.service}
         assert {"steersman.v1.Objects", "steersman.v1.Cluster", "steersman.v1.NodeGateway"} <= names
@@ -323,7 +323,7 @@ def test_the_server_shows_the_ca_that_nodes_pin(control):
 
 
 @pytest.mark.parametrize(
-    ("changes", "told"),
+    ("changes", "message"),
     [
         (("--name", "Wrong_Name"), "--name 'Wrong_Name'"),
         (("--name", "other"), "but not this member: --name other"),
@@ -335,10 +335,10 @@ def test_the_server_shows_the_ca_that_nodes_pin(control):
         (("--pki-dir", "/nonexistent"), "cannot read /nonexistent"),
     ],
 )
-def test_bad_flags_are_told_with_their_remedy(control, changes, told):
+def test_bad_flags_are_told_with_their_remedy(control, changes, message):
     result = steer_control(*control.members[0].argv(*changes))
     assert result.returncode in (1, 2)
-    assert told in result.stderr
+    assert message in result.stderr
     assert "Traceback" not in result.stderr
 
 

@@ -58,24 +58,24 @@ async def test_secrets_are_on_no_disk_and_keys_rotate_without_a_stop(three: Cont
         await client.create(
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"v": "plain-to-see"}}
         )
-        await until(client, lambda told: all(list(member.keys) == [old.id] for member in told.members))
+        await until(client, lambda status: all(list(member.keys) == [old.id] for member in status.members))
         assert on_disk(three, KNOWN) == []
         async with asyncio.timeout(PATIENCE_S):
             while len(on_disk(three, "plain-to-see")) < 3:  # a majority has it already
                 await asyncio.sleep(0.05)
 
         new, _ = files.change_keys(ca, copies[:1], rotate=True)
-        await until(client, lambda told: any(new.id in member.keys for member in told.members))
+        await until(client, lambda status: any(new.id in member.keys for member in status.members))
         with pytest.raises(ApiError, match="do not begin with the same key"):
             await client.transport.unary("Encryption", "RotateEncryption", encryption_pb2.RotateEncryptionRequest())
         assert (await client.get("secrets", "db"))["data"]["password"] == KNOWN
         files.change_keys(ca, copies)
         for copy in copies:
             (copy / "encryption-keys.json").write_bytes((ca / "encryption-keys.json").read_bytes())
-        await until(client, lambda told: all(member.seals_with == new.id for member in told.members))
+        await until(client, lambda status: all(member.seals_with == new.id for member in status.members))
         await client.transport.unary("Encryption", "RotateEncryption", encryption_pb2.RotateEncryptionRequest())
-        told = await until(client, lambda told: told.done)
-        assert list(told.droppable) == [old.id]
+        status = await until(client, lambda status: status.done)
+        assert list(status.droppable) == [old.id]
         assert on_disk(three, KNOWN) == []
         assert on_disk(three, f"\x00st1{old.id}") == []
 
@@ -96,12 +96,12 @@ async def test_the_past_survives_restarts_and_any_member_tells_it(three: Control
             manifest = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"v": value}}
             (result,) = await client.apply([manifest])
             revisions.append(result.object.revision)
-        moment = await client.moment(str(revisions[1]))
+        point = await client.moment(str(revisions[1]))
     three.stop()
     three.start()
     for member in three.members:
         async with three.client("admin", member) as client:
-            for at in (str(revisions[1]), moment.time):
+            for at in (str(revisions[1]), point.time):
                 assert (await client.get("configmaps", "c", at=at))["data"]["v"] == "2"
             answer = await client.history("configmaps", "c")
             assert [entry.revision for entry in answer.entries] == revisions[::-1]

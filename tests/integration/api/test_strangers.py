@@ -75,7 +75,7 @@ def plausible(method: MethodDescriptor) -> Message:
     return request
 
 
-async def asked(channel: grpc.aio.Channel, method: MethodDescriptor) -> Any:
+async def call_method(channel: grpc.aio.Channel, method: MethodDescriptor) -> Any:
     """The first answer, or EOF."""
     service = method.containing_service.full_name
     answers = message_factory.GetMessageClass(method.output_type)
@@ -99,7 +99,7 @@ async def refusal_of(channel: grpc.aio.Channel, method: MethodDescriptor) -> grp
     """
     for _ in range(10):
         with pytest.raises(grpc.aio.AioRpcError) as refused:
-            await asked(channel, method)
+            await call_method(channel, method)
         if not method.client_streaming or refused.value.details() != "Internal error from Core":
             break
     return refused.value
@@ -125,13 +125,13 @@ async def test_a_stranger_gets_nothing(control, user, method):
         return
     async with grpc.aio.secure_channel(control.members[0].grpc, credentials_of(control, user)) as channel:
         if name in OPEN:
-            await asked(channel, method)
+            await call_method(channel, method)
             return
         if name == "Objects.Changes":  # those of objects that the caller may see
-            assert (await asked(channel, method)).json == b"[]"
+            assert (await call_method(channel, method)).json == b"[]"
             return
         if name == "Objects.Batch":
-            assert (await asked(channel, method)).results[0].error.reason == "Forbidden"
+            assert (await call_method(channel, method)).results[0].error.reason == "Forbidden"
             return
         refused = await refusal_of(channel, method)
         assert refused.code() is grpc.StatusCode.PERMISSION_DENIED, refused.details()

@@ -96,7 +96,7 @@ async def test_an_agent_gets_tokens_for_pods_of_its_own_node_only(world):
     pods = "/api/v1/namespaces/bound/pods"
     await world.admin.made("/api/v1/nodes", {"metadata": {"name": "n"}})
 
-    async def wish(**reference: str) -> str:
+    async def request_token(**reference: str) -> str:
         document = {"spec": {"boundObjectRef": {"kind": "Pod", "apiVersion": "v1", **reference}}}
         act = leader._authentication.requests.act
         return (await act(accounts, "bound", "default", document, node, pb.WriteOptions()))["status"]["token"]
@@ -108,7 +108,7 @@ async def test_an_agent_gets_tokens_for_pods_of_its_own_node_only(world):
         ({"name": "p", "uid": uid}, "scheduled on a different node"),
     ):
         with pytest.raises(ApiError, match=words):
-            await wish(**reference)
+            await request_token(**reference)
     binding = {
         "apiVersion": "v1",
         "kind": "Binding",
@@ -116,7 +116,7 @@ async def test_an_agent_gets_tokens_for_pods_of_its_own_node_only(world):
         "target": {"kind": "Node", "name": "n"},
     }
     assert (await world.admin.ask("POST", f"{pods}/p/binding", binding)).status == 201
-    assert (await world.whoami(Authorization=f"Bearer {await wish(name='p', uid=uid)}"))["extra"][
+    assert (await world.whoami(Authorization=f"Bearer {await request_token(name='p', uid=uid)}"))["extra"][
         "authentication.kubernetes.io/node-name"
     ] == ["n"]
 
@@ -245,11 +245,11 @@ async def test_a_request_may_be_made_in_anothers_name_by_who_may(world):
 async def test_access_reviews_tell_what_the_api_itself_would_decide(world):
     path = "/apis/authorization.k8s.io/v1"
     head = {"apiVersion": "authorization.k8s.io/v1"}
-    asked = {"resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
+    access = {"resourceAttributes": {"verb": "get", "resource": "pods", "namespace": "default"}}
     for kind, spec, expected in (
-        ("SelfSubjectAccessReview", asked, True),
-        ("SubjectAccessReview", {**asked, "user": "joe"}, False),
-        ("SubjectAccessReview", {**asked, "user": "joe", "groups": ["system:masters"]}, True),
+        ("SelfSubjectAccessReview", access, True),
+        ("SubjectAccessReview", {**access, "user": "joe"}, False),
+        ("SubjectAccessReview", {**access, "user": "joe", "groups": ["system:masters"]}, True),
     ):
         review = await world.admin.made(f"{path}/{kind.lower()}s", {**head, "kind": kind, "spec": spec})
         assert review["status"]["allowed"] is expected

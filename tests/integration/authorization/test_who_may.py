@@ -141,11 +141,11 @@ def test_kubectl_gives_rights_and_asks_for_them(plane, version):
     assert "deployments.apps/scale" in kubectl("alice", "auth", "can-i", "--list", "-n", space)[1]
     assert kubectl("alice", "auth", "can-i", "get", "/metrics") == (1, "no\n")
     assert kubectl("alice", "create", "role", "reader", "--verb=get", "--resource=secrets", "-n", space)[0] == 0
-    code, told = kubectl("alice", "create", "role", "more", "--verb=get", "--resource=nodes", "-n", space)
+    code, output = kubectl("alice", "create", "role", "more", "--verb=get", "--resource=nodes", "-n", space)
     assert code == 1
     assert (
         'is attempting to grant RBAC permissions not currently held:\n{APIGroups:[""], Resources:["nodes"], Verbs:["get"]}'
-        in told
+        in output
     )
     manifest = json.dumps(
         {

@@ -210,8 +210,8 @@ class Operator:
 
 
 async def test_an_operator_creates_updates_resumes_and_lets_go(cluster: Cluster, tmp_path: Path) -> None:
-    status, told = await cluster.ask("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", DEFINITION)
-    assert status == 201, told
+    status, body = await cluster.ask("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", DEFINITION)
+    assert status == 201, body
     await cluster.until(OVENS, lambda status, _: status == 200)
     oven = {
         "apiVersion": "kitchen.example.com/v1",
@@ -221,8 +221,8 @@ async def test_an_operator_creates_updates_resumes_and_lets_go(cluster: Cluster,
     }
     maps = "/api/v1/namespaces/default/configmaps"
     async with Operator(cluster, tmp_path) as operator:  # without KopfPeering kinds: it goes on alone
-        status, told = await cluster.ask("POST", OVENS, oven)
-        assert status == 201, told
+        status, body = await cluster.ask("POST", OVENS, oven)
+        assert status == 201, body
         found = await cluster.until(f"{OVENS}/a", lambda _, oven: "child" in oven.get("status", {}))
         assert found["status"]["create"] == {"seen": True}
         assert found["status"]["child"] == {"tries": 2}, "after one temporary error"
@@ -232,7 +232,7 @@ async def test_an_operator_creates_updates_resumes_and_lets_go(cluster: Cluster,
         recipe = {"metadata": {"name": "recipe", "labels": {"oven": "a"}}}
         assert (await cluster.ask("POST", maps, recipe))[0] == 201
         async with asyncio.timeout(PATIENCE_S):
-            while not all(told in operator.log.read_text() for told in ("a recipe was ADDED: recipe", "watching a")):
+            while not all(text in operator.log.read_text() for text in ("a recipe was ADDED: recipe", "watching a")):
                 await asyncio.sleep(0.05)
     async with Operator(cluster, tmp_path):
         await cluster.until(f"{OVENS}/a", lambda _, oven: oven["status"].get("resumed"))

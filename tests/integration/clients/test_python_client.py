@@ -260,10 +260,10 @@ async def test_a_service_account_gets_tokens_and_reviews_tell_what_it_may(
             subjects=[client.RbacV1Subject(kind="ServiceAccount", name="robot", namespace=namespace)],
         )
         rbac.create_namespaced_role_binding(namespace, binding)
-        asked = client.AuthenticationV1TokenRequest(
+        request = client.AuthenticationV1TokenRequest(
             spec=client.V1TokenRequestSpec(audiences=[], expiration_seconds=600)
         )
-        token = core.create_namespaced_service_account_token("robot", namespace, asked).status.token
+        token = core.create_namespaced_service_account_token("robot", namespace, request).status.token
         review = client.AuthenticationV1Api(api).create_token_review(
             client.V1TokenReview(spec=client.V1TokenReviewSpec(token=token))
         )

@@ -161,6 +161,6 @@ async def test_the_guide_to_recovery_says_who_is_left(world):
             return not (await client.cluster_status()).leader
 
     await world.until(leaderless)
-    told = world.steer("cluster", "recover").stdout
-    assert "No leader: 1 of 3 voters answer, 2 are needed" in told
-    assert f"recover --data-dir DIR --name {left} --raft-address {world.member(left).raft} --apply" in told
+    output = world.steer("cluster", "recover").stdout
+    assert "No leader: 1 of 3 voters answer, 2 are needed" in output
+    assert f"recover --data-dir DIR --name {left} --raft-address {world.member(left).raft} --apply" in output

@@ -68,7 +68,7 @@ async def test_custom_objects_are_watched_at_all_scopes(api: Api, namespace: str
             assert patched["metadata"]["generation"] == 2
             await api.delete(f"{path}/{name}")
             for kind in ("ADDED", "MODIFIED", "DELETED"):
-                assert await watch.told() == (kind, name)
+                assert await watch.next_summary() == (kind, name)
     await drop(api, made)
 
 
@@ -193,7 +193,7 @@ async def test_rules_judge_custom_objects(api: Api) -> None:
     status = await api.patch(f"{path}/a", {"spec": {"z": 2}}, expected=422)
     assert "z stays" in status["message"]
     await drop(api, made)
-    for rule, told in (
+    for rule, message in (
         ("self.spec.nothing > 1", "undefined field 'nothing'"),
         ("self.spec.x == '1'", "compil"),
         ("size(self.spec.y) >", "compil"),
@@ -206,7 +206,7 @@ async def test_rules_judge_custom_objects(api: Api) -> None:
             },
         }
         status = await api.post(CRDS, definition([version("v1", schema)]), 422)
-        assert told in status["message"], status["message"]
+        assert message in status["message"], status["message"]
 
 
 async def test_only_what_changes_is_judged_anew(api: Api) -> None:
@@ -239,9 +239,9 @@ async def test_custom_fields_can_be_selected(api: Api, namespace: str) -> None:
     async with api.rest.watch(f"{path}?watch=1&fieldSelector=spec.color=blue") as watch:
         for name, color in (("a", "red"), ("b", "blue"), ("c", "blue")):
             await api.post(path, made.document(name, spec={"color": color}))
-        assert await watch.told() == ("ADDED", "b")
+        assert await watch.next_summary() == ("ADDED", "b")
         await api.patch(f"{path}/b", {"spec": {"color": "red"}})
-        assert [await watch.told() for _ in range(2)] == [("ADDED", "c"), ("DELETED", "b")]
+        assert [await watch.next_summary() for _ in range(2)] == [("ADDED", "c"), ("DELETED", "b")]
     found = await api.get(f"{path}?fieldSelector=spec.color=blue")
     assert [item["metadata"]["name"] for item in found["items"]] == ["c"]
     status = await api.get(f"{path}?fieldSelector=spec.size=L", 400)

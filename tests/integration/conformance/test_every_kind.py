@@ -285,10 +285,10 @@ async def test_a_kind_goes_through_its_life(api: Api, namespace: str, version: s
                 await api.delete(f"{path}/{name}")
         async with asyncio.timeout(PATIENCE_S):
             while sum(kind == "DELETED" for kind, _ in seen) < 3:
-                seen.append(await watch.told())
+                seen.append(await watch.next_summary())
     assert (await api.get(f"{path}?labelSelector=mark={mark}"))["items"] == []
     for name in names:
-        of_one = [kind for kind, told in seen if told == name]
+        of_one = [kind for kind, seen_name in seen if seen_name == name]
         assert of_one[0] == "ADDED"
         assert of_one[-1] == "DELETED"
         assert set(of_one[1:-1]) <= {"MODIFIED"}

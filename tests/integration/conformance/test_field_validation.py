@@ -64,8 +64,8 @@ async def test_unknown_and_repeated_fields_of_a_built_in_kind(api: Api, namespac
     text = json.dumps(deployment(unknownField="foo", replicas=2))
     text = text.replace('"replicas": 2', '"replicas": 2, "replicas": 3')
     status = await api.post(f"/apis/apps/v1/namespaces/{namespace}/deployments?{STRICT}", text, 400)
-    told = 'strict decoding error: unknown field "spec.unknownField", duplicate field "spec.replicas"'
-    assert told in status["message"]
+    message = 'strict decoding error: unknown field "spec.unknownField", duplicate field "spec.replicas"'
+    assert message in status["message"]
 
 
 async def test_unknown_metadata_of_a_built_in_kind(api: Api, namespace: str) -> None:

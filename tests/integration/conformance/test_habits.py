@@ -82,8 +82,10 @@ async def test_a_kind_has_the_habits_of_all(api: Api, namespace: str, version: s
     answer = await api.rest.ask("DELETE", f"{path}/{name}")
     assert ("orphan" in answer.json["metadata"]["finalizers"]) == (plural in ORPHANING)
     assert ("child pods are preserved" in answer.headers.get("Warning", "")) == (plural in ORPHANING)
-    told = await api.delete(f"{path}/{name}", {"propagationPolicy": "Foreground"})
-    assert ("foregroundDeletion" in told["metadata"]["finalizers"]) == (plural != "pods"), "a pod is on its way already"
+    response = await api.delete(f"{path}/{name}", {"propagationPolicy": "Foreground"})
+    assert ("foregroundDeletion" in response["metadata"]["finalizers"]) == (plural != "pods"), (
+        "a pod is on its way already"
+    )
     await api.patch(f"{path}/{name}", {"metadata": {"finalizers": None}})
 
 

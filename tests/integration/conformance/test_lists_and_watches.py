@@ -19,7 +19,7 @@ async def event(watch: Watch) -> dict[str, Any]:
     return found
 
 
-async def told(watch: Watch) -> tuple[str, str, str | None]:
+async def next_summary(watch: Watch) -> tuple[str, str, str | None]:
     found = await event(watch)
     meta = found["object"]["metadata"]
     return found["type"], meta["name"], found["object"].get("data", {}).get("mutation")
@@ -41,9 +41,9 @@ async def test_watchers_are_told_of_what_their_selectors_match(api: Api, namespa
         await api.delete(f"{maps}/b")
         of_a = [("ADDED", "a", None), ("MODIFIED", "a", "1"), ("MODIFIED", "a", "2"), ("DELETED", "a", "2")]
         of_b = [("ADDED", "b", None), ("DELETED", "b", None)]
-        assert [await told(only_a) for _ in of_a] == of_a
-        assert [await told(only_b) for _ in of_b] == of_b
-        assert [await told(both) for _ in of_a + of_b] == of_a + of_b
+        assert [await next_summary(only_a) for _ in of_a] == of_a
+        assert [await next_summary(only_b) for _ in of_b] == of_b
+        assert [await next_summary(both) for _ in of_a + of_b] == of_a + of_b
 
 
 async def test_a_watch_goes_on_where_another_ended_and_begins_where_it_is_told(api: Api, namespace: str) -> None:
@@ -51,13 +51,13 @@ async def test_a_watch_goes_on_where_another_ended_and_begins_where_it_is_told(a
     async with api.rest.watch(f"{maps}?watch=1&labelSelector={LABEL}=c") as watch:
         await api.post(maps, {"metadata": {"name": "c", "labels": {LABEL: "c"}}})
         first = await api.patch(f"{maps}/c", {"data": {"mutation": "1"}})
-        assert (await told(watch))[0] == "ADDED"
+        assert (await next_summary(watch))[0] == "ADDED"
         last = (await event(watch))["object"]["metadata"]["resourceVersion"]
         assert last == first["metadata"]["resourceVersion"]
     await api.patch(f"{maps}/c", {"data": {"mutation": "2"}})
     await api.delete(f"{maps}/c")
     async with api.rest.watch(f"{maps}?watch=1&labelSelector={LABEL}=c&resourceVersion={last}") as watch:
-        assert [await told(watch) for _ in range(2)] == [("MODIFIED", "c", "2"), ("DELETED", "c", "2")]
+        assert [await next_summary(watch) for _ in range(2)] == [("MODIFIED", "c", "2"), ("DELETED", "c", "2")]
 
 
 async def test_leaving_the_selector_is_a_deletion_and_coming_back_an_addition(api: Api, namespace: str) -> None:
@@ -70,14 +70,14 @@ async def test_leaving_the_selector_is_a_deletion_and_coming_back_an_addition(ap
         await api.patch(f"{maps}/d", {"metadata": {"labels": {LABEL: "d"}}})
         await api.patch(f"{maps}/d", {"data": {"mutation": "3"}})
         await api.delete(f"{maps}/d")
-        assert await told(watch) == ("ADDED", "d", None)
-        assert await told(watch) == ("MODIFIED", "d", "1")
+        assert await next_summary(watch) == ("ADDED", "d", None)
+        assert await next_summary(watch) == ("MODIFIED", "d", "1")
         gone = await event(watch)
         assert gone["type"] == "DELETED"
         assert gone["object"]["metadata"]["labels"] == {LABEL: "d"}, "as it was when it last matched"
         assert gone["object"]["metadata"]["resourceVersion"] == left["metadata"]["resourceVersion"]
         rest = [("ADDED", "d", "2"), ("MODIFIED", "d", "3"), ("DELETED", "d", "3")]
-        assert [await told(watch) for _ in rest] == rest
+        assert [await next_summary(watch) for _ in rest] == rest
 
 
 async def test_watches_begun_at_any_event_tell_the_same_from_there_on(api: Api, namespace: str) -> None:

@@ -204,8 +204,8 @@ async def test_revision_0_is_none(api: Api, namespace: str) -> None:
 
 @pytest.mark.parametrize("path", ["healthz", "livez", "readyz"])
 async def test_health_names_what_kubernetes_checks_after_a_start(api: Api, path: str) -> None:
-    told = (await api.rest.get(f"/{path}?verbose=1")).body.decode().splitlines()
-    names = {line.removeprefix("[+]").removesuffix(" ok") for line in told if line.startswith("[+]")}
+    lines = (await api.rest.get(f"/{path}?verbose=1")).body.decode().splitlines()
+    names = {line.removeprefix("[+]").removesuffix(" ok") for line in lines if line.startswith("[+]")}
     hooks = """
         start-kube-apiserver-admission-initializer generic-apiserver-start-informers start-apiextensions-informers
         start-apiextensions-controllers crd-informer-synced bootstrap-controller scheduling/bootstrap-system-priority-classes

@@ -58,7 +58,7 @@ class Node:
             self.root / "pods", [CSIPlugin(self.root / "kubelet", self.drivers, self.records, around)]
         )
 
-    def tell(self, **driver: Any) -> None:
+    def set_driver(self, **driver: Any) -> None:
         """Change the CSIDriver."""
         spec = {"attachRequired": False, **driver}
         held = CSIDriver.from_dict({"metadata": {"name": NAME}, "spec": spec})
@@ -243,20 +243,22 @@ def test_an_inline_volume_is_its_pods_own_and_the_driver_is_told_whose(node: Any
     with pytest.raises(VolumeError, match='volume mode "Ephemeral" not supported by driver'):
         one.volumes.set_up(pod, one.around)
     requests = [{"audience": "vault", "expirationSeconds": 600}]
-    one.tell(volumeLifecycleModes=["Ephemeral"], podInfoOnMount=True, tokenRequests=requests, requiresRepublish=True)
+    one.set_driver(
+        volumeLifecycleModes=["Ephemeral"], podInfoOnMount=True, tokenRequests=requests, requiresRepublish=True
+    )
     with pytest.raises(VolumeError, match=r'default/key failed: secrets "key" not found'):
         one.volumes.set_up(pod, one.around)
     secret = Secret.from_dict({"metadata": {"namespace": "default", "name": "key"}, "data": {"a": "Yg=="}})
     one.around = replace(one.around, secrets={"default/key": secret})
     one.volumes.set_up(pod, one.around)
-    asked = one.driver.last("NodePublishVolume")
-    assert dict(asked.secrets) == {"a": "b"}
-    assert asked.readonly
-    assert asked.volume_id.startswith("csi-")
-    tokens = msgspec.json.decode(asked.volume_context["csi.storage.k8s.io/serviceAccount.tokens"])
+    request = one.driver.last("NodePublishVolume")
+    assert dict(request.secrets) == {"a": "b"}
+    assert request.readonly
+    assert request.volume_id.startswith("csi-")
+    tokens = msgspec.json.decode(request.volume_context["csi.storage.k8s.io/serviceAccount.tokens"])
     assert tokens == {"vault": {"token": "for vault", "expirationTimestamp": "2026"}}
-    told = {key.rpartition("/")[2]: value for key, value in asked.volume_context.items() if "tokens" not in key}
-    assert told == {
+    context = {key.rpartition("/")[2]: value for key, value in request.volume_context.items() if "tokens" not in key}
+    assert context == {
         "pod.name": "pod",
         "pod.namespace": "default",
         "pod.uid": "uid-pod",
@@ -271,7 +273,7 @@ def test_an_inline_volume_is_its_pods_own_and_the_driver_is_told_whose(node: Any
 def test_a_volume_waits_until_it_is_attached_and_its_driver_hears_what_came_of_that(node: Any) -> None:
     one = node()
     one.claim()
-    one.tell(attachRequired=True)
+    one.set_driver(attachRequired=True)
     pod = user("pod")
     with pytest.raises(VolumeWaits, match="is not attached to this node yet"):
         one.volumes.set_up(pod, one.around)
@@ -315,12 +317,12 @@ def test_files_belong_to_the_pods_group_as_the_driver_wants_it(
 ) -> None:
     one = node(capabilities=(*EVERYTHING, *able))
     one.claim(csi={"fsType": fs_type})
-    one.tell(fsGroupPolicy=policy)
+    one.set_driver(fsGroupPolicy=policy)
     pod = user("pod", securityContext={"fsGroup": 4242})
     one.volumes.set_up(pod, one.around)
     assert one.path(pod).stat().st_gid == group
-    told = one.driver.last("NodePublishVolume").volume_capability.mount.volume_mount_group
-    assert told == ("4242" if able else "")
+    mount_group = one.driver.last("NodePublishVolume").volume_capability.mount.volume_mount_group
+    assert mount_group == ("4242" if able else "")
 
 
 @pytest.fixture
@@ -331,16 +333,16 @@ def registry() -> Iterator[Path]:
 
 
 async def test_drivers_come_go_and_restart_as_their_sockets_do(tmp_path: Path, registry: Path) -> None:
-    drivers, told = Drivers(), []
+    drivers, reported = Drivers(), []
     registration = Registration(
-        registry, drivers, lambda: told.append([d.name for d in drivers.all()]), in_thread, _soon
+        registry, drivers, lambda: reported.append([d.name for d in drivers.all()]), in_thread, _soon
     )
     running = asyncio.ensure_future(registration.run())
     try:
-        await eventually(lambda: told == [[]])
+        await eventually(lambda: reported == [[]])
         driver = Driver(NAME, tmp_path, node="here", max_volumes=3, topology={"example.com/zone": "a"})
         await in_thread(driver.serve, tmp_path / "csi.sock", registry)
-        await eventually(lambda: told[-1] == [NAME])
+        await eventually(lambda: reported[-1] == [NAME])
         (found,) = drivers.all()
         assert (found.node_id, found.max_volumes, found.topology) == ("here", 3, {"example.com/zone": "a"})
         assert await in_thread(driver.registered.wait, PATIENCE_S)
@@ -349,14 +351,14 @@ async def test_drivers_come_go_and_restart_as_their_sockets_do(tmp_path: Path, r
         assert drivers.get(NAME).max_volumes == 5
         await in_thread(driver.stop)
         (registry / f"{NAME}-reg.sock").unlink(missing_ok=True)
-        await eventually(lambda: told[-1] == [])
+        await eventually(lambda: reported[-1] == [])
         with pytest.raises(ConfigError, match=f"driver name {NAME} not found in the list of registered CSI drivers"):
             drivers.get(NAME)
         again = Driver(NAME, tmp_path, node="")
         await in_thread(again.serve, tmp_path / "csi.sock", registry)
         await eventually(lambda: "does not say what it calls this node" in again.refusal)
         again.node = "there"
-        await eventually(lambda: told[-1] == [NAME])
+        await eventually(lambda: reported[-1] == [NAME])
         await in_thread(again.stop)
     finally:
         running.cancel()

@@ -42,8 +42,8 @@ async def test_a_remote_api_gets_the_request_and_the_callers_name(
                 {"kind": "APIResourceList", "groupVersion": "far.example.com/v1beta1", "resources": [kind]}
             )
         if request.path == "/openapi/v3":
-            told = {"serverRelativeURL": "/openapi/v3/apis/far.example.com/v1beta1?hash=1"}
-            return web.json_response({"paths": {"apis/far.example.com/v1beta1": told, "apis/other": told}})
+            entry = {"serverRelativeURL": "/openapi/v3/apis/far.example.com/v1beta1?hash=1"}
+            return web.json_response({"paths": {"apis/far.example.com/v1beta1": entry, "apis/other": entry}})
         return web.json_response({"kind": "Found", "path": request.path_qs})
 
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -100,9 +100,9 @@ async def test_a_remote_api_gets_the_request_and_the_callers_name(
         assert "apis/apps/v1" in index.json["paths"]
         where = index.json["paths"]["apis/far.example.com/v1beta1"]["serverRelativeURL"]
         assert (await api.ask("GET", where)).json == {"kind": "Found", "path": where}
-        (asked,) = [one for one in seen if one["path"] == path]
-        assert (asked["X-Remote-User"], asked["X-Remote-Group"]) == ("admin", "system:authenticated")
-        subject = dict(pair for part in asked["peer"]["subject"] for pair in part)
+        (request,) = [one for one in seen if one["path"] == path]
+        assert (request["X-Remote-User"], request["X-Remote-Group"]) == ("admin", "system:authenticated")
+        subject = dict(pair for part in request["peer"]["subject"] for pair in part)
         assert subject["commonName"].startswith("system:member:")
         untyped = "/apis/far.example.com/v1beta1/untyped"
         async with api.session.post(api.base + untyped, data=b"{}", skip_auto_headers=["Content-Type"]):

@@ -74,8 +74,8 @@ async def test_discovery_openapi_and_tables_show_a_custom_kind(api: Any) -> None
     groups = (await api.ask("GET", "/apis")).json["groups"]
     (mine,) = [one for one in groups if one["name"] == "shop.example.com"]
     assert mine["preferredVersion"]["version"] == "v1"
-    told = (await api.ask("GET", "/openapi/v3/apis/shop.example.com/v1")).json
-    assert "com.example.shop.v1.Site" in told["components"]["schemas"]
+    openapi = (await api.ask("GET", "/openapi/v3/apis/shop.example.com/v1")).json
+    assert "com.example.shop.v1.Site" in openapi["components"]["schemas"]
     assert (await api.ask("GET", "/openapi/v2")).json["definitions"]["com.example.shop.v1.Site"]
     await api.made(f"{GROUP}/v1/namespaces/default/sites", site("v1", host="example.com"))
     table = (
@@ -173,7 +173,7 @@ spec: {host: example.com}
     assert (await run("get", "st")).split() == ["NAME", "HOST", "a", "example.com"]
     assert "FIELDS:" in await run("explain", "site.spec")
     wrong = manifest.replace(b"host: example.com", b"host: x, port: 1")
-    told = await run("apply", "-f", "-", stdin=wrong)
-    assert 'unknown field "spec.port"' in told
+    result = await run("apply", "-f", "-", stdin=wrong)
+    assert 'unknown field "spec.port"' in result
     assert await run("delete", "site", "a") == 'site.shop.example.com "a" deleted\n'
     assert (await run("get", "crd")).split()[:3] == ["NAME", "CREATED", "AT"]

@@ -121,9 +121,9 @@ async def test_dry_runs_selectors_and_conditions_keep_webhooks_unasked(api: Any,
     answer = await api.ask("POST", f"{MAPS}?dryRun=All", config_map("dry"))
     assert answer.status == 201
     # The member itself writes ConfigMaps, too, when it comes to it.
-    asked = {request["name"]: request["dryRun"] for _, request in webhook.asked}
-    assert asked["dry"] is True
-    assert not {"spared", "labelled"} & asked.keys()
+    dry_runs = {request["name"]: request["dryRun"] for _, request in webhook.asked}
+    assert dry_runs["dry"] is True
+    assert not {"spared", "labelled"} & dry_runs.keys()
 
 
 async def test_a_service_is_asked_at_its_endpoint_under_its_own_name(api: Any, webhook: Any) -> None:

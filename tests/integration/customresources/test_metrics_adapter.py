@@ -29,7 +29,7 @@ class Adapter:
 
     def __init__(self) -> None:
         self.fails = False
-        self.asked: list[str] = []
+        self.requests: list[str] = []
 
     async def serve(self, request: web.Request) -> web.Response:
         group, version = request.path.split("/")[2:4]
@@ -38,7 +38,7 @@ class Adapter:
             return web.json_response(
                 {"kind": "APIResourceList", "groupVersion": f"{group}/{version}", "resources": [kind]}
             )
-        self.asked.append(request.path_qs)
+        self.requests.append(request.path_qs)
         if self.fails:
             return web.json_response({"kind": "Status", "message": "the queue is being repaired"}, status=500)
         if group == "external.metrics.k8s.io":
@@ -110,16 +110,16 @@ async def _scaled_by(api: Any, adapter: Adapter) -> None:
     await api.until(f"{DEPLOYMENTS}/web", lambda answer: answer.json["spec"]["replicas"] == 6)
     assert (
         "/apis/external.metrics.k8s.io/v1beta1/namespaces/default/jobs_waiting?labelSelector=queue%3Dmail"
-        in adapter.asked
+        in adapter.requests
     )
-    assert "/apis/custom.metrics.k8s.io/v1beta1/namespaces/default/services/web/hits" in adapter.asked
+    assert "/apis/custom.metrics.k8s.io/v1beta1/namespaces/default/services/web/hits" in adapter.requests
     adapter.fails = True
 
-    def says(answer: Any) -> bool:
+    def has_status(answer: Any) -> bool:
         active = [one for one in answer.json["status"]["conditions"] if one["type"] == "ScalingActive"]
         return [(one["reason"], "the queue is being repaired" in one["message"]) for one in active] == [
             ("FailedGetExternalMetric", True)
         ]
 
-    await api.until(f"{AUTOSCALER}/web", says)
+    await api.until(f"{AUTOSCALER}/web", has_status)
     assert (await api.get(f"{DEPLOYMENTS}/web")).json["spec"]["replicas"] == 6

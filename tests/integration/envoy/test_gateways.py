@@ -69,8 +69,8 @@ async def test_calls_of_grpc_go_by_service_method_and_header(node: Node) -> None
         channel = await stack.enter_async_context(grpc.aio.insecure_channel(f"127.0.0.1:{node.ports[80]}"))
 
         async def call(method: str, **headers: str) -> bytes:
-            asked = channel.unary_unary(method)
-            return await asked(b"", metadata=tuple(headers.items()), wait_for_ready=True, timeout=PATIENCE_S)
+            call = channel.unary_unary(method)
+            return await call(b"", metadata=tuple(headers.items()), wait_for_ready=True, timeout=PATIENCE_S)
 
         assert await call("/shop.Cart/Add", version="two") == b"other two"
         assert await call("/shop.Cart/Add") == b"web usual"

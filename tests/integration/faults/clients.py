@@ -129,8 +129,8 @@ class Writer:
                 raise BrokenPromiseError(f"{call}: {error.reason}: {error}")
             refused = {"Conflict": "conflict", "NotFound": "missing"}
             outcome = refused.get(error.reason, "unknown") if call.kind == "update" else "unknown"  # type: ignore[assignment]
-        told = error.reason if error is not None else "OK"
-        self.outcomes[told] = self.outcomes.get(told, 0) + 1
+        reason = error.reason if error is not None else "OK"
+        self.outcomes[reason] = self.outcomes.get(reason, 0) + 1
         end = math.inf if outcome == "unknown" else self.now()
         self.history.calls.append(dataclasses.replace(call, outcome=outcome, end=end, found=found))
 
@@ -145,18 +145,18 @@ class Writer:
             self._seen[name] = document
 
 
-Told = tuple[str, str, bool]  # name, value, deleted
+Change = tuple[str, str, bool]  # name, value, deleted
 
 
 class Watcher:
     """One client that watches, and resumes where its watch broke."""
 
-    def __init__(self, name: str, client: AsyncClient, story: dict[int, Told]) -> None:
+    def __init__(self, name: str, client: AsyncClient, story: dict[int, Change]) -> None:
         self.name = name
         self.client = client
         self.story = story  # shared: what any watcher was told of a revision
         self.revision = 0
-        self.told: set[int] = set()
+        self.seen: set[int] = set()
         self.began_at = 0
         self.resumed = 0
         self.relisted = 0
@@ -168,7 +168,7 @@ class Watcher:
                 await self._follow()
             except ApiError as error:
                 if error.reason == "Expired":
-                    self.revision, self.told, self.relisted = 0, set(), self.relisted + 1
+                    self.revision, self.seen, self.relisted = 0, set(), self.relisted + 1
                 elif error.reason not in ("ServiceUnavailable", "Timeout"):
                     raise BrokenPromiseError(f"the watch of {self.name} ended with {error.reason}: {error}") from None
             self.resumed += 1
@@ -200,7 +200,7 @@ class Watcher:
     def _take(self, event: pb.WatchEvent) -> None:
         name, revision, value = event.object.name, event.object.revision, _value(event)
         deleted = event.kind == pb.WatchEvent.DELETED
-        if revision <= self.revision or revision in self.told:
+        if revision <= self.revision or revision in self.seen:
             raise BrokenPromiseError(
                 f"{self.name} was told of revision {revision} twice, or late (it is at {self.revision})"
             )
@@ -214,7 +214,7 @@ class Watcher:
             raise BrokenPromiseError(
                 f"{self.name} was told {(name, value, deleted)} at revision {revision}, others {others}"
             )
-        self.told.add(revision)
+        self.seen.add(revision)
         if deleted:
             del self.shown[name]
         else:
@@ -225,7 +225,7 @@ class Watcher:
         return [
             revision
             for revision in self.story
-            if self.began_at < revision <= self.revision and revision not in self.told
+            if self.began_at < revision <= self.revision and revision not in self.seen
         ]
 
 

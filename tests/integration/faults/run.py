@@ -38,7 +38,7 @@ from steersman import AsyncClient, snapshots
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
-from tests.integration.faults.clients import KEYS, BrokenPromiseError, Told, Watcher, Writer
+from tests.integration.faults.clients import KEYS, BrokenPromiseError, Change, Watcher, Writer
 from tests.integration.faults.hosts import CLIENT, Host, Site
 from tests.patience import PATIENCE_S
 from tests.sim.linearizability import History
@@ -66,8 +66,8 @@ class Run:
         self.dice = random.Random(seed)
         self.history = History()
         self.faults: Counter[str] = Counter()
-        self.story: dict[int, Told] = {}
-        self.join_token, self.account_token, self.moment = "", "", 0
+        self.story: dict[int, Change] = {}
+        self.join_token, self.account_token, self.past_revision = "", "", 0
         self.lost: tuple[Host, Host] | None = None  # a replacement under way: the new and the old
         self._begun = time.monotonic()
         self._clients: list[AsyncClient] = []
@@ -122,7 +122,7 @@ class Run:
             "calls": len(self.history.calls),
             "outcomes": dict(outcomes),
             "acknowledged": sum(len(writer.acknowledged) for writer in writers),
-            "events": sum(len(watcher.told) for watcher in watchers),
+            "events": sum(len(watcher.seen) for watcher in watchers),
             "resumed": sum(watcher.resumed for watcher in watchers),
             "relisted": sum(watcher.relisted for watcher in watchers),
             "faults": dict(self.faults),
@@ -387,7 +387,7 @@ class Run:
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kept"}, "data": {"v": "first"}}
         )
         assert made[0].object is not None
-        self.moment = made[0].object.revision
+        self.past_revision = made[0].object.revision
         await client.apply(
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kept"}, "data": {"v": "second"}}
         )
@@ -434,9 +434,9 @@ class Run:
             )
             if self.join_token.partition(".")[0] not in {token.token.partition(".")[0] for token in tokens.tokens}:
                 raise BrokenPromiseError(f"{host.name} has forgotten a join token that is good for an hour")
-            past = await client.get("configmaps", "kept", "default", at=str(self.moment))
+            past = await client.get("configmaps", "kept", "default", at=str(self.past_revision))
             if past["data"] != {"v": "first"}:
-                raise BrokenPromiseError(f"{host.name} shows {past} of revision {self.moment}")
+                raise BrokenPromiseError(f"{host.name} shows {past} of revision {self.past_revision}")
 
     async def final_reads(self) -> None:
         """Every key on every member, for the history."""
@@ -472,12 +472,12 @@ class Run:
                 raise BrokenPromiseError(f"{watcher.name} was not told of {missed[:5]}, which others were")
         for writer in writers:
             for revision, (name, value) in writer.acknowledged.items():
-                told = self.story.get(revision)
-                if told is not None and told[:2] != (name, value):
+                known = self.story.get(revision)
+                if known is not None and known[:2] != (name, value):
                     raise BrokenPromiseError(
-                        f"{writer.name} was acknowledged {value} at {revision}, where watchers were told {told}"
+                        f"{writer.name} was acknowledged {value} at {revision}, where watchers were told {known}"
                     )
-                if told is None and any(watcher.began_at < revision <= watcher.revision for watcher in watchers):
+                if known is None and any(watcher.began_at < revision <= watcher.revision for watcher in watchers):
                     raise BrokenPromiseError(f"{value} was acknowledged at {revision}, and no watcher was told of it")
         if problem := self.history.check():
             raise BrokenPromiseError(problem)

@@ -347,13 +347,13 @@ def test_documents_from_the_schemas_are_stored_or_refused(mode: str, data: Any) 
 
 
 @bounded
-@given(data=st.data(), good=st.sampled_from(GOOD), form=st.sampled_from(["JSON", "MERGE", "STRATEGIC", "APPLY"]))
-def test_patches_change_or_are_refused(data: Any, good: Any, form: str) -> None:
+@given(data=st.data(), good=st.sampled_from(GOOD), patch_type=st.sampled_from(["JSON", "MERGE", "STRATEGIC", "APPLY"]))
+def test_patches_change_or_are_refused(data: Any, good: Any, patch_type: str) -> None:
     patches = {"JSON": JSON_PATCHES | JUNK, "STRATEGIC": DIRECTIVES | mutated(good) | JUNK}
-    drawn = st.lists(patches.get(form, mutated(good)), min_size=1, max_size=3)
+    drawn = st.lists(patches.get(patch_type, mutated(good)), min_size=1, max_size=3)
     bodies = [encoded(patch) for patch in data.draw(drawn)]
     subresource = data.draw(st.sampled_from(["", "", "", "status", "scale", "ephemeralcontainers", "nope"]))
-    force = form == "APPLY" and data.draw(st.booleans())
+    force = patch_type == "APPLY" and data.draw(st.booleans())
 
     async def scenario(world: World) -> None:
         assert await world.create(good) is not None
@@ -362,7 +362,7 @@ def test_patches_change_or_are_refused(data: Any, good: Any, form: str) -> None:
                 type=pb.Type(kind=good["kind"], api_version=good["apiVersion"]),
                 namespace="default",
                 name="fuzz",
-                format=pb.PatchRequest.Format.Value(form),
+                format=pb.PatchRequest.Format.Value(patch_type),
                 patch=body,
                 subresource=subresource,
                 force=force,
@@ -407,9 +407,9 @@ def damaged(draw: Any) -> bytes:
 @bounded
 @given(
     body=damaged() | st.binary(max_size=60) | st.text(max_size=60).map(str.encode),
-    form=st.sampled_from([0, 1, 2, 3, 4]),
+    patch_type=st.sampled_from([0, 1, 2, 3, 4]),
 )
-def test_bytes_that_are_no_documents_are_refused(body: bytes, form: int) -> None:
+def test_bytes_that_are_no_documents_are_refused(body: bytes, patch_type: int) -> None:
     async def scenario(world: World) -> None:
         assert await world.create(GOOD[0]) is not None
         await world.call("create", pb.CreateRequest(object=pb.Object(json=body)))
@@ -428,7 +428,7 @@ def test_bytes_that_are_no_documents_are_refused(body: bytes, form: int) -> None
             patch=body,
             options=pb.WriteOptions(field_manager="f"),
         )
-        patch.format = form  # type: ignore[assignment]
+        patch.format = patch_type  # type: ignore[assignment]
         await world.call("patch", patch)
 
     run(scenario)

@@ -192,9 +192,9 @@ def routes_of(member: Any) -> list[Route]:
         for route, methods in member.get(f"/openapi/v3/{path}")["paths"].items():
             for method, operation in methods.items():
                 if method in ("get", "put", "post", "patch", "delete"):
-                    told = operation.get("x-kubernetes-group-version-kind") or {}
-                    version = "/".join(filter(None, (told.get("group"), told.get("version"))))
-                    found.append((method.upper(), route, (version, told["kind"]) if told.get("kind") else None))
+                    gvk = operation.get("x-kubernetes-group-version-kind") or {}
+                    version = "/".join(filter(None, (gvk.get("group"), gvk.get("version"))))
+                    found.append((method.upper(), route, (version, gvk["kind"]) if gvk.get("kind") else None))
     return sorted(found, key=str)
 
 
@@ -222,22 +222,22 @@ def filled(draw: Any, route: str) -> str:
     return "/".join(parts)
 
 
-def judged(member: Any, method: str, path: str, body: bytes | None, headers: dict[str, str]) -> None:
+def check_request(member: Any, method: str, path: str, body: bytes | None, headers: dict[str, str]) -> None:
     """Ask, and hold the answer to its promises."""
-    told = (method, path, (body or b"")[:300], headers)
+    request = (method, path, (body or b"")[:300], headers)
     try:
         status, answer = member.ask(method, path, body, headers)
     except TimeoutError:
-        raise AssertionError(f"no answer to {told}") from None
+        raise AssertionError(f"no answer to {request}") from None
     except ConnectionError:  # closed on a malformed request: the next one must be answered
         status, answer = member.ask("GET", "/readyz")
-        assert status == 200, told
+        assert status == 200, request
         return
-    assert status < 500, (told, status, answer[:2000])
+    assert status < 500, (request, status, answer[:2000])
     if status >= 400 and answer.startswith(b"{"):
         document = json.loads(answer)
-        assert document["kind"] == "Status", (told, document)
-        assert (document["code"], bool(document["message"])) == (status, True), (told, document)
+        assert document["kind"] == "Status", (request, document)
+        assert (document["code"], bool(document["message"])) == (status, True), (request, document)
 
 
 @settings(
@@ -264,7 +264,7 @@ def test_no_request_makes_an_accident(member: Any, routes: list[Route], data: An
             headers.setdefault("Content-Type", data.draw(MEDIA))
         if body is not None:
             headers.setdefault("Content-Type", "application/json")
-        judged(member, method, path, body, headers)
+        check_request(member, method, path, body, headers)
 
 
 def test_every_route_answers_plain_nonsense(member: Any, routes: list[Route]) -> None:
@@ -279,7 +279,7 @@ def test_every_route_answers_plain_nonsense(member: Any, routes: list[Route]) ->
                 {"apiVersion": kind[0] if kind else "v1", "kind": kind[1] if kind else "X", "spec": 3}
             ).encode()
         media = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        judged(member, method, path, body, {"Content-Type": media})
+        check_request(member, method, path, body, {"Content-Type": media})
 
 
 def test_the_member_had_no_accident(member: Any, routes: list[Route]) -> None:

@@ -53,15 +53,15 @@ def answers(parts: Any, namespace: str = "", url: str = REGISTRY_URL) -> bool:
 def test_a_host_is_a_machine_of_its_own_and_restarts_what_ends(parts: Any) -> None:
     t, host = parts.topology, parts.registry
     until(lambda: answers(parts), "the registry answers")
-    told = subprocess.run(
+    output = subprocess.run(
         hosts.enter_argv(t, host, ["sh", "-c", "hostname; ls /run; cat /etc/hosts; ls /proc | grep -c '^[0-9]'"]),
         check=True,
         capture_output=True,
         text=True,
     ).stdout
-    assert told.startswith("registry\nlab\n")
-    assert "172.29.0.101 node-1" in told
-    assert int(told.split()[-1]) < 10, "it sees its own processes only"
+    assert output.startswith("registry\nlab\n")
+    assert "172.29.0.101 node-1" in output
+    assert int(output.split()[-1]) < 10, "it sees its own processes only"
     before = hosts.services(t, host)["registry"]
     os.kill(before, signal.SIGKILL)
     until(lambda: hosts.services(t, host).get("registry", before) != before, "the registry was started again")
@@ -141,7 +141,7 @@ def test_the_balancer_passes_over_members_that_are_not_there_and_follows_who_the
     until(lambda: answers(parts), "the registry answers")
     address = ("127.0.0.1", balancer_port)
 
-    def asked() -> bytes:
+    def fetch() -> bytes:
         try:
             with socket.create_connection(address, timeout=PATIENCE_S) as sock:
                 sock.sendall(b"GET /v2/ HTTP/1.0\r\n\r\n")
@@ -153,13 +153,13 @@ def test_the_balancer_passes_over_members_that_are_not_there_and_follows_who_the
         except OSError:
             return b""
 
-    until(asked, "the balancer listens")
+    until(fetch, "the balancer listens")
     for _ in range(4):
-        until(lambda: asked().startswith(b"HTTP/1.0 200 OK"), "whichever member's turn it is, one answers")
+        until(lambda: fetch().startswith(b"HTTP/1.0 200 OK"), "whichever member's turn it is, one answers")
     routes = tmp_path / "routes.json"
     write_routes(routes, {f"127.0.0.1:{balancer_port}": ["172.29.0.200:1"]})
-    until(lambda: asked() == b"", "who is not in the file any more is not asked")
+    until(lambda: fetch() == b"", "who is not in the file any more is not asked")
     write_routes(routes, {f"127.0.0.1:{balancer_port}": [f"{REGISTRY_ADDRESS}:{REGISTRY_PORT}"]})
-    until(asked, "who is in it is")
+    until(fetch, "who is in it is")
     hosts.kill(parts.topology, parts.registry)
-    assert asked() == b"", "with nobody there the connection is closed, not left hanging"
+    assert fetch() == b"", "with nobody there the connection is closed, not left hanging"

@@ -333,13 +333,13 @@ def test_alerts_fire_when_they_should_and_only_then(tmp_path: Path) -> None:
     waits = {rule["alert"]: minutes(rule.get("for", "0m")) for rule in alerts()}
     tests = []
     for name, case in CASES.items():
-        asked = f'ALERTS{{alertname="{name}",alertstate="firing"}}'
+        query = f'ALERTS{{alertname="{name}",alertstate="firing"}}'
         own = f",{case.labels}" if case.labels else ""
-        told = {
+        sample = {
             "labels": f'ALERTS{{alertname="{name}",alertstate="firing",severity="{severities[name]}"{own}}}',
             "value": 1,
         }
-        fires = [(case.after, [told])]
+        fires = [(case.after, [sample])]
         if waits[name]:
             fires.insert(0, (waits[name] - 0.25, []))
         for series, expected in ((case.firing, fires), (case.quiet, [(case.after + 1, [])])):
@@ -348,7 +348,7 @@ def test_alerts_fire_when_they_should_and_only_then(tmp_path: Path) -> None:
                     "interval": "15s",
                     "input_series": [{"series": one, "values": values} for one, values in series.items()],
                     "promql_expr_test": [
-                        {"expr": asked, "eval_time": f"{round(at * 60)}s", "exp_samples": samples}
+                        {"expr": query, "eval_time": f"{round(at * 60)}s", "exp_samples": samples}
                         for at, samples in expected
                     ],
                 }
@@ -366,24 +366,24 @@ def check(folder: Path, tests: list[dict[str, Any]]) -> None:
 
 def test_what_pods_use_is_added_up_once_though_two_pages_tell_it(tmp_path: Path) -> None:
     page = "/metrics/cadvisor"
-    told = [
+    values = [
         (f'{{{MAIN},metrics_path="{page}"}}', 5),
         (f'{{{POD},container="side",metrics_path="{page}"}}', 2),
         (f'{{{POD},metrics_path="{page}"}}', 9),  # the pod's own control group
         (f'{{{MAIN},metrics_path="/metrics/resource"}}', 5),
     ]
     series = [
-        {"series": f"container_memory_working_set_bytes{labels}", "values": f"{value}x9"} for labels, value in told
+        {"series": f"container_memory_working_set_bytes{labels}", "values": f"{value}x9"} for labels, value in values
     ]
     series += [
-        {"series": f"container_cpu_usage_seconds_total{labels}", "values": f"0+{value}x9"} for labels, value in told
+        {"series": f"container_cpu_usage_seconds_total{labels}", "values": f"0+{value}x9"} for labels, value in values
     ]
     expected = {
         "namespace_pod:container_memory_working_set_bytes:sum": 7,
         "namespace_pod:container_cpu_usage_seconds:rate1m": 7 / 15,
     }
-    asked = [
+    queries = [
         {"expr": name, "eval_time": "2m", "exp_samples": [{"labels": f"{name}{{{POD}}}", "value": value}]}
         for name, value in expected.items()
     ]
-    check(tmp_path, [{"interval": "15s", "input_series": series, "promql_expr_test": asked}])
+    check(tmp_path, [{"interval": "15s", "input_series": series, "promql_expr_test": queries}])

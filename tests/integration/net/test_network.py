@@ -320,19 +320,19 @@ async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_
     pod = await world.pod(host)
     world.service("web", "10.96.0.27", 80, [pod], 8080)
     await world.sync()
-    stopping, asked = threading.Event(), []
+    stopping, answers = threading.Event(), []
 
     def visit() -> None:
         while not stopping.is_set():  # each question is sent once: one that is lost ends this with a timeout
-            asked.append([str(found.rdata) for found in ask("web.default.svc.cluster.local").rr])
+            answers.append([str(found.rdata) for found in ask("web.default.svc.cluster.local").rr])
 
     visitor = asyncio.create_task(world.in_netns(pod.netns, visit))
-    await world.eventually(lambda: asked, "the first answer")
+    await world.eventually(lambda: answers, "the first answer")
     first = dns_servers(host)
 
     await host.network.stop()  # the agent ends
-    before = len(asked)
-    await world.eventually(lambda: len(asked) > before + 10, "answers while no agent runs")
+    before = len(answers)
+    await world.eventually(lambda: len(answers) > before + 10, "answers while no agent runs")
 
     host.network = host.make_network(upstream_dns=("192.0.2.53",))  # the next one wants other settings
     await host.network.sync(world.view)
@@ -342,11 +342,11 @@ async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_
     (pid,) = dns_servers(host)
     os.kill(int(pid), signal.SIGKILL)
     await world.eventually(lambda: dns_servers(host) - {pid}, "a server after one that was killed")
-    before = len(asked)
-    await world.eventually(lambda: len(asked) > before + 10, "answers of that one")
+    before = len(answers)
+    await world.eventually(lambda: len(answers) > before + 10, "answers of that one")
     stopping.set()
     await visitor
-    assert all(answer == ["10.96.0.27"] for answer in asked)
+    assert all(answer == ["10.96.0.27"] for answer in answers)
 
 
 async def test_a_dns_server_makes_room_for_an_agent_that_answers_names_itself(world):

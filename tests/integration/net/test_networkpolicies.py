@@ -40,7 +40,7 @@ class Cluster:
             metadata = {"name": name, "namespace": namespace, "uid": uid, "labels": labels or {"app": name}}
             document = {"metadata": metadata, "spec": {"containers": [container]}}
             self.pods[f"{namespace}/{name}"] = host, Pod.from_dict(document)
-            await self.tell(host)
+            await self.update(host)
             await attached(uid, *args)
 
         host.network.attach = attach
@@ -59,9 +59,9 @@ class Cluster:
 
     async def sync(self) -> None:
         for host in self.world.hosts:
-            await self.tell(host)
+            await self.update(host)
 
-    async def tell(self, host: Any) -> None:
+    async def update(self, host: Any) -> None:
         here = {key: pod for key, (place, pod) in self.pods.items() if host in (place, getattr(place, "host", None))}
         peers = {
             key: PodPeer(metadata=pod.metadata, address=place.address, ports=pod.spec.containers[0].ports)

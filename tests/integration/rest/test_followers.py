@@ -24,7 +24,7 @@ async def test_every_member_serves_reads_writes_and_watches(cluster: Any, tmp_pa
         body = {"metadata": {"name": "a"}, "data": {"k": "1"}}
         async with other.watch(f"{CONFIG_MAPS}?watch=true&fieldSelector=metadata.name%3Da") as watch:
             made = await one.made(CONFIG_MAPS, body)
-            assert await watch.told() == ("ADDED", "a")
+            assert await watch.next_summary() == ("ADDED", "a")
         for number in range(20):  # a read after an answered write sees it, at any member
             patch = {"data": {"k": str(number)}}
             done = await one.ask("PATCH", f"{CONFIG_MAPS}/a", patch, Content_Type="application/merge-patch+json")

@@ -100,14 +100,14 @@ async def measured(prometheus: str, tmp_path_factory: Any) -> AsyncIterator[Any]
 async def test_each_metric_is_discovered(measured: Any) -> None:
     rest = measured.rest()
     for version in ("v1beta1", "v1beta2"):
-        told = (await rest.get(f"{CUSTOM}/{version}")).json
-        assert (told["kind"], told["groupVersion"]) == ("APIResourceList", f"custom.metrics.k8s.io/{version}")
-        assert {one["name"]: one["namespaced"] for one in told["resources"]} == {
+        discovery = (await rest.get(f"{CUSTOM}/{version}")).json
+        assert (discovery["kind"], discovery["groupVersion"]) == ("APIResourceList", f"custom.metrics.k8s.io/{version}")
+        assert {one["name"]: one["namespaced"] for one in discovery["resources"]} == {
             "namespaces/pods_up": False,
             "nodes/heat": False,
             "pods/up": True,
         }
-        assert {(one["kind"], *one["verbs"]) for one in told["resources"]} == {("MetricValueList", "get")}
+        assert {(one["kind"], *one["verbs"]) for one in discovery["resources"]} == {("MetricValueList", "get")}
     (queue,) = (await rest.get(f"{EXTERNAL}/v1beta1")).json["resources"]
     assert (queue["name"], queue["kind"]) == ("queue_messages", "ExternalMetricValueList")
     groups = {one["name"]: one["preferredVersion"]["version"] for one in (await rest.get("/apis")).json["groups"]}
@@ -151,8 +151,8 @@ async def test_nodes_and_namespaces_have_metrics_too(measured: Any) -> None:
 
 async def test_external_series_come_with_their_labels(measured: Any) -> None:
     rest, path = measured.rest(), f"{EXTERNAL}/v1beta1/namespaces/default/queue_messages"
-    told = (await rest.get(path)).json
-    assert (told["kind"], {one["metricLabels"]["queue"] for one in told["items"]}) == (
+    body = (await rest.get(path)).json
+    assert (body["kind"], {one["metricLabels"]["queue"] for one in body["items"]}) == (
         "ExternalMetricValueList",
         {"mail", "print"},
     )
@@ -162,7 +162,7 @@ async def test_external_series_come_with_their_labels(measured: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("path", "code", "told"),
+    ("path", "code", "message"),
     [
         (f"{CUSTOM}/v1beta1/namespaces/default/pods/*/nosuch", 404, "could not find the metric nosuch for pods"),
         (f"{CUSTOM}/v1beta1/namespaces/default/pods/young/up", 404, "could not find the metric up for pods young"),
@@ -174,11 +174,11 @@ async def test_external_series_come_with_their_labels(measured: Any) -> None:
     ],
 )  # fmt: skip
 async def test_what_is_not_there_is_refused_in_the_words_that_clients_know(
-    measured: Any, path: str, code: int, told: str
+    measured: Any, path: str, code: int, message: str
 ) -> None:
     answer = await measured.rest().get(path)
     assert answer.status == code, answer.body
-    assert told in answer.message
+    assert message in answer.message
 
 
 async def test_who_reads_a_metric_needs_the_right_to_it(measured: Any) -> None:

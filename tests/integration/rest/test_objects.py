@@ -109,7 +109,7 @@ async def test_resource_version_says_which_state_is_meant(rest: Any, place: str)
 
 
 @pytest.mark.parametrize(
-    ("query", "code", "told"),
+    ("query", "code", "message"),
     [
         ("limit=many", 400, "limit"),
         ("limit=-1", 400, "limit"),
@@ -125,11 +125,11 @@ async def test_resource_version_says_which_state_is_meant(rest: Any, place: str)
         ("watch=1&sendInitialEvents=true", 422, "resourceVersionMatch"),
     ],
 )
-async def test_bad_options_of_lists_are_refused(rest: Any, query: str, code: int, told: str) -> None:
+async def test_bad_options_of_lists_are_refused(rest: Any, query: str, code: int, message: str) -> None:
     answer = await rest.get(f"/api/v1/namespaces/default/configmaps?{query}")
     assert answer.status == code, answer.body
     assert answer.json["kind"] == "Status"
-    assert told in answer.message
+    assert message in answer.message
 
 
 async def test_selectors_choose(rest: Any, place: str) -> None:

@@ -71,7 +71,9 @@ async def opened(cluster: Cluster, browser: Any) -> AsyncIterator[Open]:
             page = await context.new_page()
             page.on("dialog", lambda dialog: faults.append(dialog.message))
             page.on("pageerror", lambda error: faults.append(str(error)))
-            page.on("console", lambda said: faults.append(said.text) if "Content Security" in said.text else None)
+            page.on(
+                "console", lambda message: faults.append(message.text) if "Content Security" in message.text else None
+            )
             await page.goto(proxy.address)
             yield page
             await context.close()
@@ -95,13 +97,13 @@ async def test_the_page_follows_the_cluster_and_shows_it_as_it_was(rest: Rest, p
         await page.get_by_text(MARKUP).wait_for()
         await page.get_by_role("link", name="History").click()
         await page.get_by_text("admin created it").wait_for()
-        moment = (await rest.get("/ui/api/moment")).json["time"]
+        now = (await rest.get("/ui/api/moment")).json["time"]
 
         await rest.ask("DELETE", f"{path}/late")
         await page.get_by_text("It is deleted").wait_for()
         await page.get_by_role("link", name="Workloads").click()
         await link.wait_for(state="detached")
-        await page.evaluate("time => { location.hash = `#/workloads?at=${time}` }", moment)
+        await page.evaluate("time => { location.hash = `#/workloads?at=${time}` }", now)
         await link.wait_for()
         await page.keyboard.press("Escape")
         await link.wait_for(state="detached")
@@ -176,26 +178,26 @@ async def test_objects_are_shown_as_yaml_that_says_the_same(opened: Open) -> Non
 async def test_only_who_was_given_the_address_reads_through_the_proxy_and_nobody_writes(cluster: Cluster) -> None:
     async with proxied(cluster) as proxy, aiohttp.ClientSession(f"http://127.0.0.1:{proxy.port}") as session:
 
-        async def asked(method: str, path: str, key: str = "", **headers: str) -> tuple[int, Any]:
+        async def send(method: str, path: str, key: str = "", **headers: str) -> tuple[int, Any]:
             async with session.request(method, path, headers={"Authorization": f"Bearer {key}", **headers}) as answer:
                 return answer.status, json.loads(await answer.read() or b"{}")
 
         code = proxy.code
-        assert (await asked("GET", "/api/v1/pods"))[0] == 401
-        assert (await asked("GET", "/api/v1/pods", code))[0] == 401
-        status, told = await asked("POST", "/ui/session", code)
-        assert (status, told["cluster"]) == (200, "tried")
-        key = told["key"]
-        assert (await asked("POST", "/ui/session", code))[0] == 401  # it counts once
-        assert (await asked("GET", "/ui/api/me", key))[1]["user"] == "admin"
-        assert (await asked("GET", "/ui/api/me", key, Host="elsewhere.example"))[0] == 421
+        assert (await send("GET", "/api/v1/pods"))[0] == 401
+        assert (await send("GET", "/api/v1/pods", code))[0] == 401
+        status, body = await send("POST", "/ui/session", code)
+        assert (status, body["cluster"]) == (200, "tried")
+        key = body["key"]
+        assert (await send("POST", "/ui/session", code))[0] == 401  # it counts once
+        assert (await send("GET", "/ui/api/me", key))[1]["user"] == "admin"
+        assert (await send("GET", "/ui/api/me", key, Host="elsewhere.example"))[0] == 421
         for method, path in (
             ("POST", "/api/v1/namespaces"),
             ("DELETE", "/api/v1/namespaces/default/pods/a"),
             ("GET", "/api/v1/namespaces/default/pods/a/exec?command=sh"),
             ("GET", "/api/v1/namespaces/default/pods/a/%70roxy/"),
         ):
-            assert (await asked(method, path, key))[0] == 403, path
+            assert (await send(method, path, key))[0] == 403, path
 
 
 async def test_steer_ui_prints_an_address_until_it_is_interrupted(cluster: Cluster, rest: Rest, tmp_path: Path) -> None:

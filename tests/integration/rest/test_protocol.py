@@ -80,12 +80,12 @@ def references(value: Any) -> set[str]:
 async def test_health_is_told_to_everybody_and_in_detail_on_request(cluster: Any) -> None:
     nobody = cluster.rest(user="")
     assert (await nobody.get("/livez")).body == b"ok"
-    told = (await nobody.get("/readyz?verbose")).body.decode()
-    assert "[+]leader ok\n" in told
-    assert told.endswith("readyz check passed\n")
-    told = (await nobody.get("/readyz?verbose&exclude=etcd,log&exclude=leader&exclude=b&exclude=a")).body.decode()
-    assert all(f"[+]{check} excluded: ok\n" in told for check in ("etcd", "log", "leader"))
-    assert 'warn: some health checks cannot be excluded: no matches for "a","b"\n' in told
+    text = (await nobody.get("/readyz?verbose")).body.decode()
+    assert "[+]leader ok\n" in text
+    assert text.endswith("readyz check passed\n")
+    text = (await nobody.get("/readyz?verbose&exclude=etcd,log&exclude=leader&exclude=b&exclude=a")).body.decode()
+    assert all(f"[+]{check} excluded: ok\n" in text for check in ("etcd", "log", "leader"))
+    assert 'warn: some health checks cannot be excluded: no matches for "a","b"\n' in text
     for path in ("/livez/ping", "/healthz/etcd", "/readyz/etcd-readiness", "/livez/poststarthook/rbac/bootstrap-roles"):
         assert (await nobody.get(path)).body == b"ok"
     assert (await nobody.get("/livez/nothing")).status == 404
@@ -146,7 +146,7 @@ async def test_what_there_is_not_is_told_as_status(rest: Any, method: str, path:
 
 
 @pytest.mark.parametrize(
-    ("body", "headers", "code", "told"),
+    ("body", "headers", "code", "message"),
     [
         (b"{", {}, 400, "not JSON"),
         (b"[]", {}, 400, "object"),
@@ -166,12 +166,12 @@ async def test_what_there_is_not_is_told_as_status(rest: Any, method: str, path:
     ],
 )
 async def test_bad_bodies_are_refused_with_a_sentence(
-    rest: Any, body: bytes, headers: dict[str, str], code: int, told: str
+    rest: Any, body: bytes, headers: dict[str, str], code: int, message: str
 ) -> None:
     answer = await rest.ask("POST", "/api/v1/namespaces/default/configmaps", body, **headers)
     assert answer.status == code, answer.body
     assert answer.json["kind"] == "Status"
-    assert told in answer.message
+    assert message in answer.message
 
 
 async def test_a_body_too_large_is_refused_before_it_is_read(rest: Any) -> None:

@@ -44,7 +44,9 @@ async def test_a_group_whose_server_is_not_there_is_unavailable(rest: Rest) -> N
     await rest.made(services, {"metadata": {"name": "v1.absent.example.com"}, "spec": spec})
     answer = await rest.until("/apis/absent.example.com/v1/things", lambda answer: answer.status != 404)
     assert (answer.status, answer.message) == (503, "service unavailable")
-    told = await rest.until(f"{services}/v1.absent.example.com", lambda answer: "conditions" in answer.json["status"])
-    (condition,) = told.json["status"]["conditions"]
+    response = await rest.until(
+        f"{services}/v1.absent.example.com", lambda answer: "conditions" in answer.json["status"]
+    )
+    (condition,) = response.json["status"]["conditions"]
     assert (condition["type"], condition["status"], condition["reason"]) == ("Available", "False", "ServiceNotFound")
     assert (await rest.ask("DELETE", f"{services}/v1.absent.example.com")).status == 200

@@ -26,9 +26,9 @@ async def test_events_come_in_order_with_whole_objects(rest: Any, place: str) ->
     path = f"{place}/configmaps"
     await rest.made(path, config_map("before"))
     async with rest.watch(f"{path}?{NOW}") as watch:
-        assert await watch.told() == ("ADDED", "before")
+        assert await watch.next_summary() == ("ADDED", "before")
         await rest.made(path, config_map("a"))
-        assert await watch.told() == ("ADDED", "a")
+        assert await watch.next_summary() == ("ADDED", "a")
         body = {"data": {"key": "2"}}
         await rest.ask("PATCH", f"{path}/a", body, Content_Type="application/merge-patch+json")
         event = await watch.next()
@@ -48,19 +48,19 @@ async def test_a_watch_goes_on_after_a_revision(rest: Any, place: str) -> None:
     first = await rest.made(path, config_map("a"))
     await rest.made(path, config_map("b"))
     async with rest.watch(f"{path}?{NOW}&resourceVersion={first['metadata']['resourceVersion']}") as watch:
-        assert await watch.told() == ("ADDED", "b")
+        assert await watch.next_summary() == ("ADDED", "b")
     name = path.replace("/api/v1/", "/api/v1/watch/")
     async with rest.watch(f"{name}/b") as watch:  # the old way, of one object
-        assert await watch.told() == ("ADDED", "b")
+        assert await watch.next_summary() == ("ADDED", "b")
     async with rest.watch(f"{path}?watch=1&fieldSelector=metadata.name%3Db") as watch:
-        assert await watch.told() == ("ADDED", "b")
+        assert await watch.next_summary() == ("ADDED", "b")
 
 
 async def test_initial_events_end_with_a_bookmark_that_says_so(rest: Any, place: str) -> None:
     path = f"{place}/configmaps"
     await rest.made(path, config_map("a"))
     async with rest.watch(f"{path}?{NOW}&{INITIAL}&allowWatchBookmarks=true") as watch:
-        assert await watch.told() == ("ADDED", "a")
+        assert await watch.next_summary() == ("ADDED", "a")
         end = await watch.next()
         assert (end["type"], end["object"]["kind"]) == ("BOOKMARK", "ConfigMap")
         assert end["object"]["metadata"]["annotations"] == {"k8s.io/initial-events-end": "true"}
@@ -68,7 +68,7 @@ async def test_initial_events_end_with_a_bookmark_that_says_so(rest: Any, place:
     without = f"{path}?{NOW}&sendInitialEvents=false&resourceVersionMatch=NotOlderThan&resourceVersion={revision}"
     async with rest.watch(without) as watch:
         await rest.made(path, config_map("b"))
-        assert await watch.told() == ("ADDED", "b")
+        assert await watch.next_summary() == ("ADDED", "b")
 
 
 async def test_a_list_by_a_watch_is_no_table(rest: Any, place: str) -> None:
@@ -87,10 +87,13 @@ async def test_browsers_watch_by_websocket(rest: Any, place: str, protocols: tup
         rest.session.ws_connect(f"{rest.base}{path}?{NOW}&timeoutSeconds=2", protocols=protocols) as watch,
     ):
         assert watch.protocol == (protocols[0] if protocols else None)
-        told = [await watch.receive_json()]
+        events = [await watch.receive_json()]
         await rest.made(path, config_map("b"))
-        told += [json.loads(message.data) async for message in watch]
-    assert [(event["type"], event["object"]["metadata"]["name"]) for event in told] == [("ADDED", "a"), ("ADDED", "b")]
+        events += [json.loads(message.data) async for message in watch]
+    assert [(event["type"], event["object"]["metadata"]["name"]) for event in events] == [
+        ("ADDED", "a"),
+        ("ADDED", "b"),
+    ]
 
 
 async def test_a_watch_ends_when_its_time_is_up(rest: Any, place: str) -> None:
@@ -177,5 +180,5 @@ async def test_watchers_side_by_side_get_each_what_it_asked_for(rest: Any, place
         await rest.made(path, config_map("a"))
         await rest.made(path, config_map("b"))
         for watch in (one, same):
-            assert [await watch.told(), await watch.told()] == [("ADDED", "a"), ("ADDED", "b")]
-        assert await other.told() == ("ADDED", "b")
+            assert [await watch.next_summary(), await watch.next_summary()] == [("ADDED", "a"), ("ADDED", "b")]
+        assert await other.next_summary() == ("ADDED", "b")

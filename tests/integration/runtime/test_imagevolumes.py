@@ -18,16 +18,16 @@ async def test_an_images_files_are_read_and_neither_written_nor_run(bench, regis
         for _ in range(2):  # the second time it is there
             await bench.runtime.show_image(sandbox.pod_uid, await bench.image("data:v1"), place)
         seen = Mount(str(place), "/data", read_only=True, flags=("noexec",))
-        told = await bench.output_of(
+        output = await bench.output_of(
             "sh",
             "-c",
             "cat /data/dir/file; touch /data/new; grep ' /data ' /proc/mounts",
             sandbox=sandbox,
             mounts=(seen,),
         )
-        assert "content\n" in told
-        assert "Read-only file system" in told
-        assert "noexec" in told
+        assert "content\n" in output
+        assert "Read-only file system" in output
+        assert "noexec" in output
     finally:
         mounts.unmount(place)
     (left,) = [one for one in await bench.runtime.containers() if one.key.pod_uid == sandbox.pod_uid]

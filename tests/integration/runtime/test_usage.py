@@ -58,9 +58,9 @@ async def test_cpu_and_memory_are_measured_within_a_tenth(bench):
     truth = burnt(container.pid, 1.5)
     samples = await sampler.sample()
     (pod,) = samples.pods
-    (told,) = pod.containers
-    assert abs(told.usage.window_cpu_ns / 1e9 - truth) < truth / 10
-    assert HELD < told.usage.memory_bytes < 2 * HELD
+    (measured,) = pod.containers
+    assert abs(measured.usage.window_cpu_ns / 1e9 - truth) < truth / 10
+    assert HELD < measured.usage.memory_bytes < 2 * HELD
     assert samples.node.window_cpu_ns / 1e9 > truth * 0.9, "the node uses what its containers use, and more"
     assert [message.samples for message in sent][-1] == samples
 

@@ -45,7 +45,7 @@ PREFIXES = ["", "/", "/core/", "/core/pods/", "/core/pods/a/", "/core/pods/a/x",
 STEPS = 200
 SEEDS = int(os.environ.get("STEERSMAN_ETCD_SEEDS", "1"))  # more for whoever changes a backend
 BEYOND = 1 << 40
-CARRIED = re.compile(rb'"rv":"(\d+)"')
+EMBEDDED_REVISION = re.compile(rb'"rv":"(\d+)"')
 
 
 class Revisions:
@@ -83,7 +83,7 @@ class Revisions:
     # What an answer would be in memory
 
     def value(self, value: bytes | None) -> bytes | None:
-        return None if value is None else CARRIED.sub(lambda m: b'"rv":"%d"' % self.exact(int(m[1])), value)
+        return None if value is None else EMBEDDED_REVISION.sub(lambda m: b'"rv":"%d"' % self.exact(int(m[1])), value)
 
     def kv(self, kv: KeyValue | None) -> KeyValue | None:
         if kv is None:
@@ -175,8 +175,8 @@ class Pair:
         assert type(found) is type(expected), (found, expected)
         if isinstance(expected, Range):
             assert self.revisions.range(found) == expected
-            asked = await self.ask_range(prefix, theirs, limit, after)
-            assert self.revisions.range(asked) == expected, "etcd itself"
+            from_etcd = await self.ask_range(prefix, theirs, limit, after)
+            assert self.revisions.range(from_etcd) == expected, "etcd itself"
         key = self.random.choice(KEYS)
         expected, found = await refusal(self.local.get(key, revision)), await refusal(self.etcd.get(key, theirs))
         if isinstance(expected, Exception):
@@ -194,8 +194,8 @@ class Pair:
         assert type(found) is type(expected), (found, expected)
         if isinstance(expected, list):
             assert [self.revisions.event(event) for event in found] == expected
-            asked = await self.ask_watch(prefix, theirs)
-            assert [self.revisions.event(event) for event in asked] == expected, "etcd itself"
+            from_etcd = await self.ask_watch(prefix, theirs)
+            assert [self.revisions.event(event) for event in from_etcd] == expected, "etcd itself"
             self.compared["events"] += len(expected)
         self.compared["answers"] += 1
 
@@ -257,10 +257,10 @@ class Pair:
         return KeyValue(name, spliced(value, header.splice, kv.mod_revision), kv.create_revision, kv.mod_revision)
 
 
-async def refusal(asked):
+async def refusal(call):
     """An answer, or the refusal in its place."""
     try:
-        return await asked
+        return await call
     except (CompactedError, FutureRevisionError) as error:
         return error
 
@@ -301,8 +301,8 @@ async def test_the_same_operations_give_the_same_answers_and_events(etcd: EtcdSe
                     if state.is_self:
                         break
     compacted, whole = pair.local.compacted, await drain(pair.local, "", pair.local.compacted)
-    told = await drain(store, "", pair.revisions.to_etcd(compacted))
-    assert [pair.revisions.event(event) for event in told] == whole
+    delivered = await drain(store, "", pair.revisions.to_etcd(compacted))
+    assert [pair.revisions.event(event) for event in delivered] == whole
     for key in KEYS:
         kept = [(past.deleted, past.cause) for past in pair.local.history.of(key) if past.kv.mod_revision > compacted]
         theirs = [past for past in store.history.of(key) if past.kv.mod_revision > store.compacted]

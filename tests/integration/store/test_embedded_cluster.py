@@ -142,8 +142,8 @@ async def test_watches_on_every_member_tell_the_same(cluster: Cluster) -> None:
     leader = await cluster.leader()
     watches = [store.watch("/a/", 0) for store in cluster.stores.values()]
     await asyncio.gather(*(leader.commit([Txn((Put(f"/a/x/{n % 7}", b"%d" % n),))]) for n in range(100)))
-    told = [await collect(watch, 100) for watch in watches]
-    assert told[0] == told[1] == told[2]
+    events = [await collect(watch, 100) for watch in watches]
+    assert events[0] == events[1] == events[2]
 
 
 async def test_acknowledged_writes_survive_the_leaders_end_and_a_restart_of_all(cluster: Cluster) -> None:

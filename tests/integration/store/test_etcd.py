@@ -90,8 +90,8 @@ class TestEtcdStore(StoreConformance):
 async def test_every_member_shows_the_same_and_only_the_leader_writes(store: EtcdStore, other: EtcdStore) -> None:
     watches = [one.watch("/a/", one.revision) for one in (store, other)]
     await asyncio.gather(*(store.commit([Txn((Put(f"/a/x/{n % 7}", b"%d" % n),))]) for n in range(100)))
-    told = [await collect(watch, 100) for watch in watches]
-    assert told[0] == told[1]
+    events = [await collect(watch, 100) for watch in watches]
+    assert events[0] == events[1]
     assert await other.range("") == await store.range("")
     with pytest.raises(NoLeaderError) as refused:
         await commit(other, Put("/a/x", b""))
@@ -335,8 +335,8 @@ async def test_a_silent_etcd_member_is_left_for_another(three_etcds: EtcdServers
     store = await opened(etcd, etcd.address())
     await until(lambda: store.is_leader)
     await commit(store, Put(WEB, b"1"))
-    asked = store._client.endpoint.address
-    silent = next(name for name, port in etcd.client_ports.items() if asked.endswith(f":{port}"))
+    address = store._client.endpoint.address
+    silent = next(name for name, port in etcd.client_ports.items() if address.endswith(f":{port}"))
     etcd.pause(silent, paused=True)
     try:
         async with asyncio.timeout(PATIENCE_S):
@@ -518,8 +518,8 @@ async def test_a_snapshot_is_refused_with_the_command_that_takes_it(
     if etcdctl:
         file = tmp_path / "etcd.db"
         done = await asyncio.create_subprocess_shell(command.replace("FILE", str(file)), stderr=asyncio.subprocess.PIPE)
-        _, told = await done.communicate()
-        assert done.returncode == 0, told
+        _, stderr = await done.communicate()
+        assert done.returncode == 0, stderr
         assert file.stat().st_size > 0
 
 

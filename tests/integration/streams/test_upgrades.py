@@ -67,12 +67,12 @@ class Served:
         self.taking = True
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        asked: Any = request
+        web_request: Any = request
         try:
             if request.path == "/exec":
                 duplex = self.made()
                 try:
-                    return await serve_command(asked, ALL_STREAMS, duplex)
+                    return await serve_command(web_request, ALL_STREAMS, duplex)
                 finally:
                     await duplex.close()
             if request.path == "/log":
@@ -80,8 +80,8 @@ class Served:
                 for line in (b"one\n", b"two\n"):
                     await duplex.frames.put(StreamFrame(stdout=line))
                 await duplex.frames.put(StreamFrame(exit=ExitStatus()))
-                return await serve_log(asked, duplex)
-            return await serve_port_forward(asked, self.dial)
+                return await serve_log(web_request, duplex)
+            return await serve_port_forward(web_request, self.dial)
         except ApiError as error:
             return responses.of_error(error).response()
 
@@ -192,14 +192,14 @@ async def test_exec_over_websocket_carries_both_ways_and_tells_how_it_ended(serv
 
 
 @pytest.mark.parametrize(
-    ("protocols", "told"), [((), b"one\n"), (("binary.k8s.io",), b"one\n"), (("base64.binary.k8s.io",), "b25lCg==")]
+    ("protocols", "expected"), [((), b"one\n"), (("binary.k8s.io",), b"one\n"), (("base64.binary.k8s.io",), "b25lCg==")]
 )
 async def test_a_log_comes_in_messages_to_who_asks_by_websocket(
-    served: Served, protocols: tuple[str, ...], told: bytes | str
+    served: Served, protocols: tuple[str, ...], expected: bytes | str
 ) -> None:
     async with websocket(served, "/log", *protocols) as messages_in, asyncio.timeout(PATIENCE_S):
         found = [message.data async for message in messages_in]
-    assert found[0] == told
+    assert found[0] == expected
     assert (len(found), messages_in.close_code) == (2, 1000)
 
 
@@ -354,8 +354,8 @@ async def test_requests_that_cannot_be_upgraded_are_refused_in_words(
     served: Served, path: str, headers: dict[str, str], status: int, words: str
 ) -> None:
     reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
-    told = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-    writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n{told}\r\n".encode())
+    header_lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+    writer.write(f"GET {path} HTTP/1.1\r\nHost: x\r\n{header_lines}\r\n".encode())
     head = await reader.readuntil(b"\r\n\r\n")
     length = int(
         next(line for line in head.lower().split(b"\r\n") if line.startswith(b"content-length")).split(b":")[1]

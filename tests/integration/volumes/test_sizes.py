@@ -37,9 +37,9 @@ class Disk:
 
     def use(self, size: str, *, made: bool = True, path: str = "", **spec: Any) -> Use:
         where = {"path": path or str(self.folder / "volumes" / "pvc-1")}
-        told = {"local": where, "capacity": {"storage": size}, "persistentVolumeReclaimPolicy": "Delete", **spec}
+        fields = {"local": where, "capacity": {"storage": size}, "persistentVolumeReclaimPolicy": "Delete", **spec}
         annotations = {PROVISIONED_BY: PROVISIONER} if made else {}
-        volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1", "annotations": annotations}, "spec": told})
+        volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1", "annotations": annotations}, "spec": fields})
         return Use(self.user, "data", where, volume)
 
     def copy_of(self, original: Path, name: str, size: str) -> PersistentVolume:

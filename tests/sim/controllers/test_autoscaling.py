@@ -76,7 +76,7 @@ class Scaled:
         found = await self.world.client.get("autoscaling/v2/HorizontalPodAutoscaler", "web")
         return {one["type"]: (one["status"], one["reason"], one["message"]) for one in found["status"]["conditions"]}
 
-    async def told(self) -> set[str]:
+    async def event_reasons(self) -> set[str]:
         events = (await self.world.client.list(Event)).items
         return {one.reason for one in events if one.involved_object.kind == "HorizontalPodAutoscaler"}
 
@@ -102,7 +102,7 @@ async def test_without_a_fault_load_scales_up_and_its_end_scales_down(scaled: Sc
     scaled.loaded(20)
     await scaled.rounds(4)
     assert await scaled.replicas() == 1
-    assert "SuccessfulRescale" in await scaled.told()
+    assert "SuccessfulRescale" in await scaled.event_reasons()
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ async def test_a_missing_metric_changes_nothing(scaled: Scaled, metric: dict[str
     status, why, message = (await scaled.conditions())["ScalingActive"]
     assert (status, why) == ("False", reason)
     assert "no metrics returned from" in message
-    assert {reason, "FailedComputeMetricsReplicas"} <= await scaled.told()
+    assert {reason, "FailedComputeMetricsReplicas"} <= await scaled.event_reasons()
 
 
 async def test_a_dead_prometheus_keeps_pods_that_look_idle_and_not_pods_that_are_busy(scaled: Scaled) -> None:
@@ -161,7 +161,7 @@ async def test_a_target_that_does_not_exist_is_said_and_taken_up_when_it_comes(s
     status, why, message = (await scaled.conditions())["AbleToScale"]
     assert (status, why) == ("False", "FailedGetScale")
     assert 'deployments.apps "later" not found' in message
-    assert "FailedGetScale" in await scaled.told()
+    assert "FailedGetScale" in await scaled.event_reasons()
     await scaled.world.apply(deployment("later", replicas=1))
     await scaled.rounds()
     assert (await scaled.conditions())["AbleToScale"][0] == "True"

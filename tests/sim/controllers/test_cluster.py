@@ -140,7 +140,7 @@ async def test_a_rollout_that_cannot_get_ready_is_reported_and_harms_nobody(worl
     assert len(world.ready()) >= 3
 
 
-async def heard_again(world: Any, *names: str) -> None:
+async def bring_back(world: Any, *names: str) -> None:
     """Nodes are back, and say so."""
     world.nodes.alive.update(names)
     world.nodes.beat()
@@ -171,7 +171,7 @@ async def test_pods_of_a_lost_node_are_replaced_and_go_when_it_is_back(world: An
     await world.advance(6)
     assert len(world.ready(app="web")) == 6, "not replaced within 17 s"
     assert {pod.uid for pod in world.pods() if pod.deleting} == lost, "nobody knows yet whether they run"
-    await heard_again(world, "node-2")
+    await bring_back(world, "node-2")
     assert len(world.pods()) == 6
     assert not lost & {pod.uid for pod in world.pods()}
 
@@ -185,7 +185,7 @@ async def test_nobody_is_replaced_or_taken_out_of_service_when_it_is_rather_us_w
     await world.advance(600, step=5)
     assert (await world.client.get(Node, "node-1")).condition("Ready").status == "Unknown"
     assert {pod.uid for pod in world.ready()} == before
-    await heard_again(world, "node-1", "node-2", "node-3")
+    await bring_back(world, "node-1", "node-2", "node-3")
     await world.advance(30)
     assert {pod.uid for pod in world.ready()} == before
 
@@ -194,7 +194,7 @@ async def test_a_node_that_is_back_takes_pods_again(world: Any) -> None:
     await three_nodes(world)
     world.nodes.alive.discard("node-2")
     await world.advance(12)
-    await heard_again(world, "node-2")
+    await bring_back(world, "node-2")
     assert (await world.client.get(Node, "node-2")).spec.taints == ()
 
 

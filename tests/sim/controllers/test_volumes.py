@@ -76,8 +76,8 @@ async def test_a_stateful_set_finds_its_volumes_where_they_were_made(world: Any)
     grown = {"spec": {"resources": {"requests": {"storage": "3Gi"}}}}
     await world.client.patch("persistentvolumeclaims", "data-db-0", grown, "default")
     await world.fixpoint()
-    told = await world.client.get("persistentvolumeclaims", "data-db-0", "default")
-    assert told["status"]["capacity"] == {"storage": "3Gi"}
+    stored = await world.client.get("persistentvolumeclaims", "data-db-0", "default")
+    assert stored["status"]["capacity"] == {"storage": "3Gi"}
 
 
 async def test_a_claim_in_use_stays_and_its_volume_goes_when_the_node_has_deleted_it(world: Any) -> None:

@@ -333,11 +333,11 @@ class Member:
             self.pump()
 
     def _check_read(self, context: int, index: int) -> None:
-        asked = self.reads.pop(context, None)
-        if asked is not None:
+        read = self.reads.pop(context, None)
+        if read is not None:
             self.world.reads += 1
             self.world.check(
-                index >= asked, f"{self.name} may read at {index}, but {asked} was acknowledged before it asked"
+                index >= read, f"{self.name} may read at {index}, but {read} was acknowledged before it asked"
             )
 
 

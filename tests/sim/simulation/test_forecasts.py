@@ -110,7 +110,7 @@ class Direct:
         return self.answer
 
 
-def told(found: pb.Forecast) -> dict[str, Counter[Any]]:
+def normalized(found: pb.Forecast) -> dict[str, Counter[Any]]:
     """A forecast without what is drawn by lot: names of pods, and the order of things."""
 
     def of(thing: Any) -> tuple[str, ...]:
@@ -162,7 +162,7 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
     fork_clock = ManualClock(clock.now())
     fork = SimulatedLoop(fork_clock)
 
-    async def foretold() -> pb.Forecast:
+    async def predict() -> pb.Forecast:
         simulation = Simulation(Start(ADMIN, clock.now(), real.store.revision), fork_clock)
         await simulation.begin(chunks_of(list(before.values()), real.store.revision, clock.now()))
         simulation._cluster.entropy._random.seed(seed)
@@ -172,7 +172,7 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
         await simulation._cluster.stop()
         return found
 
-    foretelling = fork.run_until_complete(foretold())
+    predicting = fork.run_until_complete(predict())
 
     # … then in truth
     async def happened() -> None:
@@ -188,4 +188,4 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
     truth = forecast(before, present(), real.context.registry, lambda *_: True)
     fork.close()
     loop.close()
-    assert told(foretelling) == told(truth), f"seed {seed}: {what}"
+    assert normalized(predicting) == normalized(truth), f"seed {seed}: {what}"

@@ -118,8 +118,8 @@ def test_a_bad_policy_is_named_and_switched_off(cluster: SimulatedCluster) -> No
     for number in range(4):
         metadata = {"name": f"s{number}"}
         (result,) = cluster.client.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}, check=True)
-        told = " ".join(result.warnings)
-        assert ("policy 'bad' was not heeded, because slow failed: it did not answer within 1 s" in told) == (
+        warnings = " ".join(result.warnings)
+        assert ("policy 'bad' was not heeded, because slow failed: it did not answer within 1 s" in warnings) == (
             number < 3
         )
     cluster.settle()

@@ -236,7 +236,7 @@ class Watching:
         self.bookmarks = bookmarks
         self.client = make_client(world, name)
         self.revision = 0  # everything up to it was told
-        self.told = 0
+        self.received = 0
         self.began = False  # perhaps at revision 0, before anything was written
         self._shown: dict[str, Document] = {}
 
@@ -283,12 +283,15 @@ class Watching:
         check, upto = self.world.check, response.revision
         check(upto >= self.revision, f"{self.name} was told {upto} after {self.revision}")
         expected = self.world.changes_between(self.revision, upto)
-        told = [
+        received = [
             (event.object.revision, event.object.name, event.kind == pb.WatchEvent.DELETED)
             for event in response.events
             if event.kind != pb.WatchEvent.BOOKMARK
         ]
-        check(told == expected, f"{self.name} was told {told} from {self.revision} to {upto}; there was {expected}")
+        check(
+            received == expected,
+            f"{self.name} was told {received} from {self.revision} to {upto}; there was {expected}",
+        )
         for event in response.events:
             if event.kind == pb.WatchEvent.BOOKMARK:
                 continue
@@ -298,7 +301,7 @@ class Watching:
                 del self._shown[event.object.name]
             else:
                 self._shown[event.object.name] = msgspec.json.decode(event.object.json)
-            self.told += 1
+            self.received += 1
         self.revision = upto
 
     def caught_up(self) -> bool:
@@ -324,16 +327,16 @@ class StoreTail:
         while True:
             try:
                 async for batch in store.watch("", after):
-                    told = tuple((event.revision, event.key, event.deleted) for event in batch.events)
+                    events = tuple((event.revision, event.key, event.deleted) for event in batch.events)
                     expected = tuple(
                         (after + 1 + offset, key, value is None)
                         for offset, changes in enumerate(self.world.changes[after : batch.revision])
                         for key, value in changes
                     )
                     self.world.check(
-                        told == expected,
+                        events == expected,
                         (
-                            f"a watch inside {self.member.name} was told {told} from {after} to {batch.revision}; "
+                            f"a watch inside {self.member.name} was told {events} from {after} to {batch.revision}; "
                             f"there was {expected}"
                         ),
                     )

@@ -27,7 +27,7 @@ def quiet() -> Iterator[None]:
 def test_no_promise_is_broken(first: int) -> None:
     worlds = [run(seed) for seed in range(first, first + BLOCK)]
     assert sum(world.acknowledged for world in worlds) > 10 * BLOCK  # the worlds are faulty, not dead
-    assert sum(watcher.told for world in worlds for watcher in world.watchers) > 20 * BLOCK
+    assert sum(watcher.received for world in worlds for watcher in world.watchers) > 20 * BLOCK
 
 
 def test_same_seed_same_world() -> None:

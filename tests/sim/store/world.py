@@ -431,7 +431,7 @@ class StoreWorld(World):
         """After healing: every call ends, watchers see everything, members are equal, the history can be explained."""
         for member in set(self.members.values()) - set(self.present):
             member.crash()  # who was removed is switched off in the end: the docs say so
-        self._tell_members(member.name for member in self.present)
+        self._publish_members(member.name for member in self.present)
         for client in self.clients:
             client.stopping = True
         limit = self.now_ms + 15_000
@@ -445,7 +445,7 @@ class StoreWorld(World):
         happened = {value for changes in self.changes for _, value in changes if value is not None}
         written = b"\n".join(happened)
         known = [
-            self._as_carried_out(call)
+            self._as_retried(call)
             for call in self.history.calls
             # What nobody knows the outcome of, and never came into the log, need not be tried in every place.
             if call.outcome != "unknown" or call.kind == "delete" or b'"%b"' % call.value.encode() in written
@@ -453,7 +453,7 @@ class StoreWorld(World):
         problem = History(known).check()
         self.check(not problem, problem)
 
-    def _as_carried_out(self, call: Call) -> Call:
+    def _as_retried(self, call: Call) -> Call:
         """A call that the path carried out again may have found its own work, and may have taken effect again.
 
         (Idempotent writes are promised at least once, not exactly once; see docs/store.md.)
@@ -595,10 +595,10 @@ class StoreWorld(World):
     def _heal(self) -> None:
         for member in self.members.values():
             member.slow_factor = 1.0
-        self._tell_members(self.members)
+        self._publish_members(self.members)
         super()._heal()
 
-    def _tell_members(self, names: Iterable[str]) -> None:
+    def _publish_members(self, names: Iterable[str]) -> None:
         """Clients ask the addresses they are given, and all of those may have been replaced: somebody tells them the new ones."""
         addresses = list(names)
         for one in (*self.clients, *self.watchers):

@@ -59,18 +59,18 @@ def test_a_test_that_fails_once_is_told_and_the_check_passes(checked: Check) -> 
 
 
 @pytest.mark.parametrize(
-    ("tests", "told"),
+    ("tests", "message"),
     [
         ("def test_wrong():\n    assert 1 == 2\n", "test_sample.py::test_wrong"),
         ("import os\ndef test_gone():\n    os._exit(1)\n", "sim (exit 1)"),
     ],
     ids=["a wrong test", "a process that dies"],
 )
-def test_what_fails_twice_fails_the_check(tests: str, told: str, checked: Check) -> None:
+def test_what_fails_twice_fails_the_check(tests: str, message: str, checked: Check) -> None:
     code, lines = checked(tests)
     assert code == 1
     assert lines[-1].startswith("failed: ")
-    assert told in lines[-1]
+    assert message in lines[-1]
 
 
 def test_all_that_raises_labs_is_one_queue_with_the_longest_first() -> None:

@@ -26,15 +26,15 @@ def test_what_is_encrypted_and_how_much_past_is_kept_are_read_as_people_write_th
 
 
 @pytest.mark.parametrize(
-    ("wrong", "told"),
+    ("wrong", "message"),
     [
         ({"encrypt": ("Secrets/x",)}, "--encrypt 'Secrets/x': name resources as"),
         ({"history_age_s": 5.0}, "--history-age 5s is too short"),
         ({"history_bytes": 10}, "--history-size 10 is too small"),
     ],
 )
-def test_bad_values_are_refused(wrong: dict, told: str) -> None:
-    with pytest.raises(ConfigError, match=told):
+def test_bad_values_are_refused(wrong: dict, message: str) -> None:
+    with pytest.raises(ConfigError, match=message):
         config(**wrong).check()
 
 

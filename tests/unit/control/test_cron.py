@@ -82,12 +82,12 @@ def test_zones_are_named_as_by_iana() -> None:
 
 
 def test_an_hour_that_a_zone_repeats_happens_twice() -> None:
-    moment = dt.datetime(2026, 10, 25, 1, 0, tzinfo=ZoneInfo("Europe/Berlin"))  # clocks go from 3 to 2
+    when = dt.datetime(2026, 10, 25, 1, 0, tzinfo=ZoneInfo("Europe/Berlin"))  # clocks go from 3 to 2
     schedule, found = cron.parse("30 2 * * *"), []
     for _ in range(3):
-        following = schedule.after(moment)
+        following = schedule.after(when)
         assert following is not None
-        found.append((moment := following).astimezone(dt.UTC).strftime("%dT%H:%M"))
+        found.append((when := following).astimezone(dt.UTC).strftime("%dT%H:%M"))
     assert found == ["25T00:30", "25T01:30", "26T01:30"]
 
 

@@ -15,5 +15,5 @@ def test_it_is_shown_as_prometheus_clients_own() -> None:
     for value in (0.001, 0.5, 1, 2, 3):
         ours.observe(value)
         theirs.observe(value)
-    told = [line for line in generate_latest(usual).decode().splitlines() if "_created" not in line]
-    assert generate_latest(quick).decode().splitlines() == told
+    lines = [line for line in generate_latest(usual).decode().splitlines() if "_created" not in line]
+    assert generate_latest(quick).decode().splitlines() == lines

@@ -22,12 +22,12 @@ class EndedError(Exception):
 
 class Context:
     def __init__(self) -> None:
-        self.told: tuple[grpc.StatusCode, str, dict[str, Any]] | None = None
+        self.aborted: tuple[grpc.StatusCode, str, dict[str, Any]] | None = None
         self.taken = asyncio.Event()
         self.written: list[str] = []
 
     async def abort(self, code: grpc.StatusCode, message: str, trailer: Any) -> None:
-        self.told = code, message, dict(trailer)
+        self.aborted = code, message, dict(trailer)
         raise EndedError
 
     async def write(self, message: str) -> None:
@@ -45,27 +45,27 @@ async def ended(error: Exception, **options: Any) -> Context:
 
 async def test_a_refusal_says_where_to_go_instead() -> None:
     context = await ended(unavailable("not here"), leader=lambda: "10.0.0.2:7443")
-    assert context.told is not None
-    assert context.told[:2] == (grpc.StatusCode.UNAVAILABLE, "not here")
-    assert context.told[2][rpc.LEADER_KEY] == "10.0.0.2:7443"
+    assert context.aborted is not None
+    assert context.aborted[:2] == (grpc.StatusCode.UNAVAILABLE, "not here")
+    assert context.aborted[2][rpc.LEADER_KEY] == "10.0.0.2:7443"
 
 
 @pytest.mark.parametrize("letter", ["x", "%", "é", "語", "😀"])
 async def test_a_refusal_fits_into_the_trailer(letter: str) -> None:
     causes = [Cause("FieldValueInvalid", "x" * 100, f"spec.f{n}") for n in range(1_000)]
     context = await ended(ApiError("Invalid", letter * 100_000, name=letter * 5_000, causes=causes))
-    assert context.told is not None
-    assert len(context.told[2][DETAILS_KEY]) <= rpc.TRAILER_LIMIT
-    assert len(urllib.parse.quote(context.told[1])) <= rpc.MESSAGE_LIMIT + 500
-    assert context.told[1].endswith("…")
+    assert context.aborted is not None
+    assert len(context.aborted[2][DETAILS_KEY]) <= rpc.TRAILER_LIMIT
+    assert len(urllib.parse.quote(context.aborted[1])) <= rpc.MESSAGE_LIMIT + 500
+    assert context.aborted[1].endswith("…")
 
 
 async def test_a_failure_of_ours_is_logged_and_not_shown(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.ERROR):
         context = await ended(KeyError("inner secret"))
-    assert context.told is not None
-    assert context.told[0] is grpc.StatusCode.INTERNAL
-    assert "secret" not in context.told[1]
+    assert context.aborted is not None
+    assert context.aborted[0] is grpc.StatusCode.INTERNAL
+    assert "secret" not in context.aborted[1]
     assert "inner secret" in caplog.text
 
 
@@ -98,5 +98,5 @@ async def test_a_failure_of_a_unary_call_stays_inside() -> None:
     context = Context()
     with pytest.raises(EndedError):
         await rpc.unary("Join", context, ManualClock(), fail)
-    assert context.told is not None
-    assert "secret" not in context.told[1]
+    assert context.aborted is not None
+    assert "secret" not in context.aborted[1]

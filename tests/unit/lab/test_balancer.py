@@ -40,7 +40,7 @@ async def balanced(*members: tuple[str, int]) -> AsyncIterator[int]:
         yield server.sockets[0].getsockname()[1]
 
 
-def saying(word: bytes) -> Serve:
+def answering(word: bytes) -> Serve:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(word)
         writer.write(await reader.read())
@@ -60,12 +60,12 @@ async def ask(port: int, text: bytes) -> bytes:
 
 
 async def nowhere() -> tuple[str, int]:
-    async with member(saying(b"")) as address:
+    async with member(answering(b"")) as address:
         return address
 
 
 async def test_connections_go_to_the_members_in_turn_and_pass_over_one_that_is_gone() -> None:
-    async with member(saying(b"a:")) as a, member(saying(b"b:")) as b, balanced(a, await nowhere(), b) as port:
+    async with member(answering(b"a:")) as a, member(answering(b"b:")) as b, balanced(a, await nowhere(), b) as port:
         answers = [await ask(port, b"x") for _ in range(6)]
     assert answers == [b"a:x", b"b:x", b"b:x", b"a:x", b"b:x", b"b:x"]
 
@@ -78,12 +78,12 @@ async def test_a_client_is_turned_away_when_no_member_can_be_reached() -> None:
 
 async def test_megabytes_pass_both_ways_past_a_slow_reader_and_a_half_closed_connection() -> None:
     text = os.urandom(1 << 20) * 4
-    async with member(saying(b"")) as echo, balanced(echo) as port:
+    async with member(answering(b"")) as echo, balanced(echo) as port:
         assert await ask(port, text) == text
 
 
 async def test_no_socket_is_left_when_both_sides_have_ended() -> None:
-    async with member(saying(b"")) as echo, balanced(echo) as port:
+    async with member(answering(b"")) as echo, balanced(echo) as port:
         before = descriptors()
         for _ in range(20):
             await ask(port, b"x")

@@ -30,9 +30,9 @@ def test_a_lab_is_published_where_it_was_said_and_else_where_a_port_is_free(
 
     monkeypatch.setattr(cluster, "up", up)
     monkeypatch.setattr(cluster, "_taken", {7443: "by another lab"}.get)
-    told = CliRunner().invoke(lab, ["up", *flags])
+    result = CliRunner().invoke(lab, ["up", *flags])
     assert [(t.grpc_port, t.rest_port) for t in raised] == [ports]
-    assert f"gRPC 127.0.0.1:{ports[0]}, REST 127.0.0.1:{ports[1]}" in told.output
+    assert f"gRPC 127.0.0.1:{ports[0]}, REST 127.0.0.1:{ports[1]}" in result.output
 
 
 @pytest.mark.parametrize(("flags", "waited"), [((), None), (("--timeout", "120"), 120.0)])

@@ -9,7 +9,7 @@ from steersman import config
 
 
 @pytest.fixture
-def asked(monkeypatch, tmp_path):
+def looked_up(monkeypatch, tmp_path):
     """The names of the labs that commands looked for."""
     names = []
 
@@ -24,10 +24,10 @@ def asked(monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize(("current", "meant"), [("second", "second"), ("machines", "lab"), ("", "lab")])
-def test_the_cluster_in_use_is_meant_if_it_is_a_lab(asked, tmp_path, current, meant):
+def test_the_cluster_in_use_is_meant_if_it_is_a_lab(looked_up, tmp_path, current, meant):
     if current:
         path = tmp_path / "pki"
         config.save(config.ClusterConfig(current, ("192.0.2.1:7443",), path, path, path))
     CliRunner().invoke(lab, ["status"])
     CliRunner().invoke(lab, ["status", "--name", "other"])
-    assert asked == [meant, "other"]
+    assert looked_up == [meant, "other"]

@@ -71,7 +71,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def told(_: str) -> None:
+def ignore(_: str) -> None:
     pass
 
 
@@ -83,7 +83,7 @@ def test_a_cluster_of_machines_comes_grows_shrinks_and_goes(home: Path) -> None:
     provider = VagrantProvider()
     progress: list[str] = []
     clusters.create("first", "vagrant", 1, 2, progress.append)
-    clusters.create("second", "vagrant", 3, 1, told)
+    clusters.create("second", "vagrant", 3, 1, ignore)
     assert any("Machine booted" in line for line in progress)
     assert clusters.names() == {"first": "vagrant", "second": "vagrant"}
     folders = [home / ".steersman" / "clusters" / name / "vagrant" for name in clusters.names()]
@@ -92,15 +92,15 @@ def test_a_cluster_of_machines_comes_grows_shrinks_and_goes(home: Path) -> None:
     assert config.load(cluster="first").ca.read_text() == "ca.crt"
     assert yaml.safe_load((home / "kubeconfig").read_text())["current-context"] == "second"
 
-    provider.add_nodes("first", 1, told)
+    provider.add_nodes("first", 1, ignore)
     assert (folders[0] / "playbook").read_text() == "ansible/join-node.yml"
     assert provider.hosts("first") == dict.fromkeys(("control-1", "node-1", "node-2", "node-3"), "running")
-    provider.remove_node("first", "node-3", told)
+    provider.remove_node("first", "node-3", ignore)
     assert provider.hosts("first") == dict.fromkeys(("control-1", "node-1", "node-2"), "running")
 
-    asked = run("delete", "second", answer="n\n")
-    assert asked.exit_code == 1
-    assert "[second] in [vagrant]" in asked.output
+    result = run("delete", "second", answer="n\n")
+    assert result.exit_code == 1
+    assert "[second] in [vagrant]" in result.output
     assert "second" in clusters.names()
     assert run("delete", "second", answer="Y\n").exit_code == 0
     assert run("delete", "--quiet", "first").exit_code == 0
@@ -130,11 +130,11 @@ def test_what_was_made_in_part_is_finished_by_the_same_command_or_cleared_up(hom
     assert "steer cluster delete vms" in failed.output
     assert "vms" not in config.read(home / "config.yaml")["clusters"]
     with pytest.raises(LabError, match="begun with 1 members and 1 nodes"):
-        clusters.create("vms", "vagrant", 3, 1, told)
+        clusters.create("vms", "vagrant", 3, 1, ignore)
     broken.unlink()
-    clusters.create("vms", "vagrant", 1, 1, told)
+    clusters.create("vms", "vagrant", 1, 1, ignore)
     assert config.load().name == "vms"
-    clusters.delete("vms", told)
+    clusters.delete("vms", ignore)
 
 
 def test_who_interrupts_it_hears_how_to_go_on_once_vagrant_has_cleaned_up(home: Path) -> None:
@@ -147,12 +147,12 @@ def test_who_interrupts_it_hears_how_to_go_on_once_vagrant_has_cleaned_up(home: 
         assert process.stderr is not None
         next(line for line in process.stderr if "node-1: Machine booted" in line)
         process.terminate()
-        said = process.stderr.read()
+        stderr = process.stderr.read()
     assert process.returncode == 1
     assert (slow.parent / "vms" / "vagrant" / "cleaned").exists()
-    assert "the same command again goes on" in said
+    assert "the same command again goes on" in stderr
     slow.unlink()
-    clusters.create("vms", "vagrant", 1, 1, told)
+    clusters.create("vms", "vagrant", 1, 1, ignore)
 
 
 def test_without_vagrant_nothing_is_begun(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -170,7 +170,7 @@ def test_the_projects_vagrantfile_takes_the_settings_that_are_written_for_it() -
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [
         (("create", "Bad_Name"), "lower-case letters, digits and hyphens"),
         (("create", "own"), "there is a cluster own already"),
@@ -185,18 +185,18 @@ def test_the_projects_vagrantfile_takes_the_settings_that_are_written_for_it() -
     ],
 )
 def test_misuse_is_told_in_a_sentence(
-    home: Path, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...], said: str
+    home: Path, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...], message: str
 ) -> None:
     config.save(ClusterConfig("own", ("192.0.2.1:7443",), home / "ca", home / "crt", home / "key"))
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     result = run(*words)
     assert result.exit_code == 1
-    assert said in result.output
+    assert message in result.output
     assert list(config.read(home / "config.yaml")["clusters"]) == ["own"]
 
 
 def test_a_script_that_does_not_say_quiet_changes_nothing(home: Path) -> None:
-    clusters.create("vms", "vagrant", 1, 1, told)
+    clusters.create("vms", "vagrant", 1, 1, ignore)
     refused = subprocess.run(
         [Path(sys.executable).with_name("steer"), "cluster", "delete", "vms"],
         stdin=subprocess.DEVNULL,

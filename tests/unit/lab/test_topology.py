@@ -18,7 +18,7 @@ def test_a_topology_survives_its_file() -> None:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "message"),
     [
         ({"control": 2}, "odd number"),
         ({"control": 11}, "odd number from 1 to 9"),
@@ -31,8 +31,8 @@ def test_a_topology_survives_its_file() -> None:
         ({"prometheus_port": 6443}, "--rest-port and --prometheus-port are both 6443"),
     ],
 )
-def test_an_impossible_lab_is_refused_with_what_is_possible(arguments: dict, told: str) -> None:
-    with pytest.raises(LabError, match=told):
+def test_an_impossible_lab_is_refused_with_what_is_possible(arguments: dict, message: str) -> None:
+    with pytest.raises(LabError, match=message):
         Topology(**arguments)
 
 
@@ -61,7 +61,7 @@ def test_hosts_come_and_go_and_numbers_are_not_used_again_while_there_are_others
 
 
 @pytest.mark.parametrize(
-    ("topology", "name", "told"),
+    ("topology", "name", "message"),
     [
         (Topology(control=1), "control-1", "add-host --control"),
         (Topology(), "registry", "the registry stays"),
@@ -69,8 +69,8 @@ def test_hosts_come_and_go_and_numbers_are_not_used_again_while_there_are_others
         (Topology(nodes=1), "node-2", "no host 'node-2'"),
     ],
 )
-def test_a_host_that_is_needed_stays(topology: Topology, name: str, told: str) -> None:
-    with pytest.raises(LabError, match=told):
+def test_a_host_that_is_needed_stays(topology: Topology, name: str, message: str) -> None:
+    with pytest.raises(LabError, match=message):
         topology.without(name)
 
 

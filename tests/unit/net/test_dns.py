@@ -68,11 +68,11 @@ def test_a_cname_inside_the_cluster_is_followed():
 async def test_an_external_name_is_answered_with_the_addresses_that_it_leads_to(monkeypatch):
     server, zone = make_server(["192.0.2.53"])
     add(zone, "away", {"type": "ExternalName", "externalName": "example.org"})
-    asked = []
+    questions = []
 
     async def answer(query, *, stream):
         question = DNSRecord.parse(query)
-        asked.append((str(question.q.qname), stream))
+        questions.append((str(question.q.qname), stream))
         reply = question.reply()
         reply.add_answer(RR("example.org", QTYPE.A, rdata=A("192.0.2.7"), ttl=60))
         return reply.pack()
@@ -80,7 +80,7 @@ async def test_an_external_name_is_answered_with_the_addresses_that_it_leads_to(
     monkeypatch.setattr(server._upstream, "ask", answer)
     question = ask(server, "away.default.svc.cluster.local")
     reply = DNSRecord.parse(await server._resolve(question, stream=False))
-    assert asked == [("example.org.", False)]
+    assert questions == [("example.org.", False)]
     assert str(reply.q.qname) == "away.default.svc.cluster.local."
     assert [str(record.rdata) for record in reply.rr] == ["example.org.", "192.0.2.7"]
     assert ask(server, "away.default.svc.cluster.local", "CNAME").rr[0].rtype == QTYPE.CNAME

@@ -26,17 +26,17 @@ def test_the_table_lets_them_in_and_keeps_the_rest():
     assert found.chains.keys() == {chain.removeprefix("goto ")}
 
 
-def told(held, wanted, server=WEB):
+def changes(held, wanted, server=WEB):
     return [line.replace(f" {server}", "") for line in commands(server, held, next_state(server, held, wanted))]
 
 
 def test_commands_are_of_what_differs():
-    assert told(None, Endpoints(("a:1",), 0)) == ["-A -s rr", "-a -r a:1 -m -w 1"]
+    assert changes(None, Endpoints(("a:1",), 0)) == ["-A -s rr", "-a -r a:1 -m -w 1"]
     held = Held({"a:1": 1, "b:1": 0}, 0)
-    assert told(held, Endpoints(("a:1",), 0)) == []
-    assert told(held, Endpoints(("b:1",), 60)) == ["-E -s rr -p 60", "-e -r b:1 -m -w 1", "-e -r a:1 -m -w 0"]
-    assert told(held, None) == ["-e -r a:1 -m -w 0"], "who is connected stays so"
-    assert told(held, None, WEB._replace(protocol=17)) == ["-D"]
+    assert changes(held, Endpoints(("a:1",), 0)) == []
+    assert changes(held, Endpoints(("b:1",), 60)) == ["-E -s rr -p 60", "-e -r b:1 -m -w 1", "-e -r a:1 -m -w 0"]
+    assert changes(held, None) == ["-e -r a:1 -m -w 0"], "who is connected stays so"
+    assert changes(held, None, WEB._replace(protocol=17)) == ["-D"]
 
 
 def test_endpoints_go_with_their_last_connection():
@@ -54,5 +54,5 @@ TCP  192.0.2.1:443 wlc
 """
     held = parse(listing, "10.96.0.0/16")
     assert held.pop(VirtualServer(17, "10.96.0.10", 53)) == Held({"10.244.1.8:53": 0}, 10800)
-    assert told(held.pop(WEB), Endpoints(("10.244.1.7:8080",), 0)) == ["-d -r 10.244.1.5:8080"]
+    assert changes(held.pop(WEB), Endpoints(("10.244.1.7:8080",), 0)) == ["-d -r 10.244.1.5:8080"]
     assert not held, "the last one is somebody else's"

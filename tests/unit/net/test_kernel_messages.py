@@ -88,8 +88,8 @@ def test_of_tcp_only_unanswered_connections_are_asked_for():
     assert open_ones_too in conntrack.question(6)
     assert open_ones_too not in conntrack.question(17)
     for protocol in (6, 17, 132):
-        asked = conntrack.question(protocol)
-        assert struct.unpack_from("=I", asked)[0] == len(asked)
+        message = conntrack.question(protocol)
+        assert struct.unpack_from("=I", message)[0] == len(message)
 
 
 def test_a_listed_table_compares_equal_to_what_was_written():

@@ -109,9 +109,9 @@ def test_open_connections_are_looked_at_only_when_one_may_be_forbidden_now():
     policies, policy = NetworkPolicies(), make_policy()
     policies.attach("uid-web", "10.244.1.5")
 
-    def looks(told, **labels):
+    def looks(rules, **labels):
         policies.doubtful = False
-        policies.update(view(told, [make_pod("web", **labels)]))
+        policies.update(view(rules, [make_pod("web", **labels)]))
         return policies.doubtful
 
     assert not looks([]), "a new namespace"

@@ -151,7 +151,7 @@ class Trapped:
 
 
 class Node:
-    """One node: `tell` is the control plane's word."""
+    """One node: `assign` is the control plane's word."""
 
     def __init__(self, root: Path, trap: Trap) -> None:
         self.clock = FastClock()
@@ -171,12 +171,12 @@ class Node:
         host = self.agent._host
         host.volumes = Trapped(host.volumes, "volumes", trap, self._about_victim)  # type: ignore[assignment]
         host.checkpoint = Trapped(host.checkpoint, "checkpoint", trap, self._about_victim)  # type: ignore[assignment]
-        self.told: list[tuple[str, str]] = []  # pod and reason
+        self.recorded: list[tuple[str, str]] = []  # pod and reason
         record = self.agent.reporter.event
 
         def event(document: bytes) -> None:
-            said = msgspec.json.decode(document)
-            self.told.append((said["involvedObject"]["name"], said["reason"]))
+            event = msgspec.json.decode(document)
+            self.recorded.append((event["involvedObject"]["name"], event["reason"]))
             record(document)
 
         host.events._sink = event
@@ -192,7 +192,7 @@ class Node:
         self.task = asyncio.ensure_future(self.agent.run())
         await self.until(lambda: self.agent._status is not None)
         await self.agent.welcomed(node_pb2.Welcome(pod_cidr="10.244.1.0/24", cluster_domain="cluster.local"))
-        self.tell(synced=True)
+        self.assign(synced=True)
 
     async def stop(self) -> None:
         self.trap.heal()
@@ -200,7 +200,7 @@ class Node:
         await asyncio.gather(self.task, return_exceptions=True)
         mounts.unmount(self.agent.config.data_dir / "secrets")
 
-    def tell(self, *documents: dict[str, Any], synced: bool = False, gone: bool = False) -> None:
+    def assign(self, *documents: dict[str, Any], synced: bool = False, gone: bool = False) -> None:
         self.revision += 1
         changes = node_pb2.Changes(revision=self.revision, synced=synced)
         for document in documents:

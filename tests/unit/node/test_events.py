@@ -12,28 +12,28 @@ POD = Pod.from_dict({"metadata": {"name": "web", "namespace": "shop", "uid": "u"
 
 
 def recorder() -> tuple[EventRecorder, list[dict[str, Any]], ManualClock]:
-    told: list[dict[str, Any]] = []
+    sent: list[dict[str, Any]] = []
     clock = ManualClock()
-    return EventRecorder("node-1", clock, lambda document: told.append(msgspec.json.decode(document))), told, clock
+    return EventRecorder("node-1", clock, lambda document: sent.append(msgspec.json.decode(document))), sent, clock
 
 
 def test_the_same_event_again_raises_the_count_of_the_first() -> None:
-    events, told, clock = recorder()
+    events, sent, clock = recorder()
     events.pod(POD, "BackOff", "again", warning=True)
     clock.advance(60)
     events.pod(POD, "BackOff", "again", warning=True)
-    first, second = told
+    first, second = sent
     assert (first["metadata"], first["firstTimestamp"]) == (second["metadata"], second["firstTimestamp"])
     assert (first["count"], second["count"]) == (1, 2)
     assert second["lastTimestamp"] > second["firstTimestamp"]
 
 
 def test_names_order_as_the_events_happened() -> None:
-    events, told, clock = recorder()
+    events, sent, clock = recorder()
     for reason in ("Pulling", "Pulled", "Created"):
         events.pod(POD, reason, "of one moment")
     clock.advance(0.25)
     events.pod(POD, "Alarm", "later in the same second")
-    names = [document["metadata"]["name"] for document in told]
+    names = [document["metadata"]["name"] for document in sent]
     assert len(set(names)) == 4
     assert names == sorted(names)

@@ -46,8 +46,8 @@ class Node:
         self.assignments = Assignments()
         self.assignments.synced = True
         self.other = 0  # what else is on the disk
-        self.told: list[str] = []
-        events = EventRecorder("node-1", self.clock, lambda event: self.told.append(json.loads(event)["reason"]))
+        self.recorded: list[str] = []
+        events = EventRecorder("node-1", self.clock, lambda event: self.recorded.append(json.loads(event)["reason"]))
         self.collector = ImageCollector(self.runtime, self.assignments, self.free, 100, events, self.clock)
 
     def free(self) -> int:
@@ -74,7 +74,7 @@ async def test_images_go_from_one_share_of_the_disk_down_to_a_lower() -> None:
     assert await node.collected() == 3, "78 % is enough"
     node.other = 90
     assert await node.collected() == 1, "a pod needs the last"
-    assert node.told == ["FreeDiskSpaceFailed"]
+    assert node.recorded == ["FreeDiskSpaceFailed"]
 
 
 async def test_nothing_goes_before_all_pods_of_the_node_are_known() -> None:

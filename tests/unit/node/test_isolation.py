@@ -44,22 +44,22 @@ async def live(root: Path, make: Any, trap: Trap) -> Node:
     await node.start()
     try:
         pods = {name: document(make, name) for name in ("stays", "leaves", VICTIM)}
-        node.tell(*(config_map(name, "1") for name in (*pods, "late")), *pods.values())
+        node.assign(*(config_map(name, "1") for name in (*pods, "late")), *pods.values())
         await node.until(lambda: node.ready("stays") and node.ready("leaves"), "neighbours started")
         (before,) = node.running("stays")
-        node.tell(*(config_map(name, "2") for name in pods))
+        node.assign(*(config_map(name, "2") for name in pods))
         await node.until(lambda: node.file("stays") == "2", "a neighbour's volume followed")
         for container in (*node.running("leaves"), *node.running(VICTIM)):
             node.runtime.exit(container, 1)
         await node.until(lambda: node.ready("leaves"), "a neighbour restarted")
-        node.tell(deleted(pods["leaves"]), deleted(pods[VICTIM]), document(make, "late"))
+        node.assign(deleted(pods["leaves"]), deleted(pods[VICTIM]), document(make, "late"))
         await node.until(lambda: node.ready("late"), "a new neighbour started")
         await node.until(lambda: node.agent.workers["uid-leaves"].terminated, "a neighbour ended")
         assert node.running("stays") == [before], "a neighbour was restarted"
         if trap.operation != "checkpoint.remove":  # which comes last
             trap.heal()
         await node.until(lambda: node.agent.workers[f"uid-{VICTIM}"].terminated, "the victim ended once all was well")
-        node.tell(pods["leaves"], pods[VICTIM], gone=True)
+        node.assign(pods["leaves"], pods[VICTIM], gone=True)
         await node.until(lambda: len(node.agent.workers) == 2, "nothing is left of it")
         assert not trap.blocked_the_loop, f"{trap.operation} waits for a disk and holds everybody up"
     finally:

@@ -75,12 +75,12 @@ async def test_a_host_that_refuses_is_told_at_once_and_the_next_is_dialled():
 
 async def test_a_leader_that_is_slow_to_connect_is_waited_for_while_the_others_answer():
     network = Network(a=(0.0, READY), b=(1.5, READY), c=(0.0, READY))
-    asked = []
+    tried = []
     while (found := await network.next()) != "b":
-        asked.append(found)
+        tried.append(found)
         network.search.refused(found, "b")
     assert [address for address, _ in network.dialled] == ["a", "b", "c"]  # each once
-    assert len(asked) < 20
+    assert len(tried) < 20
 
 
 async def test_who_is_named_goes_first_also_when_nobody_knew_it():
@@ -92,11 +92,11 @@ async def test_who_is_named_goes_first_also_when_nobody_knew_it():
 
 async def test_members_that_refuse_are_left_alone_longer_and_longer():
     network = Network(a=(0.0, READY), b=(0.0, READY), c=(0.0, READY))
-    began, asked = network.clock.monotonic(), 0
+    began, attempts = network.clock.monotonic(), 0
     while network.clock.monotonic() < began + 60 * MAX_PAUSE_S:
         network.search.refused(await network.next(), "")
-        asked += 1
-    assert 3 * 60 <= asked <= 3 * 140
+        attempts += 1
+    assert 3 * 60 <= attempts <= 3 * 140
 
 
 async def test_a_session_closes_the_other_connections_and_its_end_its_own():

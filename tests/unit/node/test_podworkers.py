@@ -12,7 +12,7 @@ from node.runtime.interface import RUNTIME_UNAVAILABLE, RuntimeFailure
 from .conftest import settle
 
 
-class Untold:
+class NullReporter:
     """In the place of the reporter."""
 
     def changed(self, uid: str, urgent: bool) -> None:
@@ -24,7 +24,7 @@ class Untold:
 
 @pytest.fixture
 async def workers(node: Any) -> AsyncIterator[PodWorkers]:
-    workers = PodWorkers(node.host, Untold())  # type: ignore[arg-type]
+    workers = PodWorkers(node.host, NullReporter())  # type: ignore[arg-type]
     node.assignments.synced = True
     yield workers
     await workers.close()

@@ -29,14 +29,14 @@ class Leader:
     def __init__(self, clock: Any) -> None:
         self.clock = clock
         self.away = ""
-        self.asked: list[node_pb2.AccountTokenRequest] = []
+        self.requests: list[node_pb2.AccountTokenRequest] = []
 
     async def __call__(self, request: node_pb2.AccountTokenRequest) -> node_pb2.AccountTokenResponse:
-        self.asked.append(request)
+        self.requests.append(request)
         if self.away:
             raise TokenError(self.away)
         made = self.clock.now().timestamp()
-        body = msgspec.json.encode({"iat": made, "exp": made + request.expiration_seconds, "n": len(self.asked)})
+        body = msgspec.json.encode({"iat": made, "exp": made + request.expiration_seconds, "n": len(self.requests)})
         token = f"e30.{base64.urlsafe_b64encode(body).rstrip(b'=').decode()}.x"
         return node_pb2.AccountTokenResponse(token=token, life_seconds=request.expiration_seconds)
 
@@ -56,14 +56,14 @@ def shown(node: Any) -> Path:
 async def test_a_pods_token_is_there_before_its_containers_and_renewed_at_four_fifths_of_its_life(node, pod, leader):
     await node.start(pod(volumes=VOLUMES, containers=[USER]))
     await node.running()
-    asked = leader.asked[0]
-    assert (asked.namespace, asked.pod, asked.pod_uid, asked.audience) == ("default", "web", "uid-web", "")
+    request = leader.requests[0]
+    assert (request.namespace, request.pod, request.pod_uid, request.audience) == ("default", "web", "uid-web", "")
     first = shown(node).read_text()
     await node.time.advance(3607 * 0.8 - 1)
     assert shown(node).read_text() == first
     await node.time.advance(1)
     assert shown(node).read_text() != first
-    assert len(leader.asked) == 2
+    assert len(leader.requests) == 2
 
 
 async def test_a_leader_that_is_away_delays_a_new_pod_and_says_why(node, pod, leader):
@@ -93,14 +93,14 @@ async def test_a_restarted_agent_takes_up_the_token_that_is_there_without_asking
     first = shown(node).read_text()
     leader.away = "cut off"
     await node.kill()
-    asked = len(leader.asked)
+    count = len(leader.requests)
     node.workers = {}
     await node.boot()
     node.host.tokens = ServiceAccountTokens(leader, node.root / "pods", node.time.clock)
     for record in node.checkpoint.load().values():
         await node.begin(bytes(record.document), record.local)
     await node.running()
-    assert (shown(node).read_text(), len(leader.asked)) == (first, asked)
+    assert (shown(node).read_text(), len(leader.requests)) == (first, count)
 
 
 @pytest.mark.parametrize(

@@ -44,10 +44,10 @@ async def test_a_cache_by_pages_takes_back_what_went_while_its_first_stream_was_
         [make.response(9, make.change("ADDED", make.pod("b", 8)), synced=False), make.response(9)],
     )
     async with following(transport, by_pages=True) as cache:
-        told: list[tuple[str, bool]] = []
-        cache.subscribe(lambda old, new: told.append((f"+{new.name}" if new else f"-{old.name}", cache.is_synced)))
+        changes: list[tuple[str, bool]] = []
+        cache.subscribe(lambda old, new: changes.append((f"+{new.name}" if new else f"-{old.name}", cache.is_synced)))
         await cache.synced()
-        assert told == [("+a", False), ("+b", False), ("-a", True)]
+        assert changes == [("+a", False), ("+b", False), ("-a", True)]
 
 
 async def test_the_index_of_labels_follows_them(make: Any, scripted: Any) -> None:
@@ -80,10 +80,10 @@ async def test_after_compaction_subscribers_are_told_the_difference(make: Any, s
         [make.response(90, make.change("ADDED", make.pod("b", 80)), make.change("ADDED", make.pod("c", 81)))],
     )
     async with following(transport) as cache:
-        told: list[tuple[str, str]] = []
-        cache.subscribe(lambda old, new: told.append((old.name if old else "", new.name if new else "")))
+        changes: list[tuple[str, str]] = []
+        cache.subscribe(lambda old, new: changes.append((old.name if old else "", new.name if new else "")))
         await cache.reached(90)
-        assert told == [("", "a"), ("", "b"), ("a", ""), ("b", "b"), ("", "c")]
+        assert changes == [("", "a"), ("", "b"), ("a", ""), ("b", "b"), ("", "c")]
         assert transport.watched_from == [0, 0]
 
 
@@ -130,9 +130,9 @@ async def test_one_object_that_makes_no_sense_holds_up_no_other(make: Any, scrip
     )
     index = {"letter": lambda pod: {"a": "a", "b": "b", "c": "c"}[pod.name]}
     async with following(transport, indexes=index) as cache:
-        told: list[str] = []
+        changes: list[str] = []
         cache.subscribe(lambda old, new: 1 // 0)
         await cache.synced()
-        cache.subscribe(lambda old, new: told.append(new.name))
+        cache.subscribe(lambda old, new: changes.append(new.name))
         await cache.reached(6)
-        assert sorted(told) == ["a", "c"]
+        assert sorted(changes) == ["a", "c"]

@@ -26,7 +26,7 @@ def test_relative_paths_are_relative_to_the_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         ("", "no current cluster"),
         ("current: b\nclusters: {a: {}}", "no cluster 'b' \\(it has: a\\)"),
@@ -35,8 +35,8 @@ def test_relative_paths_are_relative_to_the_file(tmp_path: Path) -> None:
         ("a: [", "cannot read"),
     ],
 )
-def test_a_wrong_file_is_refused_with_its_name_and_the_remedy(tmp_path: Path, text: str, told: str) -> None:
+def test_a_wrong_file_is_refused_with_its_name_and_the_remedy(tmp_path: Path, text: str, message: str) -> None:
     path = tmp_path / "config.yaml"
     path.write_text(text)
-    with pytest.raises(ConfigError, match=told):
+    with pytest.raises(ConfigError, match=message):
         config.load(path)

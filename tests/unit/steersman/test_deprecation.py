@@ -23,9 +23,9 @@ class Client:
 
 
 def test_a_method_is_called_by_its_old_name():
-    with pytest.warns(DeprecationWarning, match=r"Client\.search is called Client\.find now") as told:
+    with pytest.warns(DeprecationWarning, match=r"Client\.search is called Client\.find now") as caught:
         assert Client().search("web", limit=1) == ("web", 1)
-    assert told[0].filename == __file__, "the warning points at the caller"
+    assert caught[0].filename == __file__, "the warning points at the caller"
 
 
 def test_a_parameter_is_given_by_its_old_name_or_its_place():

@@ -65,7 +65,7 @@ def test_a_repeated_key_is_noted_where_notes_are_taken():
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         ("a:\n\tb: 1\n", "line 2, column 1: a tab in the indentation"),
         ("a:\n\u00a0\u00a0b: 1\n", "line 2, column 1: a non-breaking space in the indentation"),
@@ -84,7 +84,7 @@ def test_a_repeated_key_is_noted_where_notes_are_taken():
         ),
     ],
 )
-def test_what_is_wrong_is_told_with_its_place(text, told):
+def test_what_is_wrong_is_told_with_its_place(text, message):
     with pytest.raises(ValueError) as refused:  # noqa: PT011 - the message is compared below
         load(text)
-    assert told in str(refused.value)
+    assert message in str(refused.value)

@@ -19,7 +19,7 @@ def test_dates_stay_strings_as_kubernetes_reads_them() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         ("a: [", "not YAML"),
         ("- 1", "a manifest is a mapping"),
@@ -27,8 +27,8 @@ def test_dates_stay_strings_as_kubernetes_reads_them() -> None:
         ("just words", "a mapping"),
     ],
 )
-def test_what_is_no_manifest_is_refused(text: str, told: str) -> None:
-    with pytest.raises(ValueError, match=told):
+def test_what_is_no_manifest_is_refused(text: str, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         manifests(text)
 
 

@@ -23,31 +23,31 @@ WEB, FRONT, STRANGER = pod("web"), pod("front"), pod("front", "other")
 OUTSIDE = Party("192.0.2.7")
 
 
-def asked(policies: Any, source: Party, destination: Party, port: int = 8080, protocol: str = "TCP") -> Decision:
+def decided(policies: Any, source: Party, destination: Party, port: int = 8080, protocol: str = "TCP") -> Decision:
     return decide(policies, source, destination, protocol, port, lambda name: NAMESPACES[name])
 
 
 def test_what_no_policy_is_about_comes_about() -> None:
-    decision = asked([policy("db", podSelector={"matchLabels": {"app": "db"}}, ingress=[])], FRONT, WEB)
+    decision = decided([policy("db", podSelector={"matchLabels": {"app": "db"}}, ingress=[])], FRONT, WEB)
     assert decision == Decision(True)
     assert str(decision) == "no NetworkPolicy is about this connection"
 
 
 def test_a_policy_without_rules_lets_nobody_in_and_everybody_out() -> None:
-    decision = asked([policy("deny")], FRONT, WEB)
+    decision = decided([policy("deny")], FRONT, WEB)
     assert decision == Decision(False, "Ingress", "default/deny")
     assert str(decision) == "no rule allows it, and NetworkPolicy default/deny keeps the pod to rules for Ingress"
-    assert asked([policy("deny")], WEB, OUTSIDE).allowed
+    assert decided([policy("deny")], WEB, OUTSIDE).allowed
 
 
 def test_rules_of_all_policies_count_together_and_the_one_that_allows_is_named() -> None:
     allow = policy(
         "front", ingress=[{"ports": [{"port": 1}]}, {"from": [{"podSelector": {"matchLabels": {"app": "front"}}}]}]
     )
-    decision = asked([policy("deny"), allow], FRONT, WEB)
+    decision = decided([policy("deny"), allow], FRONT, WEB)
     assert decision == Decision(True, "Ingress", "default/front", 1)
     assert str(decision) == "NetworkPolicy default/front allows it: spec.ingress[1]"
-    assert not asked([policy("deny"), allow], STRANGER, WEB).allowed, (
+    assert not decided([policy("deny"), allow], STRANGER, WEB).allowed, (
         "a pod selector alone is about the policy's own namespace"
     )
 
@@ -68,7 +68,7 @@ def test_peers(peer: Any, allowed: set[str]) -> None:
     found = {
         name
         for name, client in clients.items()
-        if asked([policy("p", ingress=[{"from": [peer]}])], client, WEB).allowed
+        if decided([policy("p", ingress=[{"from": [peer]}])], client, WEB).allowed
     }
     assert found == allowed
 
@@ -87,7 +87,9 @@ def test_peers(peer: Any, allowed: set[str]) -> None:
 def test_ports(ports: Any, allowed: set[tuple[str, int]]) -> None:
     one = policy("p", ingress=[{"ports": ports}])
     tried = [("TCP", 8080), ("TCP", 1), ("UDP", 8080)]
-    assert {(protocol, port) for protocol, port in tried if asked([one], FRONT, WEB, port, protocol).allowed} == allowed
+    assert {
+        (protocol, port) for protocol, port in tried if decided([one], FRONT, WEB, port, protocol).allowed
+    } == allowed
 
 
 def test_a_connection_needs_leave_at_both_ends() -> None:
@@ -98,9 +100,9 @@ def test_a_connection_needs_leave_at_both_ends() -> None:
         egress=[{"to": [{"podSelector": {}}]}],
     )
     into = policy("in", podSelector={"matchLabels": {"app": "web"}})
-    assert asked([out], FRONT, WEB) == Decision(True, "Egress", "default/out", 0)
-    assert asked([out, into], FRONT, WEB) == Decision(False, "Ingress", "default/in")
-    assert asked([out], FRONT, OUTSIDE) == Decision(False, "Egress", "default/out")
+    assert decided([out], FRONT, WEB) == Decision(True, "Egress", "default/out", 0)
+    assert decided([out, into], FRONT, WEB) == Decision(False, "Ingress", "default/in")
+    assert decided([out], FRONT, OUTSIDE) == Decision(False, "Egress", "default/out")
 
 
 def test_types_are_ingress_and_egress_where_there_are_rules_for_it() -> None:

@@ -33,7 +33,7 @@ def test_selectors_match_as_kubernetes_defines(text: str, expected: bool) -> Non
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         ("app in web", "'\\('"),
         ("=web", "a label key"),
@@ -44,8 +44,8 @@ def test_selectors_match_as_kubernetes_defines(text: str, expected: bool) -> Non
         ("a=" + "x" * 64, "at most 63 characters"),
     ],
 )
-def test_a_bad_selector_is_refused_with_what_was_expected(text: str, told: str) -> None:
-    with pytest.raises(ValueError, match=told):
+def test_a_bad_selector_is_refused_with_what_was_expected(text: str, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         selectors.parse(text)
 
 

@@ -28,10 +28,10 @@ CHUNKS = [chunk(b"H", [3, 0]), chunk(b"R", RECORDS), chunk(b"T", [3, 0])]
 
 
 def parts(chunks: list[bytes] = CHUNKS, **header: int) -> list[pb.SnapshotPart]:
-    said = {"format": 1, "revision": 3, "records": 3, "keys": 1, "compacted": 0} | header
+    fields = {"format": 1, "revision": 3, "records": 3, "keys": 1, "compacted": 0} | header
     whole = b"".join(chunks)
     return [
-        pb.SnapshotPart(header=pb.SnapshotHeader(cluster_id="c", **said)),
+        pb.SnapshotPart(header=pb.SnapshotHeader(cluster_id="c", **fields)),
         *(
             pb.SnapshotPart(chunk=pb.SnapshotChunk(number=number, data=data, crc32=zlib.crc32(data)))
             for number, data in enumerate(chunks)

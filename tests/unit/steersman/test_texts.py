@@ -9,7 +9,7 @@ def test_text_is_read_in_the_encodings_that_say_what_they_are(encoding):
 
 
 @pytest.mark.parametrize(
-    ("data", "told"),
+    ("data", "message"),
     [
         (
             "a: 1\nb: Müller".encode("cp1252"),
@@ -23,7 +23,7 @@ def test_text_is_read_in_the_encodings_that_say_what_they_are(encoding):
         (b"\x89PNG\r\n\x1a\n\0", "it holds binary data"),
     ],
 )
-def test_other_text_is_refused_with_what_it_looks_like(data, told):
+def test_other_text_is_refused_with_what_it_looks_like(data, message):
     with pytest.raises(ValueError, match="UTF-8") as refused:
         decoded(data)
-    assert told in str(refused.value)
+    assert message in str(refused.value)

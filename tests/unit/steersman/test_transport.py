@@ -67,9 +67,9 @@ async def refusal(transport: GrpcTransport, **options: Any) -> ApiError:
 
 
 async def test_a_last_try_cut_short_does_not_hide_why_all_before_it_failed(script: Callable[[float], Script]) -> None:
-    told = await refusal(script(4.0))
-    assert told.reason == "ServiceUnavailable"
-    assert "handshake failed" in told.message
+    error = await refusal(script(4.0))
+    assert error.reason == "ServiceUnavailable"
+    assert "handshake failed" in error.message
 
 
 async def test_a_member_that_was_silent_for_most_of_the_time_is_said_to_be(script: Callable[[float], Script]) -> None:

@@ -77,13 +77,13 @@ def listening(ports: list[int]) -> list[int]:
 
 def missing(packages: list[str]) -> list[str]:
     """Those of Debian's packages that are not installed."""
-    asked = subprocess.run(
+    query_result = subprocess.run(
         ["dpkg-query", "-W", "-f=${Package} ${db:Status-Status}\n", *packages],
         capture_output=True,
         text=True,
         check=False,
     )
-    there = {line.split()[0] for line in asked.stdout.splitlines() if line.endswith(" installed")}
+    there = {line.split()[0] for line in query_result.stdout.splitlines() if line.endswith(" installed")}
     return [package for package in packages if package not in there]
 
 

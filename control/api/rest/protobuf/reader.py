@@ -49,8 +49,8 @@ def to_json(data: bytes) -> bytes:
         api_version, kind = about[1].decode(), about[2].decode()
         name = message_of(api_version, kind)
         if name is None:
-            told = f'the protobuf encoding of kind "{kind}" in version "{api_version}" is not known: send JSON'
-            raise ApiError("UnsupportedMediaType", told)
+            message = f'the protobuf encoding of kind "{kind}" in version "{api_version}" is not known: send JSON'
+            raise ApiError("UnsupportedMediaType", message)
         return msgspec.json.encode({"apiVersion": api_version, "kind": kind, **_message(name, raw, DEPTH)})
     except (MalformedError, UnicodeDecodeError, OverflowError) as error:
         raise bad_request(f"the body is not a protobuf-encoded object: {error}") from None
@@ -140,13 +140,13 @@ def _quantity(raw: int | bytes) -> str:
 
 
 def _time(raw: int | bytes) -> str | None:
-    moment = _time_of(raw)
-    return rfc3339(moment) if moment else None
+    timestamp = _time_of(raw)
+    return rfc3339(timestamp) if timestamp else None
 
 
 def _micro_time(raw: int | bytes) -> str | None:
-    moment = _time_of(raw)
-    return rfc3339_micro(moment) if moment else None
+    timestamp = _time_of(raw)
+    return rfc3339_micro(timestamp) if timestamp else None
 
 
 def _time_of(raw: int | bytes) -> dt.datetime | None:
@@ -154,10 +154,10 @@ def _time_of(raw: int | bytes) -> dt.datetime | None:
     if not parts:
         return None
     try:
-        moment = _EPOCH + dt.timedelta(seconds=parts.get(1, 0), microseconds=parts.get(2, 0) // 1000)
+        timestamp = _EPOCH + dt.timedelta(seconds=parts.get(1, 0), microseconds=parts.get(2, 0) // 1000)
     except OverflowError:
         raise MalformedError("a time out of range") from None
-    return moment if moment != _NO_TIME else None
+    return timestamp if timestamp != _NO_TIME else None
 
 
 def _duration(raw: int | bytes) -> str:

@@ -30,18 +30,18 @@ def from_json(document: bytes) -> bytes:
     api_version, kind = value.get("apiVersion", ""), value.get("kind", "")
     name = message_of(api_version, kind)
     if name is None:
-        told = (
+        message = (
             f'the protobuf encoding of kind "{kind}" in version "{api_version}" is not known: accept application/json'
         )
-        raise ApiError("NotAcceptable", told)
+        raise ApiError("NotAcceptable", message)
     about = block(1, api_version.encode()) + block(2, kind.encode())
     return MAGIC + block(1, about) + block(2, _message(name, value))
 
 
 def event(kind: bytes, document: bytes) -> bytes:
     """An event of a watch, behind its length."""
-    told = block(1, kind) + block(2, block(1, from_json(document)))
-    return struct.pack(">I", len(told)) + told
+    event = block(1, kind) + block(2, block(1, from_json(document)))
+    return struct.pack(">I", len(event)) + event
 
 
 def _message(name: str, document: Mapping[str, Any]) -> bytes:

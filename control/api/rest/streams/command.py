@@ -247,17 +247,17 @@ class SpdyClient:
 
 def negotiated(request: web.Request, served: tuple[str, ...]) -> str:
     """The stream protocol that client and server share. Raises ApiError 403."""
-    asked = [
+    offered = [
         word.strip() for line in request.headers.getall("X-Stream-Protocol-Version", ()) for word in line.split(",")
     ]
-    if not asked:
+    if not offered:
         return served[-1]  # the first version had no name on the wire
-    for protocol in asked:
+    for protocol in offered:
         if protocol in served:
             return protocol
     raise ApiError(
         "Forbidden",
-        f"unable to upgrade: unable to negotiate protocol: client supports {', '.join(asked)}, server accepts "
+        f"unable to upgrade: unable to negotiate protocol: client supports {', '.join(offered)}, server accepts "
         f"{', '.join(served)}",
     )
 

@@ -5,7 +5,7 @@ bounded amount and makes the kernel wait beyond.
 
 A client that is slow is waited for, for hours if need be (a terminal that someone stopped); one that vanished is
 noticed. Who closed is told by the kernel, over a connection whose reading is held back at the next ping of the layer
-above. Whose host is gone answers nothing: `heard` ends a connection whose repeated segments, or questions for room,
+above. Whose host is gone answers nothing: `keepalive` ends a connection whose repeated segments, or questions for room,
 stay unanswered. (TCP_USER_TIMEOUT does not serve: it ends connections to the slow as well.)
 """
 
@@ -153,7 +153,7 @@ class WebSocketConnection:
 
 
 @asynccontextmanager
-async def heard(request: web.BaseRequest) -> AsyncIterator[None]:
+async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
     """While this lasts, end the request's connection when its client's host answers no more."""
     transport = request.transport
     sock = transport.get_extra_info("socket") if transport is not None else None
@@ -186,10 +186,10 @@ async def accept_websocket(request: web.Request, served: tuple[str, ...]) -> web
     Raises:
         ApiError: 400, the client asks for none that is.
     """
-    asked = subprotocols(request)
-    if asked and not set(asked) & set(served):
+    offered = subprotocols(request)
+    if offered and not set(offered) & set(served):
         raise bad_request(
-            f"unable to upgrade: of the subprotocols {', '.join(asked)} none is served; served are {', '.join(served)}"
+            f"unable to upgrade: of the subprotocols {', '.join(offered)} none is served; served are {', '.join(served)}"
         )
     websocket = web.WebSocketResponse(protocols=served, max_msg_size=MAX_MESSAGE, compress=False, timeout=1.0)
     try:

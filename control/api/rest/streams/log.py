@@ -29,21 +29,21 @@ def truth(value: str | None) -> bool:
     return value is not None and value.lower() not in ("", "0", "false")
 
 
-def log_request(namespace: str, pod: str, asked: Mapping[str, str]) -> LogsRequest:
+def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsRequest:
     """The request that a query makes. Raises ApiError 422 with every parameter that is wrong."""
     request = LogsRequest(
         namespace=namespace,
         pod=pod,
-        container=asked.get("container", ""),
-        follow=truth(asked.get("follow")),
-        previous=truth(asked.get("previous")),
-        timestamps=truth(asked.get("timestamps")),
-        since_time=asked.get("sinceTime", ""),
-        stream=asked.get("stream", ""),
+        container=query.get("container", ""),
+        follow=truth(query.get("follow")),
+        previous=truth(query.get("previous")),
+        timestamps=truth(query.get("timestamps")),
+        since_time=query.get("sinceTime", ""),
+        stream=query.get("stream", ""),
     )
     causes: list[Cause] = []
     for name, least in (("tailLines", 0), ("sinceSeconds", 1), ("limitBytes", 1)):
-        text = asked.get(name, "")
+        text = query.get(name, "")
         if not text:
             continue
         digits = text.removeprefix("-")
@@ -63,7 +63,7 @@ def log_request(namespace: str, pod: str, asked: Mapping[str, str]) -> LogsReque
                 request.since_seconds = number
             case _:
                 request.limit_bytes = number
-    if request.since_time and asked.get("sinceSeconds"):
+    if request.since_time and query.get("sinceSeconds"):
         message = "Forbidden: at most one of `sinceTime` or `sinceSeconds` may be specified"
         causes.append(Cause("FieldValueForbidden", message))
     elif request.since_time:

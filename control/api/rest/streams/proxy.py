@@ -176,10 +176,10 @@ class Proxy:
 
 def _with_slash(request: web.Request, path: str) -> str | None:
     """Where browsers are sent from `…/proxy`: to `…/proxy/`, which the links of the page there are relative to."""
-    asked, mark, query = request.raw_path.partition("?")
-    if path or asked.endswith("/") or request.method not in ("GET", "HEAD"):
+    raw_path, mark, query = request.raw_path.partition("?")
+    if path or raw_path.endswith("/") or request.method not in ("GET", "HEAD"):
         return None
-    return f"{asked}/{mark}{query}"
+    return f"{raw_path}/{mark}{query}"
 
 
 def _unchecked_tls() -> ssl.SSLContext:

@@ -15,7 +15,7 @@ from control import registry
 from control.api.context import ApiContext
 from control.api.requestinfo import METHODS, Target, unknown_path
 from control.api.rest.streams.command import serve_command
-from control.api.rest.streams.connections import heard
+from control.api.rest.streams.connections import keepalive
 from control.api.rest.streams.log import log_request, serve_log, truth
 from control.api.rest.streams.node_proxy import page_start, require_page, serve_page
 from control.api.rest.streams.portforward import serve_port_forward
@@ -56,33 +56,33 @@ class Streams:
     async def _log(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
         self._allow(request, ("GET",))
         self._require(target, "get")
-        asked = log_request(target.namespace, target.name, cast(web.Request, request).query)
+        logs_request = log_request(target.namespace, target.name, cast(web.Request, request).query)
         if await self._is_unplaced(target):
             return web.Response(status=204)  # nothing was written yet, and that is no error
-        duplex = await self._connect(StreamFrame(logs=asked))
+        duplex = await self._connect(StreamFrame(logs=logs_request))
         try:
-            async with heard(request):
+            async with keepalive(request):
                 return await serve_log(request, duplex)
         finally:
             await duplex.close()
 
     async def _exec(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
-        asked = cast(web.Request, request).query
+        query = cast(web.Request, request).query
         start = ExecStart(
             namespace=target.namespace,
             pod=target.name,
-            container=asked.get("container", ""),
-            command=asked.getall("command", []),
-            **_streams(asked),
+            container=query.get("container", ""),
+            command=query.getall("command", []),
+            **_streams(query),
         )
         if not start.command:
             raise bad_request("you must specify at least one command for the container")
         return await self._command(request, target, start, StreamFrame(exec=start))
 
     async def _attach(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
-        asked = cast(web.Request, request).query
+        query = cast(web.Request, request).query
         start = AttachStart(
-            namespace=target.namespace, pod=target.name, container=asked.get("container", ""), **_streams(asked)
+            namespace=target.namespace, pod=target.name, container=query.get("container", ""), **_streams(query)
         )
         return await self._command(request, target, start, StreamFrame(attach=start))
 
@@ -97,7 +97,7 @@ class Streams:
             start.stderr = False  # a terminal has one output; Kubernetes' own clients do not ask for both
         duplex = await self._connect(frame)
         try:
-            async with heard(request):
+            async with keepalive(request):
                 return await serve_command(cast(web.Request, request), start, duplex)
         finally:
             await duplex.close()
@@ -114,7 +114,7 @@ class Streams:
             start = DialStart(namespace=target.namespace, pod=target.name, port=port)
             return await self._connect(StreamFrame(dial=start))
 
-        async with heard(request):
+        async with keepalive(request):
             return await serve_port_forward(cast(web.Request, request), dial)
 
     async def _proxy(self, request: web.BaseRequest, target: Target) -> web.StreamResponse:
@@ -147,7 +147,7 @@ class Streams:
         await self._admit(target, {"path": node_path(path)})
         duplex = await self._connect(StreamFrame(page=start))
         try:
-            async with heard(request):
+            async with keepalive(request):
                 return await serve_page(request, duplex)
         finally:
             await duplex.close()
@@ -183,8 +183,8 @@ class Streams:
         self._context.require(target.caller, verb, target.resource, target.namespace, target.name, target.subresource)
 
 
-def _streams(asked: Mapping[str, str]) -> dict[str, bool]:
-    return {name: truth(asked.get(name)) for name in ("stdin", "stdout", "stderr", "tty")}
+def _streams(query: Mapping[str, str]) -> dict[str, bool]:
+    return {name: truth(query.get(name)) for name in ("stdin", "stdout", "stderr", "tty")}
 
 
 def node_path(path: str) -> str:

@@ -85,12 +85,12 @@ def _require_key(reference: Mapping[str, Any], path: str, errors: ErrorList) -> 
 
 
 def _validate_file_ref(reference: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    for name, form in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", _inside)):
+    for name, check in (("key", formats.env_name), ("volumeName", formats.dns_label), ("path", _inside)):
         value = reference.get(name, "")
         if not value:
             errors.required(f"{path}.{name}")
         else:
-            errors.format(f"{path}.{name}", value, form(value))
+            errors.format(f"{path}.{name}", value, check(value))
 
 
 def _inside(value: str) -> str | None:

@@ -134,14 +134,14 @@ def validate_status(new: Mapping[str, Any], old: Mapping[str, Any], errors: Erro
         errors.immutable("status.qosClass", new["status"]["qosClass"], old["status"]["qosClass"])
 
 
-def grace_period(document: Mapping[str, Any], asked: int | None) -> int:
+def grace_period(document: Mapping[str, Any], requested: int | None) -> int:
     """Seconds that a deleted pod may take to stop; 0 when nothing of it runs anywhere."""
     spec = document["spec"]
     if not spec.get("nodeName") or document.get("status", {}).get("phase") in FINISHED:
         return 0
-    if asked is None:
-        asked = spec.get("terminationGracePeriodSeconds", 30)
-    return asked if asked >= 0 else 1
+    if requested is None:
+        requested = spec.get("terminationGracePeriodSeconds", 30)
+    return requested if requested >= 0 else 1
 
 
 def bind(pod: Mapping[str, Any], binding: Mapping[str, Any], context: Context) -> dict[str, Any]:

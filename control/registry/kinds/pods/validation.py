@@ -117,7 +117,7 @@ def validate_pod_spec(spec: Mapping[str, Any], path: str, errors: ErrorList, *, 
 
 
 def _validate_names(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    for name, form in (
+    for name, check in (
         ("nodeName", formats.dns_subdomain),
         ("serviceAccountName", formats.dns_subdomain),
         ("priorityClassName", formats.dns_subdomain),
@@ -126,7 +126,7 @@ def _validate_names(spec: Mapping[str, Any], path: str, errors: ErrorList) -> No
         ("subdomain", formats.dns_label),
     ):
         if spec.get(name):
-            errors.format(f"{path}.{name}", spec[name], form(spec[name]))
+            errors.format(f"{path}.{name}", spec[name], check(spec[name]))
     host = spec.get("hostnameOverride")
     if host is None:
         return

@@ -81,8 +81,8 @@ def describe_replica_set(page: Page, document: Document, pods: list[Document]) -
 
 def _pods_status(page: Page, pods: list[Document]) -> None:
     phases = Counter(pod.get("status", {}).get("phase", "Pending") for pod in pods)
-    told = (("Running", "Running"), ("Pending", "Waiting"), ("Succeeded", "Succeeded"), ("Failed", "Failed"))
-    page.put("Pods Status", " / ".join(f"{phases[phase]} {word}" for phase, word in told))
+    titles = (("Running", "Running"), ("Pending", "Waiting"), ("Succeeded", "Succeeded"), ("Failed", "Failed"))
+    page.put("Pods Status", " / ".join(f"{phases[phase]} {word}" for phase, word in titles))
 
 
 def describe_stateful_set(page: Page, document: Document, pods: list[Document]) -> None:
@@ -119,13 +119,13 @@ def describe_daemon_set(page: Page, document: Document, pods: list[Document]) ->
     page.put("Selector", selector_text(spec.get("selector")))
     page.put("Node-Selector", ",".join(pairs(spec["template"]["spec"].get("nodeSelector"))))
     label_lines(page, document)
-    for said, count in (
+    for title, count in (
         ("Desired Number of Nodes Scheduled", "desiredNumberScheduled"),
         ("Current Number of Nodes Scheduled", "currentNumberScheduled"),
         ("Number of Nodes Scheduled with Up-to-date Pods", "updatedNumberScheduled"),
         ("Number of Nodes Scheduled with Available Pods", "numberAvailable"),
         ("Number of Nodes Misscheduled", "numberMisscheduled"),
     ):
-        page.text(f"{said}: {status.get(count, 0)}")
+        page.text(f"{title}: {status.get(count, 0)}")
     _pods_status(page, pods)
     template_lines(page, spec["template"])

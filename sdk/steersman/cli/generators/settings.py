@@ -16,7 +16,7 @@ import click
 
 from steersman.cli.generators import generator, meta
 from steersman.cli.options import F, several
-from steersman.cli.output import warned
+from steersman.cli.output import print_warnings
 from steersman.gojson import go_json
 from steersman.manifests import Document
 from steersman.texts import decoded
@@ -82,7 +82,9 @@ def _from_environment(path: str) -> Iterator[tuple[str, bytes]]:
             )
         if found := _TAKEN_WHOLE.search(value):
             what = "comment" if found["comment"] else "quotes"
-            warned([f"{path}, line {number}: the {what} in the value of {key} will be part of it, as with kubectl"])
+            print_warnings(
+                [f"{path}, line {number}: the {what} in the value of {key} will be part of it, as with kubectl"]
+            )
         yield key, (value if equals else os.environ.get(key, "")).encode()
 
 
@@ -155,10 +157,10 @@ def configmap(
     return hashed(document, data=texts, **({"binaryData": _encoded(others)} if others else {}))
 
 
-def _secret(name: str, data: dict[str, bytes], form: str, *, append_hash: bool) -> Document:
+def _secret(name: str, data: dict[str, bytes], secret_type: str, *, append_hash: bool) -> Document:
     document: Document = {"apiVersion": "v1", "kind": "Secret", "metadata": meta(name)}
-    document |= ({"type": form} if form else {}) | ({"data": _encoded(data)} if data else {})
-    return hashed(document, type=form, data=_encoded(data)) if append_hash else document
+    document |= ({"type": secret_type} if secret_type else {}) | ({"data": _encoded(data)} if data else {})
+    return hashed(document, type=secret_type, data=_encoded(data)) if append_hash else document
 
 
 @click.group()
@@ -168,17 +170,17 @@ def secret() -> None:
 
 @generator("generic", failure="failed to create secret")
 @_data_options
-@click.option("--type", "form", default="", help="Its type, as kubernetes.io/basic-auth; Opaque when not given.")
+@click.option("--type", "secret_type", default="", help="Its type, as kubernetes.io/basic-auth; Opaque when not given.")
 def generic(
     name: str,
     literals: tuple[str, ...],
     files: tuple[str, ...],
     environments: tuple[str, ...],
     append_hash: bool,
-    form: str,
+    secret_type: str,
 ) -> Document:
     """Create a Secret of literals and files: `steer create secret generic login --from-literal user=admin`."""
-    return _secret(name, _gathered("Secret", name, literals, files, environments), form, append_hash=append_hash)
+    return _secret(name, _gathered("Secret", name, literals, files, environments), secret_type, append_hash=append_hash)
 
 
 @generator("tls", failure="failed to create secret")

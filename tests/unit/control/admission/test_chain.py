@@ -53,9 +53,9 @@ def request(
     )
 
 
-def refused(wish: Request, view: View = HOME) -> ApiError:
+def refused(write: Request, view: View = HOME) -> ApiError:
     with pytest.raises(ApiError) as error:
-        admit(wish, view)
+        admit(write, view)
     return error.value
 
 
@@ -86,10 +86,10 @@ def test_the_clusters_own_namespaces_stay() -> None:
 
 
 def test_a_pod_is_completed() -> None:
-    wish = request("Pod", spec={"tolerations": [{"key": "gpu", "operator": "Exists"}]})
-    admit(wish, View(HOME.namespace, config=Config(not_ready_seconds=7, unreachable_seconds=9)))
-    assert wish.document is not None
-    spec = wish.document["spec"]
+    write = request("Pod", spec={"tolerations": [{"key": "gpu", "operator": "Exists"}]})
+    admit(write, View(HOME.namespace, config=Config(not_ready_seconds=7, unreachable_seconds=9)))
+    assert write.document is not None
+    spec = write.document["spec"]
     assert (spec["serviceAccountName"], spec["priority"], spec["preemptionPolicy"]) == (
         "default",
         0,
@@ -112,16 +112,16 @@ def test_a_pod_is_completed() -> None:
     ],
 )  # fmt: skip
 def test_a_pod_that_says_how_long_it_waits_is_believed(toleration: Any, added: list[str]) -> None:
-    wish = request("Pod", spec={"tolerations": [toleration]})
-    admit(wish, HOME)
-    assert wish.document is not None
-    assert [t["key"] for t in wish.document["spec"]["tolerations"][1:]] == added
+    write = request("Pod", spec={"tolerations": [toleration]})
+    admit(write, HOME)
+    assert write.document is not None
+    assert [t["key"] for t in write.document["spec"]["tolerations"][1:]] == added
 
 
 def test_priority_comes_from_a_class() -> None:
-    wish = request("Pod", spec={"priorityClassName": "system-node-critical"})
-    admit(wish, HOME)
-    assert wish.document is not None
-    assert wish.document["spec"]["priority"] == 2_000_001_000
+    write = request("Pod", spec={"priorityClassName": "system-node-critical"})
+    admit(write, HOME)
+    assert write.document is not None
+    assert write.document["spec"]["priority"] == 2_000_001_000
     assert "no PriorityClass" in refused(request("Pod", spec={"priorityClassName": "mine"})).message
     assert "leave priority out" in refused(request("Pod", spec={"priority": 5})).message

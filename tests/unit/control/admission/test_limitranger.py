@@ -38,10 +38,10 @@ def pod(*resources: dict[str, Any], **spec: Any) -> Request:
     return Request(CREATE, REGISTRY.find(kind="Pod"), document)
 
 
-def claim(storage_asked: str = "1Gi", old: Any = None, **spec: Any) -> Request:
+def claim(size: str = "1Gi", old: Any = None, **spec: Any) -> Request:
     document = {
         "metadata": {"name": "a", "namespace": "ka"},
-        "spec": {"resources": {"requests": {"storage": storage_asked}}, **spec},
+        "spec": {"resources": {"requests": {"storage": size}}, **spec},
     }
     kind = REGISTRY.find(kind="PersistentVolumeClaim")
     return Request(UPDATE if old else CREATE, kind, document, old)
@@ -57,20 +57,20 @@ def passed(request: Any, view: Any) -> Any:
     return limitranger.admit(request, view) or limitranger.validate(request, view)
 
 
-def told(refusal: Any) -> str:
+def message_of(refusal: Any) -> str:
     assert refusal is not None
     assert refusal.code == 403
     return str(refusal.message)
 
 
 def test_a_container_that_names_no_amounts_gets_the_default_ones() -> None:
-    wish = pod({}, {"limits": {"cpu": "2"}, "requests": {"cpu": "2"}})
+    write = pod({}, {"limits": {"cpu": "2"}, "requests": {"cpu": "2"}})
     defaults = bounds(default={"cpu": "500m", "memory": "1Gi"}, defaultRequest={"cpu": "100m"})
-    assert passed(wish, defaults) is None
-    first, second = (one["resources"] for one in wish.subject["spec"]["containers"])
+    assert passed(write, defaults) is None
+    first, second = (one["resources"] for one in write.subject["spec"]["containers"])
     assert first == {"limits": {"cpu": "500m", "memory": "1Gi"}, "requests": {"cpu": "100m"}}
     assert second == {"limits": {"cpu": "2", "memory": "1Gi"}, "requests": {"cpu": "2"}}
-    assert wish.subject["metadata"]["annotations"][limitranger.ANNOTATION] == (
+    assert write.subject["metadata"]["annotations"][limitranger.ANNOTATION] == (
         "LimitRanger plugin set: cpu request for container c0; cpu, memory limit for container c0; "
         "memory limit for container c1"
     )
@@ -96,16 +96,16 @@ def test_a_container_that_names_no_amounts_gets_the_default_ones() -> None:
 def test_amounts_outside_of_the_bounds_are_refused_with_numbers(
     resources: dict[str, Any], limit: dict[str, Any], why: str
 ) -> None:
-    assert why in told(passed(pod(resources), bounds(**limit)))
+    assert why in message_of(passed(pod(resources), bounds(**limit)))
 
 
 def test_a_claim_keeps_to_the_bounds_of_its_size() -> None:
     bound = bounds(type="PersistentVolumeClaim", min={"storage": "1Gi"}, max={"storage": "2Gi"})
     assert passed(claim("2Gi"), bound) is None
-    assert "maximum storage usage per PersistentVolumeClaim is 2Gi, but request is 3Gi" in told(
+    assert "maximum storage usage per PersistentVolumeClaim is 2Gi, but request is 3Gi" in message_of(
         passed(claim("3Gi"), bound)
     )
-    assert "minimum storage usage" in told(passed(claim("1Mi"), bound))
+    assert "minimum storage usage" in message_of(passed(claim("1Mi"), bound))
 
 
 def test_a_claim_without_a_class_takes_the_newest_default_one() -> None:
@@ -133,9 +133,9 @@ def test_an_ingress_without_a_class_takes_the_default_one() -> None:
     kind = REGISTRY.find(kind="Ingress")
     plain = Request(CREATE, kind, {"metadata": {"name": "i", "namespace": "ka"}, "spec": {}})
     named = Request(CREATE, kind, {"metadata": {"name": "i", "namespace": "ka"}, "spec": {"ingressClassName": "a"}})
-    for wish, chosen in ((plain, "d"), (named, "a")):
-        assert defaultingressclass.admit(wish, known) is None
-        assert wish.subject["spec"]["ingressClassName"] == chosen
+    for write, chosen in ((plain, "d"), (named, "a")):
+        assert defaultingressclass.admit(write, known) is None
+        assert write.subject["spec"]["ingressClassName"] == chosen
 
 
 def test_a_claim_grows_when_it_is_bound_and_its_class_allows_it() -> None:
@@ -146,9 +146,9 @@ def test_a_claim_grows_when_it_is_bound_and_its_class_allows_it() -> None:
     }
     grows = view(StorageClass=[{"metadata": {"name": "s"}, "allowVolumeExpansion": True}])
     assert storageclass.admit(claim("2Gi", old), grows) is None
-    assert "only dynamically provisioned" in told(storageclass.admit(claim("2Gi", old), view()))
+    assert "only dynamically provisioned" in message_of(storageclass.admit(claim("2Gi", old), view()))
     pending = {**old, "status": {"phase": "Pending"}}
-    assert "Only bound" in told(storageclass.admit(claim("2Gi", pending), grows))
+    assert "Only bound" in message_of(storageclass.admit(claim("2Gi", pending), grows))
 
 
 def test_the_default_priority_class_is_that_of_pods_that_name_none() -> None:
@@ -167,9 +167,9 @@ def test_the_default_priority_class_is_that_of_pods_that_name_none() -> None:
     }
     assert priority.admit(high, classes) is None
     assert (high.subject["spec"]["priority"], high.subject["spec"]["preemptionPolicy"]) == (100, "Never")
-    assert "no PriorityClass with name x" in told(priority.admit(pod(priorityClassName="x"), classes))
+    assert "no PriorityClass with name x" in message_of(priority.admit(pod(priorityClassName="x"), classes))
     second = Request(CREATE, REGISTRY.find(kind="PriorityClass"), {"metadata": {"name": "b"}, "globalDefault": True})
-    assert "usual is already marked as default" in told(priority.admit(second, classes))
+    assert "usual is already marked as default" in message_of(priority.admit(second, classes))
 
 
 def test_a_runtime_class_adds_its_overhead_and_its_nodes() -> None:
@@ -182,15 +182,15 @@ def test_a_runtime_class_adds_its_overhead_and_its_nodes() -> None:
             }
         ]
     )
-    wish = pod(runtimeClassName="kata")
-    assert runtimeclass.admit(wish, known) is None
-    spec = wish.subject["spec"]
+    write = pod(runtimeClassName="kata")
+    assert runtimeclass.admit(write, known) is None
+    spec = write.subject["spec"]
     assert (spec["overhead"], spec["nodeSelector"], spec["tolerations"]) == (
         {"cpu": "250m"},
         {"vm": "yes"},
         [{"key": "vm", "operator": "Exists"}],
     )
-    assert "not found" in told(runtimeclass.admit(pod(runtimeClassName="x"), known))
-    assert "doesn't match" in told(runtimeclass.admit(pod(runtimeClassName="kata", overhead={"cpu": "1"}), known))
-    assert "conflict" in told(runtimeclass.admit(pod(runtimeClassName="kata", nodeSelector={"vm": "no"}), known))
-    assert "without corresponding" in told(runtimeclass.admit(pod(overhead={"cpu": "1"}), known))
+    assert "not found" in message_of(runtimeclass.admit(pod(runtimeClassName="x"), known))
+    assert "doesn't match" in message_of(runtimeclass.admit(pod(runtimeClassName="kata", overhead={"cpu": "1"}), known))
+    assert "conflict" in message_of(runtimeclass.admit(pod(runtimeClassName="kata", nodeSelector={"vm": "no"}), known))
+    assert "without corresponding" in message_of(runtimeclass.admit(pod(overhead={"cpu": "1"}), known))

@@ -53,7 +53,7 @@ def token(**bound: str) -> dict[str, Any]:
     return {"metadata": {"name": "default", "namespace": "default"}, "spec": {"boundObjectRef": reference}}
 
 
-def asked(kind: str, operation: str, document: Any, old: Any = None, sub: str = "", user: str = AGENT) -> Request:
+def write_of(kind: str, operation: str, document: Any, old: Any = None, sub: str = "", user: str = AGENT) -> Request:
     if operation == DELETE:
         document, old = None, document
     return Request(operation, REGISTRY.find(kind=kind), document, old, sub, Caller(user))
@@ -62,15 +62,15 @@ def asked(kind: str, operation: str, document: Any, old: Any = None, sub: str = 
 @pytest.mark.parametrize(
     "request_",
     [
-        asked("Pod", UPDATE, pod(), pod(), "status"),
-        asked("Pod", DELETE, pod()),
-        asked("Pod", CREATE, mirror()),
-        asked("Node", CREATE, node(labels={"kubernetes.io/hostname": "h", "example.com/rack": "3"})),
-        asked("Node", UPDATE, node(), node(), "status"),
-        asked("Lease", CREATE, lease("n1")),
-        asked("Event", CREATE, lease("e", "default")),
-        asked("ServiceAccount", CREATE, token(), None, "token"),
-        asked("Pod", UPDATE, pod("n2"), pod("n2"), user="alice"),
+        write_of("Pod", UPDATE, pod(), pod(), "status"),
+        write_of("Pod", DELETE, pod()),
+        write_of("Pod", CREATE, mirror()),
+        write_of("Node", CREATE, node(labels={"kubernetes.io/hostname": "h", "example.com/rack": "3"})),
+        write_of("Node", UPDATE, node(), node(), "status"),
+        write_of("Lease", CREATE, lease("n1")),
+        write_of("Event", CREATE, lease("e", "default")),
+        write_of("ServiceAccount", CREATE, token(), None, "token"),
+        write_of("Pod", UPDATE, pod("n2"), pod("n2"), user="alice"),
     ],
     ids=lambda one: f"{one.user} {one.operation} {one.resource.kind} {one.subresource}",
 )
@@ -81,33 +81,33 @@ def test_a_node_writes_what_is_its_own(request_: Request) -> None:
 @pytest.mark.parametrize(
     ("request_", "why"),
     [
-        (asked("Pod", UPDATE, pod("n2"), pod("n2"), "status"),
+        (write_of("Pod", UPDATE, pod("n2"), pod("n2"), "status"),
          "only update pod status for pods with spec.nodeName set to itself"),
-        (asked("Pod", UPDATE, pod(labels={"a": "b"}), pod(), "status"), "cannot update labels through pod status"),
-        (asked("Pod", UPDATE, pod(), pod()), "can only create and delete mirror pods"),
-        (asked("Pod", DELETE, pod("n2")), "only delete pods with spec.nodeName set to itself"),
-        (asked("Pod", UPDATE, pod(), pod(), "ephemeralcontainers"), 'unexpected pod subresource "ephemeralcontainers"'),
-        (asked("Pod", CREATE, pod()), "can only create mirror pods"),
-        (asked("Pod", CREATE, mirror(node="n2")), "create pods with spec.nodeName set to itself"),
-        (asked("Pod", CREATE, mirror({"name": "n2"})), "owner reference set to itself"),
-        (asked("Pod", CREATE, mirror({"uid": "other"})), "UID mismatch"),
-        (asked("Pod", CREATE, mirror({"controller": False})), "controller owner reference"),
-        (asked("Pod", CREATE, mirror({"blockOwnerDeletion": True})), "blockOwnerDeletion"),
-        (asked("Pod", CREATE, mirror(serviceAccountName="a")), "reference a service account"),
-        (asked("Pod", CREATE, mirror(volumes=[{"name": "v", "secret": {"secretName": "s"}}])), "reference secrets"),
-        (asked("Pod", CREATE, mirror(volumes=[{"name": "v", "configMap": {"name": "s"}}])), "reference configmaps"),
-        (asked("Node", UPDATE, node("n2"), node("n2")), 'not allowed to modify node "n2"'),
-        (asked("Node", DELETE, node()), "not allowed to delete itself"),
-        (asked("Node", UPDATE, node(taints=[]), node(taints=[{"key": "a"}])), "modify taints"),
-        (asked("Node", CREATE, node(labels={"node-role.kubernetes.io/master": ""})), "set the following labels"),
-        (asked("Node", UPDATE, node(labels={"node-restriction.kubernetes.io/a": "b"}), node()), "modify labels"),
-        (asked("Lease", UPDATE, lease("n2"), lease("n2")), "same name as the requesting node"),
-        (asked("Lease", UPDATE, lease("n1", "default"), lease("n1", "default")), '"kube-node-lease" system namespace'),
-        (asked("Pod", CREATE, {"metadata": {"name": "other", "namespace": "default"}}, None, "eviction"), "only evict pods"),
-        (asked("ServiceAccount", CREATE, token(kind="Secret"), None, "token"), "not bound to a pod"),
-        (asked("ServiceAccount", CREATE, token(uid=""), None, "token"), "without a uid"),
-        (asked("ServiceAccount", CREATE, token(uid="old"), None, "token"), "does not match the UID in record"),
-        (asked("ServiceAccount", CREATE, token(name="gone"), None, "token"), "not found"),
+        (write_of("Pod", UPDATE, pod(labels={"a": "b"}), pod(), "status"), "cannot update labels through pod status"),
+        (write_of("Pod", UPDATE, pod(), pod()), "can only create and delete mirror pods"),
+        (write_of("Pod", DELETE, pod("n2")), "only delete pods with spec.nodeName set to itself"),
+        (write_of("Pod", UPDATE, pod(), pod(), "ephemeralcontainers"), 'unexpected pod subresource "ephemeralcontainers"'),
+        (write_of("Pod", CREATE, pod()), "can only create mirror pods"),
+        (write_of("Pod", CREATE, mirror(node="n2")), "create pods with spec.nodeName set to itself"),
+        (write_of("Pod", CREATE, mirror({"name": "n2"})), "owner reference set to itself"),
+        (write_of("Pod", CREATE, mirror({"uid": "other"})), "UID mismatch"),
+        (write_of("Pod", CREATE, mirror({"controller": False})), "controller owner reference"),
+        (write_of("Pod", CREATE, mirror({"blockOwnerDeletion": True})), "blockOwnerDeletion"),
+        (write_of("Pod", CREATE, mirror(serviceAccountName="a")), "reference a service account"),
+        (write_of("Pod", CREATE, mirror(volumes=[{"name": "v", "secret": {"secretName": "s"}}])), "reference secrets"),
+        (write_of("Pod", CREATE, mirror(volumes=[{"name": "v", "configMap": {"name": "s"}}])), "reference configmaps"),
+        (write_of("Node", UPDATE, node("n2"), node("n2")), 'not allowed to modify node "n2"'),
+        (write_of("Node", DELETE, node()), "not allowed to delete itself"),
+        (write_of("Node", UPDATE, node(taints=[]), node(taints=[{"key": "a"}])), "modify taints"),
+        (write_of("Node", CREATE, node(labels={"node-role.kubernetes.io/master": ""})), "set the following labels"),
+        (write_of("Node", UPDATE, node(labels={"node-restriction.kubernetes.io/a": "b"}), node()), "modify labels"),
+        (write_of("Lease", UPDATE, lease("n2"), lease("n2")), "same name as the requesting node"),
+        (write_of("Lease", UPDATE, lease("n1", "default"), lease("n1", "default")), '"kube-node-lease" system namespace'),
+        (write_of("Pod", CREATE, {"metadata": {"name": "other", "namespace": "default"}}, None, "eviction"), "only evict pods"),
+        (write_of("ServiceAccount", CREATE, token(kind="Secret"), None, "token"), "not bound to a pod"),
+        (write_of("ServiceAccount", CREATE, token(uid=""), None, "token"), "without a uid"),
+        (write_of("ServiceAccount", CREATE, token(uid="old"), None, "token"), "does not match the UID in record"),
+        (write_of("ServiceAccount", CREATE, token(name="gone"), None, "token"), "not found"),
     ],
 )  # fmt: skip
 def test_a_node_writes_nothing_else(request_: Request, why: str) -> None:
@@ -118,12 +118,12 @@ def test_a_node_writes_nothing_else(request_: Request, why: str) -> None:
 
 def test_a_mirror_pod_passes_all_steps() -> None:
     view = View(NODE, find=_find, config=Config(service_accounts=True))
-    asked_for = asked("Pod", CREATE, mirror())
-    admit_all(asked_for, view)
-    validate(asked_for, view)
-    assert asked_for.warnings == []
-    assert asked_for.document is not None
-    assert "serviceAccountName" not in asked_for.document["spec"]
+    write = write_of("Pod", CREATE, mirror())
+    admit_all(write, view)
+    validate(write, view)
+    assert write.warnings == []
+    assert write.document is not None
+    assert "serviceAccountName" not in write.document["spec"]
 
 
 def test_what_a_webhook_made_of_a_pod_is_judged() -> None:
@@ -131,7 +131,7 @@ def test_what_a_webhook_made_of_a_pod_is_judged() -> None:
     view = View({"metadata": {"name": "default", "labels": labels}}, find=_find)
     changed = pod(containers=[{"name": "c", "securityContext": {"privileged": True}}])
     with pytest.raises(ApiError, match="violates PodSecurity"):
-        validate(asked("Pod", CREATE, changed, user="alice"), view)
+        validate(write_of("Pod", CREATE, changed, user="alice"), view)
 
 
 @pytest.mark.parametrize(

@@ -34,16 +34,18 @@ def good(security: Any = None, container: Any = None, **spec: Any) -> dict[str, 
     return {"containers": [one], **spec}
 
 
-def told(level: str, spec: dict[str, Any], version: int = LATEST, **annotations: str) -> list[str]:
+def messages(level: str, spec: dict[str, Any], version: int = LATEST, **annotations: str) -> list[str]:
     return [f"{reason} ({detail})" for reason, detail in violations(level, version, {"annotations": annotations}, spec)]
 
 
 def test_a_careful_pod_breaks_nothing() -> None:
-    assert told(RESTRICTED, good()) == []
-    assert told(RESTRICTED, good(volumes=[{"name": "v", "emptyDir": {}}, {"name": "w", "csi": {"driver": "d"}}])) == []
+    assert messages(RESTRICTED, good()) == []
+    assert (
+        messages(RESTRICTED, good(volumes=[{"name": "v", "emptyDir": {}}, {"name": "w", "csi": {"driver": "d"}}])) == []
+    )
     both = {"runAsNonRoot": True, "seccompProfile": {"type": "Localhost", "localhostProfile": "x"}}
     bare = {"name": "c", "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}}
-    assert told(RESTRICTED, {"containers": [bare], "securityContext": both}) == []
+    assert messages(RESTRICTED, {"containers": [bare], "securityContext": both}) == []
 
 
 @pytest.mark.parametrize(
@@ -75,8 +77,8 @@ def test_a_careful_pod_breaks_nothing() -> None:
     ],
 )  # fmt: skip
 def test_what_the_baseline_forbids(spec: dict[str, Any], why: str) -> None:
-    assert told(BASELINE, spec) == [why]
-    assert told(RESTRICTED, spec) != []
+    assert messages(BASELINE, spec) == [why]
+    assert messages(RESTRICTED, spec) != []
     assert violations("privileged", LATEST, {}, spec) == []
 
 
@@ -100,7 +102,7 @@ def test_what_the_baseline_forbids(spec: dict[str, Any], why: str) -> None:
     ],
 )  # fmt: skip
 def test_what_the_restricted_level_forbids_beyond(spec: dict[str, Any], why: str) -> None:
-    assert told(RESTRICTED, spec) == [why]
+    assert messages(RESTRICTED, spec) == [why]
 
 
 def test_all_containers_are_looked_at_and_named_together() -> None:
@@ -110,7 +112,7 @@ def test_all_containers_are_looked_at_and_named_together() -> None:
         "initContainers": [{"name": "a", **bad}],
         "ephemeralContainers": [{"name": "e", **bad}],
     }
-    assert told(BASELINE, spec) == [
+    assert messages(BASELINE, spec) == [
         'privileged (containers "a", "b", "e" must not set securityContext.privileged=true)'
     ]
 
@@ -126,26 +128,26 @@ def test_all_containers_are_looked_at_and_named_together() -> None:
     ],
 )
 def test_a_pinned_version_keeps_to_the_checks_of_its_time(spec: dict[str, Any], since: int) -> None:
-    assert len(told(RESTRICTED, spec, since)) == 1
-    assert told(RESTRICTED, spec, since - 1) == []
+    assert len(messages(RESTRICTED, spec, since)) == 1
+    assert messages(RESTRICTED, spec, since - 1) == []
 
 
 def test_what_became_allowed_later_is_forbidden_before() -> None:
     keepalive = good(securityContext={"sysctls": [{"name": "net.ipv4.tcp_keepalive_time"}]})
-    assert (len(told(BASELINE, keepalive, 28)), told(BASELINE, keepalive, 29)) == (1, [])
+    assert (len(messages(BASELINE, keepalive, 28)), messages(BASELINE, keepalive, 29)) == (1, [])
     engine = good({"seLinuxOptions": {"type": "container_engine_t"}})
-    assert (len(told(BASELINE, engine, 30)), told(BASELINE, engine, 31)) == (1, [])
+    assert (len(messages(BASELINE, engine, 30)), messages(BASELINE, engine, 31)) == (1, [])
     windows = {"containers": [{"name": "c", "securityContext": {"runAsNonRoot": True}}], "os": {"name": "windows"}}
-    assert (len(told(RESTRICTED, windows, 24)), told(RESTRICTED, windows, 25)) == (3, [])
+    assert (len(messages(RESTRICTED, windows, 24)), messages(RESTRICTED, windows, 25)) == (3, [])
 
 
 def test_annotations_of_old_count_too() -> None:
     key = "container.apparmor.security.beta.kubernetes.io/c"
-    (why,) = told(BASELINE, good(), **{key: "unconfined"})
+    (why,) = messages(BASELINE, good(), **{key: "unconfined"})
     assert why.startswith("forbidden AppArmor profile (annotation must not set AppArmor profile type to ")
-    assert told(BASELINE, good(), **{key: "localhost/x"}) == []
+    assert messages(BASELINE, good(), **{key: "localhost/x"}) == []
     old = {"seccomp.security.alpha.kubernetes.io/pod": "unconfined"}
-    assert (len(told(BASELINE, good(), 18, **old)), told(BASELINE, good(), 19, **old)) == (1, [])
+    assert (len(messages(BASELINE, good(), 18, **old)), messages(BASELINE, good(), 19, **old)) == (1, [])
 
 
 # --- what namespaces make of it -------------------------------------------------------------------------------------
@@ -166,35 +168,35 @@ PLAIN = {"containers": [{"name": "c", "image": "i"}]}
 
 
 def test_a_pod_is_refused_in_kubernetes_words() -> None:
-    asked = request("Pod", {"spec": PLAIN})
-    refused = admit(asked, View(space(enforce="restricted")))
+    write = request("Pod", {"spec": PLAIN})
+    refused = admit(write, View(space(enforce="restricted")))
     assert refused is not None
     assert refused.message.startswith(
         'pods "x" is forbidden: violates PodSecurity "restricted:latest": allowPrivilegeEscalation != false (container "c" '
         "must set securityContext.allowPrivilegeEscalation=false), unrestricted capabilities ("
     )
-    assert asked.warnings == []
-    assert asked.annotations[f"{PREFIX}enforce-policy"] == "restricted:latest"
+    assert write.warnings == []
+    assert write.annotations[f"{PREFIX}enforce-policy"] == "restricted:latest"
     assert admit(request("Pod", {"spec": PLAIN}), View(space(enforce="baseline"))) is None
     assert admit(request("Pod", {"spec": good()}), View(space(enforce="restricted"))) is None
     assert admit(request("Pod", {"spec": PLAIN}), View(space())) is None
 
 
 def test_warnings_and_the_audit_log_hear_of_the_rest() -> None:
-    asked = request("Pod", {"spec": PLAIN})
+    write = request("Pod", {"spec": PLAIN})
     assert (
-        admit(asked, View(space(enforce="baseline", warn="restricted", audit="restricted", warn_version="v1.20")))
+        admit(write, View(space(enforce="baseline", warn="restricted", audit="restricted", warn_version="v1.20")))
         is None
     )
-    (warning,) = asked.warnings
+    (warning,) = write.warnings
     assert warning.startswith('would violate PodSecurity "restricted:v1.20": allowPrivilegeEscalation != false (')
-    assert 'would violate PodSecurity "restricted:latest"' in asked.annotations[f"{PREFIX}audit-violations"]
+    assert 'would violate PodSecurity "restricted:latest"' in write.annotations[f"{PREFIX}audit-violations"]
 
 
 def test_workloads_are_warned_of_and_never_refused() -> None:
-    asked = request("Deployment", {"spec": {"template": {"spec": PLAIN}}})
-    assert admit(asked, View(space(enforce="restricted"))) is None
-    assert asked.warnings[0].startswith('would violate PodSecurity "restricted:latest"')
+    write = request("Deployment", {"spec": {"template": {"spec": PLAIN}}})
+    assert admit(write, View(space(enforce="restricted"))) is None
+    assert write.warnings[0].startswith('would violate PodSecurity "restricted:latest"')
 
 
 def test_updates_count_when_they_change_what_is_checked() -> None:
@@ -229,16 +231,16 @@ def test_a_namespace_that_refuses_more_is_told_what_breaks_it() -> None:
     names = {"a": PLAIN, "b": PLAIN, "c": {**PLAIN, "hostPID": True}, "d": good()}
     pods = [{"metadata": {"name": name}, "spec": spec} for name, spec in names.items()]
     view = View(objects=lambda _kind, _namespace: pods)
-    asked = request("Namespace", space(enforce="restricted"), UPDATE, space(enforce="baseline"))
-    assert admit(asked, view) is None
-    assert asked.warnings == [
+    write = request("Namespace", space(enforce="restricted"), UPDATE, space(enforce="baseline"))
+    assert admit(write, view) is None
+    assert write.warnings == [
         'existing pods in namespace "ns" violate the new PodSecurity enforce level "restricted:latest"',
         "a (and 1 other pod): allowPrivilegeEscalation != false, unrestricted capabilities, runAsNonRoot != true, seccompProfile",
         "c: host namespaces, allowPrivilegeEscalation != false, unrestricted capabilities, runAsNonRoot != true, seccompProfile",
     ]
     for old in (space(enforce="restricted"), space(enforce="restricted", warn="baseline")):
-        asked = request("Namespace", space(enforce="restricted"), UPDATE, old)
-        assert (admit(asked, view), asked.warnings) == (None, [])
+        write = request("Namespace", space(enforce="restricted"), UPDATE, old)
+        assert (admit(write, view), write.warnings) == (None, [])
 
 
 def test_labels_that_mean_nothing_are_refused_once() -> None:

@@ -58,19 +58,19 @@ CREATES = [
 ]
 
 
-@pytest.mark.parametrize(("body", "code", "told"), [case[1:] for case in CREATES], ids=[case[0] for case in CREATES])
+@pytest.mark.parametrize(("body", "code", "message"), [case[1:] for case in CREATES], ids=[case[0] for case in CREATES])
 @pytest.mark.parametrize("verb", ["create", "apply"])
-async def test_bad_documents(api, verb, body, code, told):
+async def test_bad_documents(api, verb, body, code, message):
     before = api.store.revision
     json = msgspec.json.encode(body)
     request_type = pb.CreateRequest if verb == "create" else pb.ApplyRequest
     with pytest.raises(ApiError) as refused:
         await getattr(api.handlers, verb)(request_type(object=pb.Object(json=json)), api.admin)
     error = refused.value
-    if verb == "apply" and "metadata" in told:
+    if verb == "apply" and "metadata" in message:
         assert error.code in (400, 422)  # apply looks for the name before anything else
     else:
-        assert (error.code, told in error.message) == (code, True), error.message
+        assert (error.code, message in error.message) == (code, True), error.message
     assert "Traceback" not in error.message
     assert len(error.message) < 2_000
     assert api.store.revision == before

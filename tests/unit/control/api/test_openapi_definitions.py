@@ -70,8 +70,8 @@ def test_clients_of_openapi_v2_are_not_told_fields_beside_which_any_are_allowed(
     ],
 )
 def test_nor_the_type_of_such_a_place(place: dict[str, Any]) -> None:
-    told = described({"type": "object", "properties": {"spec": place}}, v3=False)["properties"]["spec"]
-    assert not told.keys() & {"type", "properties", "items"}
+    schema = described({"type": "object", "properties": {"spec": place}}, v3=False)["properties"]["spec"]
+    assert not schema.keys() & {"type", "properties", "items"}
 
 
 def test_nor_that_a_field_is_required_which_may_be_null() -> None:

@@ -9,16 +9,16 @@ from steersman.selectors import parse
 
 
 async def test_whatever_a_metric_is_called_it_is_one_part_of_the_path() -> None:
-    asked = []
+    requests = []
 
     async def ask(group: str, versions: Sequence[str], path: str) -> tuple[int, bytes]:
-        asked.append((group, tuple(versions), path))
+        requests.append((group, tuple(versions), path))
         return 200, b'{"items": []}'
 
     adapters = Adapters(ask)
     assert await adapters.external("shop", "depth?labelSelector=a", parse("queue=mails")) == []
     assert await adapters.of_objects("namespaces/shop/pods/*", "hits per s", parse("app=web"), None) == {}
-    assert asked == [
+    assert requests == [
         (
             "external.metrics.k8s.io",
             ("v1beta1",),

@@ -202,6 +202,6 @@ def test_cpu_counts_once_a_pod_has_been_ready(started: int, changed: int, ready:
     steady = PodMetricsInfo("steady", "Running", False, True, LONG_AGO, LONG_AGO, {"c": 1000})
     pod = PodMetricsInfo("pod", "Running", False, ready, ago[1], ago[0], {"c": 1000})
     samples = {"steady": Sample(500, NOW), "pod": Sample(900, NOW)}
-    for resource, told in (("cpu", 70 if counts else 50), ("memory", 70)):
+    for resource, utilization in (("cpu", 70 if counts else 50), ("memory", 70)):
         found = by_utilization(2, 50, [steady, pod], samples, NOW, resource=resource)
-        assert found.utilization == told, resource
+        assert found.utilization == utilization, resource

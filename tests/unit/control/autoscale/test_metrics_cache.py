@@ -21,12 +21,12 @@ def sample(cpu_milli: int, memory: int = 1 << 20, window_ms: int = 15_000) -> no
 def message(
     *pods: tuple[str, str, dict[str, node_pb2.UsageSample]], interval_ms: int = 15_000, age_ms: int = 0
 ) -> node_pb2.ResourceSamples:
-    told = node_pb2.ResourceSamples(interval_ms=interval_ms, age_ms=age_ms, node=sample(700, 1 << 30))
+    samples = node_pb2.ResourceSamples(interval_ms=interval_ms, age_ms=age_ms, node=sample(700, 1 << 30))
     for namespace, name, containers in pods:
-        pod = told.pods.add(namespace=namespace, name=name, uid=f"uid-{name}")
+        pod = samples.pods.add(namespace=namespace, name=name, uid=f"uid-{name}")
         for container, usage in containers.items():
             pod.containers.add(name=container, usage=usage)
-    return told
+    return samples
 
 
 def metrics_cache(clock: ManualClock) -> MetricsCache:

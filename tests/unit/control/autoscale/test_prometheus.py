@@ -37,11 +37,11 @@ class Server:
 
     def __init__(self, answer: Any) -> None:
         self.answer = answer
-        self.asked: list[str] = []
+        self.queries: list[str] = []
 
     async def __call__(self, url: str, parameters: Any) -> bytes:
         assert url == "http://127.0.0.1:9090/api/v1/query"
-        self.asked.append(parameters["query"])
+        self.queries.append(parameters["query"])
         if isinstance(self.answer, Exception):
             raise self.answer
         return self.answer if isinstance(self.answer, bytes) else json.dumps(self.answer).encode()
@@ -51,7 +51,7 @@ async def test_a_custom_metric_is_told_by_pod_in_thousandths() -> None:
     server = Server(vector(({"pod": "a.1"}, "1.5"), ({"pod": "b"}, "2"), ({"job": "x"}, "9")))
     found = await Prometheus(CONFIGURATION, server).of_objects("pods", "shop", ["a.1", "b"], "rate", parse("code=200"))
     assert {name: sample.value for name, sample in found.items()} == {"a.1": 1500, "b": 2000}
-    assert server.asked == ['sum by (pod) (rate(hits{namespace="shop",pod=~"a\\\\.1|b",code=~"200"}[1m]))']
+    assert server.queries == ['sum by (pod) (rate(hits{namespace="shop",pod=~"a\\\\.1|b",code=~"200"}[1m]))']
 
 
 async def test_external_series_are_listed_but_those_that_are_no_numbers() -> None:
@@ -62,7 +62,7 @@ async def test_external_series_are_listed_but_those_that_are_no_numbers() -> Non
 
 
 @pytest.mark.parametrize(
-    ("answer", "told"),
+    ("answer", "message"),
     [
         (ConnectionRefusedError("refused"), "cannot be asked: refused"),
         (TimeoutError(), "did not answer in time"),
@@ -73,8 +73,8 @@ async def test_external_series_are_listed_but_those_that_are_no_numbers() -> Non
         ([], "cannot be read"),
     ],
 )
-async def test_a_server_that_is_dead_or_talks_nonsense_is_a_metric_without_a_value(answer: Any, told: str) -> None:
-    with pytest.raises(UnusableMetricError, match=told):
+async def test_a_server_that_is_dead_or_talks_nonsense_is_a_metric_without_a_value(answer: Any, message: str) -> None:
+    with pytest.raises(UnusableMetricError, match=message):
         await Prometheus(CONFIGURATION, Server(answer)).external("shop", "depth")
 
 
@@ -87,7 +87,7 @@ async def test_a_metric_without_a_rule_is_named() -> None:
 
 
 @pytest.mark.parametrize(
-    ("selector", "told"),
+    ("selector", "expected"),
     [
         ("app=web", ',app=~"web"'),
         ("app!=web", ',app!~"web"'),
@@ -97,8 +97,8 @@ async def test_a_metric_without_a_rule_is_named() -> None:
         ("", ""),
     ],
 )
-def test_selectors_become_matchers(selector: str, told: str) -> None:
-    assert matchers(parse(selector)) == told
+def test_selectors_become_matchers(selector: str, expected: str) -> None:
+    assert matchers(parse(selector)) == expected
 
 
 @pytest.mark.parametrize("selector", ["example.com/tier=a", "cores>4"])
@@ -108,7 +108,7 @@ def test_what_promql_cannot_say_is_refused(selector: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         ("prometheus: 127.0.0.1:9090", "must be a URL"),
         ("prometheus: http://x\ncustom: [{name: a}]", "query"),
@@ -117,8 +117,8 @@ def test_what_promql_cannot_say_is_refused(selector: str) -> None:
         ("prometheus: http://x\nexternal: [{name: a, query: b}, {name: a, query: c}]", "two rules for a"),
     ],
 )
-def test_a_configuration_that_cannot_be_used_is_refused_with_the_place(tmp_path: Path, text: str, told: str) -> None:
+def test_a_configuration_that_cannot_be_used_is_refused_with_the_place(tmp_path: Path, text: str, message: str) -> None:
     file = tmp_path / "metrics.yaml"
     file.write_text(text)
-    with pytest.raises(ConfigurationError, match=told):
+    with pytest.raises(ConfigurationError, match=message):
         read_configuration(file)

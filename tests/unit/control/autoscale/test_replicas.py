@@ -93,7 +93,7 @@ def test_a_pod_that_stopped_being_ready_long_after_its_start_counts() -> None:
 
 
 @pytest.mark.parametrize(
-    ("states", "request_", "told"),
+    ("states", "request_", "message"),
     [
         ((), 1000, "no pods returned by selector"),
         ((SILENT, SILENT), 1000, "did not receive metrics"),
@@ -103,10 +103,10 @@ def test_a_pod_that_stopped_being_ready_long_after_its_start_counts() -> None:
     ],
 )
 def test_what_says_nothing_is_refused_instead_of_guessed(
-    states: tuple[int | str, ...], request_: int | None, told: str
+    states: tuple[int | str, ...], request_: int | None, message: str
 ) -> None:
     pods, samples = cluster(*states, request=request_)
-    with pytest.raises(UnusableMetricError, match=told):
+    with pytest.raises(UnusableMetricError, match=message):
         by_utilization(2, 50, pods, samples, NOW, resource="cpu")
 
 

@@ -65,12 +65,12 @@ async def test_what_is_no_token_is_told_the_form(held, wrong):
 
 async def test_wrong_secrets_and_unknown_ids_look_alike(held):
     made = await held.tokens.create()
-    told = set()
+    messages = set()
     for wrong in (f"{made.id}.{'0' * 16}", f"zzzzzz.{'0' * 16}"):
         with pytest.raises(TokenError) as refused:
             await held.tokens.use(wrong, "n1")
-        told.add(str(refused.value))
-    assert len(told) == 1
+        messages.add(str(refused.value))
+    assert len(messages) == 1
 
 
 async def test_a_revoked_token_is_unknown(held):

@@ -50,10 +50,10 @@ def test_a_volume_is_attached_where_a_pod_needs_it_unless_its_driver_attaches_no
 def test_a_volume_of_one_node_waits_until_the_last_one_has_let_it_go(now: Any, pod: Any) -> None:
     pods = {"a": (pod("old", node="a"),), "b": (pod("new", node="b"),)}
     there = {"a": attachment("a")}
-    (told,) = reconcile(View(volume(), pods=pods, attachments=there), now).intents
-    assert isinstance(told, RecordEvent)
-    assert told.about.name == "new"
-    assert told.message == 'Multi-Attach error for volume "v" Volume is already used by pod(s) old'
+    (intent,) = reconcile(View(volume(), pods=pods, attachments=there), now).intents
+    assert isinstance(intent, RecordEvent)
+    assert intent.about.name == "new"
+    assert intent.message == 'Multi-Attach error for volume "v" Volume is already used by pod(s) old'
     assert made(View(volume("ReadWriteMany"), pods=pods, attachments=there), now) == ["b"]
     assert made(View(volume(), pods=pods), now) == ["a"], "two at once"
 
@@ -89,7 +89,7 @@ def test_pods_are_told_what_became_of_their_volume(now: Any, pod: Any) -> None:
         ({"attachError": {"message": "no room"}}, "FailedAttachVolume", "no room"),
     ):
         view = View(volume(), pods=pods, attachments={"a": attachment("a", status=status)}, news=frozenset("a"))
-        (told,) = reconcile(view, now).intents
-        assert isinstance(told, RecordEvent)
-        assert told.reason == reason
-        assert text in told.message
+        (intent,) = reconcile(view, now).intents
+        assert isinstance(intent, RecordEvent)
+        assert intent.reason == reason
+        assert text in intent.message

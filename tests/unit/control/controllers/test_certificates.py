@@ -33,19 +33,19 @@ SIGNING = ("digital signature", "key encipherment")
 
 
 def request(*conditions: str, at: dt.datetime, **spec: Any) -> CertificateSigningRequest:
-    moment = rfc3339(at)
-    told = [{"type": kind, "status": "True", "lastUpdateTime": moment} for kind in conditions]
+    timestamp = rfc3339(at)
+    documents = [{"type": kind, "status": "True", "lastUpdateTime": timestamp} for kind in conditions]
     return CertificateSigningRequest.from_dict(
         {
-            "metadata": {"name": "r", "uid": "u", "creationTimestamp": moment},
+            "metadata": {"name": "r", "uid": "u", "creationTimestamp": timestamp},
             "spec": spec,
-            "status": {"conditions": told},
+            "status": {"conditions": documents},
         }
     )
 
 
 @pytest.mark.parametrize(
-    ("signer", "asked", "usages", "words"),
+    ("signer", "subject", "usages", "words"),
     [
         (CLIENT, RequestedSubject(("jane",)), ("client auth",), ""),
         (CLIENT, RequestedSubject(("jane",)), ("server auth",), "usages did not match"),
@@ -78,8 +78,8 @@ def request(*conditions: str, at: dt.datetime, **spec: Any) -> CertificateSignin
         ),
     ],
 )
-def test_each_signer_has_its_rules(signer: str, asked: RequestedSubject, usages: Any, words: str) -> None:
-    problem = problem_of(signer, asked, usages)
+def test_each_signer_has_its_rules(signer: str, subject: RequestedSubject, usages: Any, words: str) -> None:
+    problem = problem_of(signer, subject, usages)
     assert words in problem
     assert bool(words) == bool(problem)
 
@@ -145,16 +145,16 @@ class Client:
 
     def __init__(self, *allowed: str) -> None:
         self.allowed = allowed
-        self.asked: list[str] = []
+        self.reviews: list[str] = []
 
     async def create(self, review: Any) -> Any:
         subresource = review["spec"]["resourceAttributes"]["subresource"]
-        self.asked.append(subresource)
+        self.reviews.append(subresource)
         return {"status": {"allowed": subresource in self.allowed}}
 
 
 @pytest.mark.parametrize(
-    ("user", "allowed", "asked", "approved"),
+    ("user", "allowed", "reviews", "approved"),
     [
         ("system:bootstrap:abcdef", ("nodeclient",), ["nodeclient"], True),
         ("system:node:n", ("selfnodeclient",), ["selfnodeclient"], True),
@@ -162,7 +162,7 @@ class Client:
     ],
 )
 async def test_a_nodes_request_is_approved_for_who_may_ask(
-    user: str, allowed: Any, asked: Any, approved: bool, now: Any
+    user: str, allowed: Any, reviews: Any, approved: bool, now: Any
 ) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     name = [
@@ -178,4 +178,4 @@ async def test_a_nodes_request_is_approved_for_who_may_ask(
     view = await controller.observe("r", None)
     assert view is not None
     assert bool(view.allowed) is approved
-    assert client.asked == asked
+    assert client.reviews == reviews

@@ -31,8 +31,8 @@ def cron(
 
 def job(hours: int, condition: str = "", *, name: str = "", **meta: Any) -> Job:
     """The Job of so many hours after noon."""
-    moment = NOON + dt.timedelta(hours=hours)
-    text = moment.strftime("%Y-%m-%dT%H:%M:%SZ")
+    scheduled = NOON + dt.timedelta(hours=hours)
+    text = scheduled.strftime("%Y-%m-%dT%H:%M:%SZ")
     document: dict[str, Any] = {
         "metadata": {
             "name": name or f"tick-{MINUTES + 60 * hours}",
@@ -127,7 +127,7 @@ def test_the_job_is_what_the_template_says_and_names_its_moment() -> None:
 
 
 @pytest.mark.parametrize(
-    ("policy", "condition", "makes", "deletes", "told"),
+    ("policy", "condition", "makes", "deletes", "expected"),
     [
         ("Allow", "", True, False, []),
         ("Forbid", "", False, False, ["JobAlreadyActive"]),
@@ -137,7 +137,7 @@ def test_the_job_is_what_the_template_says_and_names_its_moment() -> None:
     ],
 )
 def test_what_runs_already_is_left_waited_for_or_replaced(
-    policy: str, condition: str, makes: bool, deletes: bool, told: list[str]
+    policy: str, condition: str, makes: bool, deletes: bool, expected: list[str]
 ) -> None:
     before = job(-1, condition)
     status = {"lastScheduleTime": "2026-01-01T11:00:00Z", **({} if condition else active(before))}
@@ -145,7 +145,7 @@ def test_what_runs_already_is_left_waited_for_or_replaced(
         status["lastSuccessfulTime"] = "2026-01-01T11:00:00Z"
     result = reconcile(View(cron(status=status, concurrencyPolicy=policy), (before,)), NOON)
     assert (bool(created(result)), bool(of(result, Delete))) == (makes, deletes)
-    assert reasons(result) == told
+    assert reasons(result) == expected
     assert of(result, UpdateStatus) == []
 
 
@@ -193,10 +193,10 @@ def test_too_many_missed_moments_are_told_and_the_last_made_up_for() -> None:
 
 
 @pytest.mark.parametrize(
-    ("spec", "told"), [({"schedule": "x"}, "UnparseableSchedule"), ({"timeZone": "X"}, "UnknownTimeZone")]
+    ("spec", "reason"), [({"schedule": "x"}, "UnparseableSchedule"), ({"timeZone": "X"}, "UnknownTimeZone")]
 )
-def test_what_cannot_be_read_is_told(spec: dict[str, Any], told: str) -> None:
-    assert reasons(reconcile(View(cron(**spec), ()), NOON)) == [told]
+def test_what_cannot_be_read_is_told(spec: dict[str, Any], reason: str) -> None:
+    assert reasons(reconcile(View(cron(**spec), ()), NOON)) == [reason]
 
 
 def test_a_minute_has_one_job() -> None:

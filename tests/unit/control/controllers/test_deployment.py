@@ -184,8 +184,8 @@ def test_a_failed_rollout_goes_back_by_itself_where_the_deployment_asks_for_it(
     deployment: Any, owned: Any, now: Any
 ) -> None:
     def decided(**annotations: str) -> list[Patch]:
-        told = {"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}
-        status = {"conditions": [{**told, "message": 'ReplicaSet "new" has timed out progressing.'}]}
+        condition = {"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"}
+        status = {"conditions": [{**condition, "message": 'ReplicaSet "new" has timed out progressing.'}]}
         found = deployment(4, image="web:3", meta={"annotations": annotations}, status=status)
         sets = (owned("good", 3, 3, "web:1", 1), owned("bad", 0, 0, "web:2", 2), owned("new", 2, 0, "web:3", 3))
         return [patch for patch in of(reconcile(View(found, sets), now), Patch) if patch.format == "json"]

@@ -59,8 +59,8 @@ def test_a_pod_that_was_ready_when_its_node_fell_silent_still_serves(backend: An
         conditions = [lost, {"type": "ContainersReady", "status": containers}]
         view = View(service(), (backend(1, status={"conditions": conditions, "podIP": "10.0.0.1"}),), ())
         (create,) = only(reconcile(view, now), Create)
-        told = create.document["endpoints"][0]["conditions"]
-        assert (told["ready"], told["serving"]) == (False, serving)
+        written = create.document["endpoints"][0]["conditions"]
+        assert (written["ready"], written["serving"]) == (False, serving)
 
 
 def test_finished_pods_and_pods_without_address_are_no_endpoints(backend: Any, pod: Any, now: Any) -> None:

@@ -11,8 +11,8 @@ NOW = dt.datetime(2026, 1, 1, 12, 0, tzinfo=dt.UTC)
 
 
 def event(created: str, last: str = "") -> View:
-    told = {"lastTimestamp": last} if last else {}
-    return View(EventAge.from_dict({"metadata": {"name": "e", "creationTimestamp": created}, **told}))
+    timestamps = {"lastTimestamp": last} if last else {}
+    return View(EventAge.from_dict({"metadata": {"name": "e", "creationTimestamp": created}, **timestamps}))
 
 
 def test_an_event_goes_an_hour_after_it_was_last_seen() -> None:
@@ -23,6 +23,6 @@ def test_an_event_goes_an_hour_after_it_was_last_seen() -> None:
 
 
 def test_an_event_that_tells_of_long_ago_stays_for_an_hour_after_it_was_written() -> None:
-    told = reconcile(event("2026-01-01T11:59:00Z", "2020-01-01T00:00:00Z"), NOW)
-    assert told.intents == ()
-    assert told.requeue_after == pytest.approx(EVENT_TTL_S - 60.0 + SLACK_S)
+    result = reconcile(event("2026-01-01T11:59:00Z", "2020-01-01T00:00:00Z"), NOW)
+    assert result.intents == ()
+    assert result.requeue_after == pytest.approx(EVENT_TTL_S - 60.0 + SLACK_S)

@@ -40,9 +40,9 @@ def has(address: str) -> list[dict[str, str]]:
 
 def test_each_gets_an_address_of_its_own_while_there_are_some_and_then_one_with_free_ports(now: Any) -> None:
     services = (service("a", 80), service("b", 80), service("c", 443), service("d", 80))
-    written, told = given(now, *services)
+    written, events = given(now, *services)
     assert written == {"a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.1"}
-    (complaint,) = told
+    (complaint,) = events
     assert complaint.startswith('Failed to allocate IP for "default/d": every address of --load-balancer-addresses ')
 
 
@@ -63,15 +63,15 @@ def test_with_local_traffic_only_services_of_the_same_pods_share(now: Any) -> No
     local = {"externalTrafficPolicy": "Local", "loadBalancerIP": "192.0.2.1"}
     first = service("a", 80, ingress=has("192.0.2.1"), selector={"app": "web"}, **local)
     assert given(now, first, service("b", 443, selector={"app": "web"}, **local))[0] == {"b": "192.0.2.1"}
-    written, (told,) = given(now, first, service("c", 443, selector={"app": "db"}, **local))
+    written, (event,) = given(now, first, service("c", 443, selector={"app": "db"}, **local))
     assert not written
-    assert "only Services of the same pods share one" in told
+    assert "only Services of the same pods share one" in event
 
 
 def test_an_address_that_the_pool_lacks_is_refused_by_name(now: Any) -> None:
-    written, (told,) = given(now, service("a", loadBalancerIP="203.0.113.1"))
+    written, (event,) = given(now, service("a", loadBalancerIP="203.0.113.1"))
     assert not written
-    assert "spec.loadBalancerIP 203.0.113.1 is not in --load-balancer-addresses" in told
+    assert "spec.loadBalancerIP 203.0.113.1 is not in --load-balancer-addresses" in event
 
 
 def test_who_asks_for_another_address_gets_it(now: Any) -> None:
@@ -95,9 +95,9 @@ def test_who_is_no_load_balancer_any_more_gives_its_address_back(now: Any) -> No
 
 
 def test_without_a_pool_people_are_told_what_to_do_and_others_are_left_alone(now: Any) -> None:
-    written, (told,) = given(now, service("a"), service("b", ingress=has("203.0.113.1")), pool=parse_pool(""))
+    written, (event,) = given(now, service("a"), service("b", ingress=has("203.0.113.1")), pool=parse_pool(""))
     assert not written
-    assert "--load-balancer-addresses" in told
+    assert "--load-balancer-addresses" in event
 
 
 def test_a_loopback_address_is_a_proxys(now: Any) -> None:

@@ -14,7 +14,7 @@ def namespace(deleting: bool = True) -> Namespace:
     return Namespace.from_dict({"metadata": meta, "spec": {"finalizers": ["kubernetes"]}})
 
 
-def told(result: Any) -> dict[str, tuple[str, str]]:
+def conditions_of(result: Any) -> dict[str, tuple[str, str]]:
     (status,) = [intent for intent in result.intents if isinstance(intent, UpdateStatus)]
     return {c["type"]: (c["status"], c["message"]) for c in status.status["conditions"]}
 
@@ -28,7 +28,7 @@ def test_content_is_deleted_once_and_told(pod: Any, now: Any) -> None:
     content = (Content("v1/Pod", "pods", pod("a")), Content("v1/Pod", "pods", held))
     result = reconcile(View(namespace(), content), now)
     assert [i.name for i in result.intents if isinstance(i, Delete)] == ["a"]
-    conditions = told(result)
+    conditions = conditions_of(result)
     assert conditions["NamespaceContentRemaining"] == (
         "True",
         "Some resources are remaining: pods has 2 resource instances",
@@ -62,6 +62,6 @@ def test_an_empty_namespace_is_let_go(now: Any) -> None:
 )
 def test_what_cannot_be_listed_or_deleted_holds_it(view: View, kind: str, now: Any) -> None:
     result = reconcile(view, now)
-    assert told(result)[kind][0] == "True"
+    assert conditions_of(result)[kind][0] == "True"
     assert not any(isinstance(intent, Patch) for intent in result.intents)
     assert result.requeue_after is not None

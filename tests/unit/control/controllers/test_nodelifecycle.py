@@ -149,8 +149,8 @@ def test_what_must_not_run_twice_or_has_no_replacement_stays_until_a_person_says
     silent = replace(view(lost(now, 60), (one,), 70.0), exclusive=exclusive)
     result = reconcile(silent, now)
     assert deletions(result) == []
-    (told,) = [intent.done for intent in result.intents if isinstance(intent, Patch) and intent.done]
-    assert "is not replaced before the node is back" in told.message
+    (event,) = [intent.done for intent in result.intents if isinstance(intent, Patch) and intent.done]
+    assert "is not replaced before the node is back" in event.message
     by_hand = {"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"}
     assert silent.node is not None
     node = msgspec.structs.replace(

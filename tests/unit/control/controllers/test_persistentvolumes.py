@@ -79,7 +79,7 @@ def test_a_binding_is_finished_step_by_step(now: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("there", "asked", "why"),
+    ("there", "wanted", "why"),
     [
         (volume(size="1Gi"), claim("2Gi"), "holds 1Gi"),
         (volume(storageClassName="a"), claim(), "class"),
@@ -89,8 +89,8 @@ def test_a_binding_is_finished_step_by_step(now: Any) -> None:
         (volume(meta=GONE), claim(), "deleted"),
     ],
 )
-def test_a_volume_that_does_not_fit_says_why(there: Any, asked: Any, why: str) -> None:
-    assert why in (unfit(there, asked) or "")
+def test_a_volume_that_does_not_fit_says_why(there: Any, wanted: Any, why: str) -> None:
+    assert why in (unfit(there, wanted) or "")
 
 
 def test_a_claim_that_finds_nothing_says_so_and_one_that_waits_does_not_bind(now: Any) -> None:

@@ -81,8 +81,8 @@ def test_refused_creations_are_tried_one_by_one_and_told(replica_set: Any, now: 
 
 def test_another_refusal_that_names_another_pod_is_not_written(replica_set: Any, now: Any) -> None:
     first = Failure("Forbidden", 'pods "web-aaaaa" is forbidden', "Pod", "create")
-    (told,) = of(reconcile(View(replica_set(replicas=1), (), failure=first), now), UpdateStatus)
-    rs = replica_set(replicas=1, status=told.status)
+    (update,) = of(reconcile(View(replica_set(replicas=1), (), failure=first), now), UpdateStatus)
+    rs = replica_set(replicas=1, status=update.status)
     again = Failure("Forbidden", 'pods "web-bbbbb" is forbidden', "Pod", "create")
     result = reconcile(View(rs, (), failure=again), now)
     assert len(of(result, Create)) == 1

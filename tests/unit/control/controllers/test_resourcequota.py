@@ -10,7 +10,7 @@ from control.views import ResourceQuota
 
 
 @pytest.mark.parametrize(
-    ("told", "written"),
+    ("reported", "written"),
     [
         ({"pods": "1", "cpu": "2"}, None),
         ({"pods": "9", "cpu": "2"}, {"pods": "1", "cpu": "2"}),
@@ -18,11 +18,11 @@ from control.views import ResourceQuota
         ({}, {"pods": "1", "cpu": "2"}),
     ],
 )
-def test_the_status_tells_the_specs_bounds(now: Any, told: dict[str, str], written: dict[str, Any] | None) -> None:
+def test_the_status_tells_the_specs_bounds(now: Any, reported: dict[str, str], written: dict[str, Any] | None) -> None:
     document = {
         "metadata": {"name": "q", "namespace": "default", "uid": "u"},
         "spec": {"hard": {"pods": "1", "cpu": "2"}},
-        "status": {"hard": told},
+        "status": {"hard": reported},
     }
     result = reconcile(View(ResourceQuota.decode(msgspec.json.encode(document))), now)
     assert [one.status for one in result.intents] == ([] if written is None else [{"hard": written}])

@@ -16,7 +16,7 @@ RIGHT = {"ca.crt": CA}
 
 
 @pytest.mark.parametrize(
-    ("has_account", "told", "expected"),
+    ("has_account", "config_map", "expected"),
     [
         (True, RIGHT, []),
         (False, RIGHT, ["ServiceAccount"]),
@@ -24,8 +24,8 @@ RIGHT = {"ca.crt": CA}
         (False, None, ["ServiceAccount", "ConfigMap"]),
     ],
 )
-def test_what_is_missing_is_made(has_account: bool, told: Any, expected: list[str], now: Any) -> None:
-    intents = serviceaccounts.reconcile(serviceaccounts.View("shop", has_account, told, CA), now).intents
+def test_what_is_missing_is_made(has_account: bool, config_map: Any, expected: list[str], now: Any) -> None:
+    intents = serviceaccounts.reconcile(serviceaccounts.View("shop", has_account, config_map, CA), now).intents
     assert [i.document["kind"] for i in intents if isinstance(i, Create)] == expected
     assert {i.document["metadata"]["namespace"] for i in intents} <= {"shop"}
 

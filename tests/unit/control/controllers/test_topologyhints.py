@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.controllers.topologyhints import asked, zones_for
+from control.controllers.topologyhints import wants_hints, zones_for
 
 
 def endpoints(**counts: int) -> dict[str, str]:
@@ -31,6 +31,8 @@ def test_zones_are_served_by_their_share_of_cpus(there, cpus, served):
 
 
 def test_who_asks():
-    assert asked({"service.kubernetes.io/topology-mode": "Auto"})
-    assert not asked({"service.kubernetes.io/topology-mode": "Auto", "service.kubernetes.io/topology-aware-hints": "x"})
-    assert not asked({})
+    assert wants_hints({"service.kubernetes.io/topology-mode": "Auto"})
+    assert not wants_hints(
+        {"service.kubernetes.io/topology-mode": "Auto", "service.kubernetes.io/topology-aware-hints": "x"}
+    )
+    assert not wants_hints({})

@@ -95,12 +95,12 @@ async def plane() -> AsyncIterator[Plane]:
 
 def drain(feed: Feed) -> list[tuple[str, str, str]]:
     """Everything that the feed has to say: (ADDED …, kind, name)."""
-    told = []
+    events = []
     while (message := feed.take()) is not None:
-        told += [(pb.WatchEvent.Kind.Name(e.kind), e.object.kind, e.object.name) for e in message.changes.events]
+        events += [(pb.WatchEvent.Kind.Name(e.kind), e.object.kind, e.object.name) for e in message.changes.events]
         if not feed.pending.is_set():
             break
-    return told
+    return events
 
 
 def observed(pod: Pod, status: dict[str, Any], **fields: Any) -> node_pb2.PodStatus:
@@ -160,12 +160,12 @@ async def test_whoever_hears_of_a_service_in_a_large_cluster_knows_the_nodes_tha
     for name in ("first", "second"):
         await plane.create("Node", name)
     await plane.create("Service", "web", spec={"ports": [{"port": 80}]})
-    heard: list[str] = []
+    names: list[str] = []
     async with asyncio.timeout(PATIENCE_S):
-        while "web" not in heard:
+        while "web" not in names:
             await feeds[-1].pending.wait()
-            heard += [name for _, _, name in drain(feeds[-1])]
-    assert sorted(heard) == ["first", "second", "web"]
+            names += [name for _, _, name in drain(feeds[-1])]
+    assert sorted(names) == ["first", "second", "web"]
 
 
 async def test_what_the_agent_itself_reported_is_not_sent_back(plane: Plane) -> None:
@@ -506,10 +506,10 @@ async def test_no_session_begins_after_the_end_of_the_leadership_that_it_was_ask
 async def test_agents_are_told_the_members_at_first_and_when_they_change(plane: Plane) -> None:
     call = Call("node-1", b'{"metadata": {}}')
     hello = call.incoming[0]
-    asked = iter(range(4))
+    steps = iter(range(4))
 
     async def read() -> Any:
-        step = next(asked)
+        step = next(steps)
         if step == 0:
             return hello
         while len(call.written) < step:

@@ -49,9 +49,9 @@ class World:
             Cache(kind) for kind in (PodDocument, NetworkPolicyDocument, NamespaceDocument)
         )
         self.known: dict[str, set[Mark]] = {node: set() for node in NODES}
-        self.scope = PolicyScope(self.pods, self.policies, self.namespaces, self.tell)  # type: ignore[arg-type]
+        self.scope = PolicyScope(self.pods, self.policies, self.namespaces, self.notify)  # type: ignore[arg-type]
 
-    def tell(self, nodes: Iterable[str], marks: list[Mark]) -> None:
+    def notify(self, nodes: Iterable[str], marks: list[Mark]) -> None:
         """What a feed does with marks."""
         self.marked = [(node, mark) for node in nodes for mark in marks]
         self.pending = [*getattr(self, "pending", []), *self.marked]
@@ -134,11 +134,11 @@ def test_a_pod_that_matters_to_no_policy_is_told_to_nobody() -> None:
 
 
 @pytest.mark.parametrize("to", [[], [{"ipBlock": {"cidr": "10.0.0.0/8"}}]])
-@pytest.mark.parametrize(("port", "told"), [("http", True), (80, False)])
-def test_who_may_reach_a_named_port_of_anybody_is_told_of_all_pods(to: list[Any], port: Any, told: bool) -> None:
+@pytest.mark.parametrize(("port", "expected"), [("http", True), (80, False)])
+def test_who_may_reach_a_named_port_of_anybody_is_told_of_all_pods(to: list[Any], port: Any, expected: bool) -> None:
     world = World()
     world.policies.put("a/p", {"spec": {"podSelector": {}, "egress": [{"to": to, "ports": [{"port": port}]}]}})
     world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))
     world.pods.put("b/db", pod("node-2", "db", "10.244.2.5"))
     world.settle()
-    assert (("PodPeer", "b/db") in world.known["node-1"]) is told
+    assert (("PodPeer", "b/db") in world.known["node-1"]) is expected

@@ -24,13 +24,13 @@ class Node:
     def __init__(self, plane: Plane) -> None:
         self.feed: Feed = plane.feeds.open("node-1")
         self.objects: dict[str, bytes] = {}
-        self.told: list[str] = []
+        self.changed: list[str] = []
 
     def listen(self) -> None:
         while (message := self.feed.take()) is not None:
             for event in message.changes.events:
                 key = f"{event.object.kind}/{event.object.namespace}/{event.object.name}"
-                self.told.append(key)
+                self.changed.append(key)
                 if event.object.json:
                     self.objects[key] = event.object.json
                 else:
@@ -104,10 +104,10 @@ async def test_another_ingress_leaves_the_hosts_of_the_first_alone(plane: Plane)
     node = Node(plane)
     await make(plane, "a")
     await plane.until(lambda: node.has("ProxyHost/http-80/a.example"))
-    node.told.clear()
+    node.changed.clear()
     await make(plane, "b")
     await plane.until(lambda: node.has("ProxyHost/http-80/b.example"))
-    assert not [key for key in node.told if "a.example" in key]
+    assert not [key for key in node.changed if "a.example" in key]
     await plane.client.delete("ingresses", "a", "default")
     await plane.until(lambda: not node.has("ProxyHost/http-80/a.example"))
 
@@ -139,7 +139,7 @@ async def test_a_node_is_excluded_by_its_label(plane: Plane) -> None:
 async def test_what_is_not_served_is_an_event(plane: Plane) -> None:
     await make(plane, "a", **{"nginx.ingress.kubernetes.io/mirror-target": "https://b.example"})
 
-    async def told() -> bool:
+    async def has_arrived() -> bool:
         return any(b"mirror-target is not served" in kv.value for kv in plane.store.present("/core/events/").kvs)
 
-    await comes(told, expected=True)
+    await comes(has_arrived, expected=True)

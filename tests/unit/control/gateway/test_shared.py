@@ -22,7 +22,7 @@ def note(state: SharedState, *services: ServiceDocument) -> None:
         assert state.note(("Service", one.key), one)
 
 
-def told(state: SharedState, place: int) -> list[tuple[str, str, int]]:
+def events_after(state: SharedState, place: int) -> list[tuple[str, str, int]]:
     """What a session at that place tells its node."""
     events = [event for part in state.after(place) for event in part.plain.changes.events]
     return [(pb.WatchEvent.Kind.Name(e.kind), e.object.name, e.object.revision) for e in events]
@@ -34,9 +34,9 @@ def test_a_node_hears_of_each_object_once_and_in_its_newest_state() -> None:
     place = state.end
     note(state, service("a", 2), service("a", 3), service("c"))
     assert state.note(("Service", "default/b"), None)
-    assert sorted(told(state, place)) == [("ADDED", "c", 1), ("DELETED", "b", 0), ("MODIFIED", "a", 3)]
-    assert {name for _, name, _ in told(state, 0)} == {"a", "c"}, "who knows nothing is not told what is gone"
-    assert told(state, state.end) == []
+    assert sorted(events_after(state, place)) == [("ADDED", "c", 1), ("DELETED", "b", 0), ("MODIFIED", "a", 3)]
+    assert {name for _, name, _ in events_after(state, 0)} == {"a", "c"}, "who knows nothing is not told what is gone"
+    assert events_after(state, state.end) == []
 
 
 def test_what_says_nothing_new_is_told_to_nobody() -> None:
@@ -51,7 +51,7 @@ def test_namespaces_are_told_before_what_is_in_them() -> None:
     state = SharedState(RANKS)
     note(state, service("a"))
     assert state.note(("Namespace", "default"), NamespaceDocument.decode('{"metadata":{"name":"default","uid":"n"}}'))
-    assert [name for _, name, _ in told(state, 0)] == ["default", "a"]
+    assert [name for _, name, _ in events_after(state, 0)] == ["default", "a"]
 
 
 def test_sessions_at_one_place_are_sent_the_same_bytes() -> None:
@@ -72,4 +72,4 @@ def test_deletions_are_forgotten_when_every_session_has_heard_of_them() -> None:
     place = state.end
     state.note(("Service", "default/b"), None)
     state.forget_deletions(place)
-    assert told(state, 1) == [("DELETED", "b", 0)]
+    assert events_after(state, 1) == [("DELETED", "b", 0)]

@@ -64,7 +64,7 @@ async def test_a_node_gets_the_secrets_and_attachments_of_the_volumes_that_it_ha
     assert drain(feed) == [("MODIFIED", "Secret", "key")]
 
 
-def says(*drivers: node_pb2.CSIDriver) -> node_pb2.CSIDrivers:
+def registered(*drivers: node_pb2.CSIDriver) -> node_pb2.CSIDrivers:
     return node_pb2.CSIDrivers(drivers=drivers)
 
 
@@ -75,9 +75,9 @@ async def test_the_drivers_of_a_node_are_its_csinode_and_its_labels(plane: Plane
         return (await plane.client.get(f"{STORAGE}/CSINode", "node-1"))["spec"]["drivers"]
 
     one = node_pb2.CSIDriver(name="disks", node_id="n1", topology={"example.com/zone": "a"}, max_volumes=3)
-    await plane.report("node-1", csi_drivers=says(one))
-    (told,) = await drivers()
-    assert told == {
+    await plane.report("node-1", csi_drivers=registered(one))
+    (driver,) = await drivers()
+    assert driver == {
         "name": "disks",
         "nodeID": "n1",
         "topologyKeys": ["example.com/zone"],
@@ -89,9 +89,9 @@ async def test_the_drivers_of_a_node_are_its_csinode_and_its_labels(plane: Plane
     document = await plane.client.get(f"{STORAGE}/CSINode", "node-1")
     assert document["metadata"]["ownerReferences"][0]["uid"] == node["metadata"]["uid"]
     other = node_pb2.CSIDriver(name="disks", node_id="n2")
-    await plane.report("node-1", csi_drivers=says(other))  # an entry can't change: it goes and comes
+    await plane.report("node-1", csi_drivers=registered(other))  # an entry can't change: it goes and comes
     assert [driver["nodeID"] for driver in await drivers()] == ["n2"]
-    await plane.report("node-1", csi_drivers=says())
+    await plane.report("node-1", csi_drivers=registered())
     assert await drivers() == []
 
 

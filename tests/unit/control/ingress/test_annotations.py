@@ -6,10 +6,10 @@ from steersman.types.proxy import HashBy, RateLimit, Rewrite
 from tests.unit.control.ingress.asking import Proxies, ingress, rule, service_of
 
 
-def route(path="/", asked="http://a.example/", host="a.example", **annotations):
+def route(path="/", url="http://a.example/", host="a.example", **annotations):
     """What becomes of a request with these annotations, and the problems that are told."""
-    told = Proxies(ingress(rule(path, "ImplementationSpecific", host=host), **annotations))
-    return told.ask(asked), told.translated[0].problems
+    proxies = Proxies(ingress(rule(path, "ImplementationSpecific", host=host), **annotations))
+    return proxies.ask(url), proxies.translated[0].problems
 
 
 def test_rewrite_target_with_groups():
@@ -25,9 +25,9 @@ def test_the_minimal_ingress_of_the_text_books():
 
 def test_an_expression_that_cannot_be_read_is_told_and_harms_no_other():
     spec = rule("/a(?=b)", host="a.example") + rule("/ok", host="a.example").replace("rules:\n", "")
-    told = Proxies(ingress(spec, use_regex="true"))
-    assert service_of(told.ask("http://a.example/ok")) == "web"
-    assert "'/a(?=b)' is not served" in told.translated[0].problems[0]
+    proxies = Proxies(ingress(spec, use_regex="true"))
+    assert service_of(proxies.ask("http://a.example/ok")) == "web"
+    assert "'/a(?=b)' is not served" in proxies.translated[0].problems[0]
 
 
 def test_redirects():
@@ -35,13 +35,13 @@ def test_redirects():
     assert route(permanent_redirect="https://new.example/here?x=1")[0].redirect.path == "/here?x=1"
     assert route(temporal_redirect="/maintenance")[0].redirect.code == 302
     assert route(app_root="/app")[0].redirect.path == "/app"
-    other, _ = route(from_to_www_redirect="true", asked="http://www.a.example/x")
+    other, _ = route(from_to_www_redirect="true", url="http://www.a.example/x")
     assert (other.redirect.host, other.redirect.code) == ("a.example", 308)
 
 
 def test_ssl_passthrough_leaves_tls_to_the_backend():
-    told = Proxies(ingress(rule("/", host="a.example"), ssl_passthrough="true"))
-    chain = next(chain for chain in told.port(443).chains if chain.server_names)
+    proxies = Proxies(ingress(rule("/", host="a.example"), ssl_passthrough="true"))
+    chain = next(chain for chain in proxies.port(443).chains if chain.server_names)
     assert not chain.tls
     assert chain.backends[0].service == "default/web"
 
@@ -61,9 +61,9 @@ def test_external_authentication():
         auth_signin="https://$host/start",
         auth_response_headers="X-User, X-Groups",
     )
-    asked = found.external_auth
-    assert (asked.backend.service, asked.backend.port, asked.path) == ("security/auth", "80", "/check?a=1")
-    assert (asked.signin, asked.forward) == ("https://$host/start", ("X-User", "X-Groups"))
+    auth = found.external_auth
+    assert (auth.backend.service, auth.backend.port, auth.path) == ("security/auth", "80", "/check?a=1")
+    assert (auth.signin, auth.forward) == ("https://$host/start", ("X-User", "X-Groups"))
     assert route(auth_url="https://$host/oauth2/auth")[0].external_auth.backend.address == "127.0.0.1:443"
 
 
@@ -92,19 +92,19 @@ def test_cors():
 
 
 def test_canaries_take_their_part():
-    def told(**annotations):
+    def proxies_with(**annotations):
         canary = ingress(rule("/", service="canary", host="a.example"), "canary", canary="true", **annotations)
         return Proxies(ingress(rule("/", host="a.example"), "usual"), canary)
 
-    shares = told(canary_weight="30").ask("http://a.example/").backends
+    shares = proxies_with(canary_weight="30").ask("http://a.example/").backends
     assert [(one.service, one.weight) for one in shares] == [("default/web", 70), ("default/canary", 30)]
-    by_header = told(canary_by_header="x-canary", canary_weight="30")
+    by_header = proxies_with(canary_by_header="x-canary", canary_weight="30")
     assert service_of(by_header.ask("http://a.example/", x_canary="always")) == "canary"
     assert len(by_header.ask("http://a.example/", x_canary="never").backends) == 1
     assert len(by_header.ask("http://a.example/").backends) == 2
-    by_value = told(canary_by_header="x-user", canary_by_header_value="ann")
+    by_value = proxies_with(canary_by_header="x-user", canary_by_header_value="ann")
     assert [service_of(by_value.ask("http://a.example/", x_user=user)) for user in ("ann", "bob")] == ["canary", "web"]
-    by_cookie = told(canary_by_cookie="try")
+    by_cookie = proxies_with(canary_by_cookie="try")
     assert service_of(by_cookie.ask("http://a.example/", cookie="a=b; try=always")) == "canary"
 
 

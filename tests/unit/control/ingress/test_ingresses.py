@@ -34,14 +34,16 @@ def test_paths_match_as_documented(example):
 
 
 def test_the_longest_path_counts_then_the_exact_one():
-    told = Proxies(
+    proxies = Proxies(
         ingress(rule("/", service="all"), "a"),
         ingress(rule("/aaa", service="aaa"), "b"),
         ingress(rule("/aaa/bbb", service="bbb"), "c"),
         ingress(rule("/aaa", "Exact", service="exact"), "d"),
     )
-    asked = {path: service_of(told.ask(f"http://a.example{path}")) for path in ("/aaa/bbb", "/aaa/ccc", "/ccc", "/aaa")}
-    assert asked == {"/aaa/bbb": "bbb", "/aaa/ccc": "aaa", "/ccc": "all", "/aaa": "exact"}
+    services = {
+        path: service_of(proxies.ask(f"http://a.example{path}")) for path in ("/aaa/bbb", "/aaa/ccc", "/ccc", "/aaa")
+    }
+    assert services == {"/aaa/bbb": "bbb", "/aaa/ccc": "aaa", "/ccc": "all", "/aaa": "exact"}
 
 
 @pytest.mark.parametrize(
@@ -49,47 +51,47 @@ def test_the_longest_path_counts_then_the_exact_one():
     [("bar.foo.example", "wild"), ("baz.bar.foo.example", "all"), ("foo.example", "all"), ("own.foo.example", "own")],
 )
 def test_a_wildcard_stands_for_one_label(host, expected):
-    told = Proxies(
+    proxies = Proxies(
         ingress(rule("/", service="wild", host="*.foo.example"), "a"),
         ingress(rule("/", service="own", host="own.foo.example"), "b"),
         ingress(rule("/", service="all"), "c"),
     )
-    assert service_of(told.ask(f"http://{host}/")) == expected
+    assert service_of(proxies.ask(f"http://{host}/")) == expected
 
 
 def test_of_two_ingresses_with_the_same_path_the_older_counts():
-    told = Proxies(ingress(rule("/", service="newer"), "a", 2), ingress(rule("/", service="older"), "b", 1))
-    assert service_of(told.ask("http://a.example/")) == "older"
+    proxies = Proxies(ingress(rule("/", service="newer"), "a", 2), ingress(rule("/", service="older"), "b", 1))
+    assert service_of(proxies.ask("http://a.example/")) == "older"
 
 
 def test_what_matches_no_rule_goes_to_the_default_backend():
     spec = "defaultBackend: {service: {name: rest, port: {name: http}}}\n" + rule("/cart", host="shop.example")
-    told = Proxies(ingress(spec))
-    assert [service_of(told.ask(f"http://shop.example{path}")) for path in ("/cart", "/other")] == ["web", "rest"]
-    assert told.ask("http://other.example/") is None
+    proxies = Proxies(ingress(spec))
+    assert [service_of(proxies.ask(f"http://shop.example{path}")) for path in ("/cart", "/other")] == ["web", "rest"]
+    assert proxies.ask("http://other.example/") is None
 
 
 def test_each_name_has_its_certificate_and_plain_requests_are_sent_to_it():
     spec = "tls: [{hosts: [a.example], secretName: cert}]\n" + rule("/", host="a.example")
-    told = Proxies(ingress(spec), ingress(rule("/", host="b.example"), "plain"))
-    chains = {chain.server_names: chain.certificates for chain in told.port(443).chains}
+    proxies = Proxies(ingress(spec), ingress(rule("/", host="b.example"), "plain"))
+    chains = {chain.server_names: chain.certificates for chain in proxies.port(443).chains}
     assert chains == {("a.example",): ("default/cert",), (): ()}
-    assert told.ask("http://a.example/x").redirect.scheme == "https"
-    assert service_of(told.ask("https://a.example/x")) == service_of(told.ask("http://b.example/")) == "web"
+    assert proxies.ask("http://a.example/x").redirect.scheme == "https"
+    assert service_of(proxies.ask("https://a.example/x")) == service_of(proxies.ask("http://b.example/")) == "web"
 
 
 def test_challenges_of_a_certificates_issuer_are_answered_without_one():
     spec = "tls: [{hosts: [a.example], secretName: cert}]\n" + rule("/", host="a.example")
     solver = rule("/.well-known/acme-challenge/abc", "Exact", "solver", "a.example")
-    told = Proxies(ingress(spec), ingress(solver, "solver", 1))
-    assert service_of(told.ask("http://a.example/.well-known/acme-challenge/abc")) == "solver"
+    proxies = Proxies(ingress(spec), ingress(solver, "solver", 1))
+    assert service_of(proxies.ask("http://a.example/.well-known/acme-challenge/abc")) == "solver"
 
 
 def test_a_backend_that_is_no_service_is_told():
     spec = "rules: [{http: {paths: [{path: /, pathType: Exact, backend: {resource: {kind: Bucket, name: b}}}]}}]"
-    told = Proxies(ingress(spec))
-    assert told.ask("http://a.example/").status == 503
-    assert "no Service" in told.translated[0].problems[0]
+    proxies = Proxies(ingress(spec))
+    assert proxies.ask("http://a.example/").status == 503
+    assert "no Service" in proxies.translated[0].problems[0]
 
 
 def test_nothing_listens_without_an_ingress():

@@ -30,12 +30,12 @@ def test_moments_are_read(text: str, expected: object) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [("yesterday", "10m, 1h30m"), ("", "10m, 1h30m"), ("0", "10m, 1h30m"), ("-5", "10m"), ("9" * 12 + "d", "beginning"),
      ("2026-02-01T00:00:00Z", "future")],
 )  # fmt: skip
-def test_what_is_no_moment_is_refused_with_examples(text: str, told: str) -> None:
-    with pytest.raises(ValueError, match=told):
+def test_what_is_no_moment_is_refused_with_examples(text: str, message: str) -> None:
+    with pytest.raises(ValueError, match=message):
         point_in_time.parse(text, NOW)
 
 

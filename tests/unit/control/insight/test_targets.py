@@ -208,8 +208,8 @@ def test_an_ingress_is_a_target_for_each_path() -> None:
     rules = [{"host": "a.example", "http": {"paths": [{"path": "/x"}, {}]}}, {"host": "b.example"}]
     spec = {"ingressClassName": "main", "tls": [{"hosts": ["a.example"]}], "rules": rules}
     every = groups("ingress", Objects({"Ingress": [{"metadata": {"name": "web", "namespace": "shop"}, "spec": spec}]}))
-    told = [[one["labels"][f"{P}ingress_{name}"] for name in ("scheme", "host", "path")] for one in every]
-    assert told == [["https", "a.example", "/x"], ["https", "a.example", "/"], ["http", "b.example", "/"]]
+    targets = [[one["labels"][f"{P}ingress_{name}"] for name in ("scheme", "host", "path")] for one in every]
+    assert targets == [["https", "a.example", "/x"], ["https", "a.example", "/"], ["http", "b.example", "/"]]
     assert every[0]["labels"][f"{P}ingress_class_name"] == "main"
 
 

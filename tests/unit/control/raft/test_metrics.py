@@ -16,7 +16,7 @@ def test_a_member_tells_who_does_not_answer_it_and_whether_somebody_leads() -> N
     status = RaftStatus("a", "x", "leader", 1, "a", 5, 5, 1, 5, 0, members)
     registry = CollectorRegistry()
     ClusterMetrics(registry, lambda: status)
-    told = {name: registry.get_sample_value("steersman_raft_member_reachable", {"member": name}) for name in "ab"}
-    assert told == {"a": 1, "b": 0}
+    reachable = {name: registry.get_sample_value("steersman_raft_member_reachable", {"member": name}) for name in "ab"}
+    assert reachable == {"a": 1, "b": 0}
     led = [registry.get_sample_value(f"steersman_raft_{name}") for name in ("term", "is_leader", "has_leader")]
     assert led == [1, 1, 1]

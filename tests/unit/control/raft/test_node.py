@@ -290,11 +290,11 @@ async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_
     assert leader.status().role == "follower"  # it goes on, on what it had in reserve
     assert len(cluster.machines[successor.config.name].values) >= acknowledged
     assert not successor.crowded  # two of three have room
-    told: set[str] = set()
+    problems: set[str] = set()
     while leader.status().role != "stopped":  # until that is spent too
         await successor.propose(bytes(1000))
-        told.update(member.problem[:9] for member in successor.status().members)
-    assert "disk full" in told
+        problems.update(member.problem[:9] for member in successor.status().members)
+    assert "disk full" in problems
     assert "takes part again when there is room" in leader.status().problem
     disk.capacity = None
     await cluster.until(lambda: leader.status().problem == "" and leader.status().role == "follower")
@@ -325,9 +325,9 @@ async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
                     await asyncio.sleep(0)
 
     async with asyncio.timeout(PATIENCE_S):
-        while not (said := crowded()):
+        while not (problem := crowded()):
             await written(bytes(1000))
-    assert "no majority of the members has room" in said
+    assert "no majority of the members has room" in problem
     for _ in range(3):  # removals, as far as the store is concerned: they still go through
         await written(b"small")
     for disk in cluster.disks.values():

@@ -127,8 +127,8 @@ head = (st.just("a"), st.just("b"), numbers)
     )
 )
 def test_every_message_arrives_as_it_was_sent(message: m.Message) -> None:
-    carried = wire.pb.Message.FromString(wire.encode(message).SerializeToString())
-    assert wire.decode(carried, "a", "b") == message
+    decoded = wire.pb.Message.FromString(wire.encode(message).SerializeToString())
+    assert wire.decode(decoded, "a", "b") == message
 
 
 def test_a_snapshots_announcement_arrives_as_it_was_sent() -> None:

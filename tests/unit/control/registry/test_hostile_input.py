@@ -195,15 +195,15 @@ def test_a_mutilated_document_is_stored_or_refused(document: Any) -> None:
 
 @settings(max_examples=400, deadline=None, suppress_health_check=list(HealthCheck))
 @given(st.sampled_from(SEEDS), mutated(), st.sampled_from(["merge", "strategic", "apply"]))
-def test_a_mutilated_patch_is_applied_or_refused(seed: Any, patch: Any, form: str) -> None:
+def test_a_mutilated_patch_is_applied_or_refused(seed: Any, patch: Any, patch_type: str) -> None:
     resource, old, _ = REGISTRY.decode(msgspec.json.encode(seed))
     prepare_create(resource, old, CONTEXT)
     before = copy.deepcopy(old)
     try:
-        if form == "apply":
+        if patch_type == "apply":
             document, _ = three_way_apply(resource, old, patch)
         else:
-            document, _ = apply_patch(resource, old, json.dumps(patch).encode(), form)
+            document, _ = apply_patch(resource, old, json.dumps(patch).encode(), patch_type)
         prepare_update(resource, document, old, CONTEXT)
     except ApiError as error:
         assert error.code in (400, 404, 409, 413, 422)

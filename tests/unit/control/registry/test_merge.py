@@ -13,8 +13,8 @@ from steersman.changes import LAST_APPLIED
 from steersman.errors import ApiError
 
 
-def patched(client: Any, current: Any, patch: Any, form: str = STRATEGIC) -> Any:
-    document, warnings = apply_patch(client.resource(current), current, json.dumps(patch).encode(), form)
+def patched(client: Any, current: Any, patch: Any, patch_type: str = STRATEGIC) -> Any:
+    document, warnings = apply_patch(client.resource(current), current, json.dumps(patch).encode(), patch_type)
     assert warnings == []
     return document
 
@@ -44,12 +44,12 @@ def test_containers_merge_by_name(client: Any, pod: Any) -> None:
 def test_the_current_object_is_not_changed(client: Any, pod: Any) -> None:
     current = client.create(with_containers(pod, "a", "b"))
     before = copy.deepcopy(current)
-    for form, patch in (
+    for patch_type, patch in (
         (STRATEGIC, {"spec": {"containers": [{"name": "b", "$patch": "delete"}]}}),
         (MERGE, {"spec": {"containers": []}}),
         (JSON, [{"op": "remove", "path": "/spec/containers/0"}]),
     ):
-        patched(client, current, patch, form)
+        patched(client, current, patch, patch_type)
     assert current == before
 
 
@@ -100,7 +100,7 @@ def test_retain_keys_switches_a_union(client: Any, deployment: Any) -> None:
 
 
 @pytest.mark.parametrize(
-    ("form", "patch", "code"),
+    ("patch_type", "patch", "code"),
     [
         (STRATEGIC, {"spec": {"containers": [{"image": "x"}]}}, 400),
         (STRATEGIC, {"spec": {"$patch": "explode"}}, 400),
@@ -116,10 +116,12 @@ def test_retain_keys_switches_a_union(client: Any, deployment: Any) -> None:
         ("yaml", {}, 400),
     ],
 )
-def test_bad_patches_are_refused(client: Any, pod: Any, config_map: Any, form: str, patch: Any, code: int) -> None:
-    current = client.create(config_map if form == MERGE else pod)
+def test_bad_patches_are_refused(
+    client: Any, pod: Any, config_map: Any, patch_type: str, patch: Any, code: int
+) -> None:
+    current = client.create(config_map if patch_type == MERGE else pod)
     with pytest.raises(ApiError) as refused:
-        apply_patch(client.resource(current), current, json.dumps(patch).encode(), form)
+        apply_patch(client.resource(current), current, json.dumps(patch).encode(), patch_type)
     assert refused.value.code == code
 
 

@@ -15,7 +15,7 @@ STRINGS = {"type": "array", "items": {"type": "string"}}
 NUMBERS = {"type": "array", "maxItems": 725, "items": {"type": "integer"}}
 
 
-def told(schema: dict[str, Any]) -> list[tuple[str, str]]:
+def cost_errors(schema: dict[str, Any]) -> list[tuple[str, str]]:
     errors, place = ErrorList(), StructuralSchema.of({"type": "object", "properties": {"x": schema}})
     check_costs(compile_rules(place, "s", errors, costed=True), "s", errors)
     return [(cause.field, cause.message) for cause in errors.causes]
@@ -32,17 +32,19 @@ def told(schema: dict[str, Any]) -> list[tuple[str, str]]:
     ],
 )
 def test_rules_that_kubernetes_takes_are_taken(schema: dict[str, Any], rule: str) -> None:
-    assert told({**schema, "x-kubernetes-validations": [{"rule": rule}]}) == []
+    assert cost_errors({**schema, "x-kubernetes-validations": [{"rule": rule}]}) == []
 
 
 def test_rules_over_members_without_bounds_are_refused_with_advice() -> None:
     inner = {**STRINGS, "x-kubernetes-validations": [{"rule": "self.all(s, s == 'a')"}]}
-    rule, share, whole = told({"type": "array", "items": inner})
+    rule, share, whole = cost_errors({"type": "array", "items": inner})
     assert rule[0] == "s.properties[x].items.x-kubernetes-validations[0].rule"
     assert (
         "estimated rule cost exceeds budget by factor of more than 100x (try simplifying the rule, or adding" in rule[1]
     )
     assert (share[0], whole[0]) == (rule[0], "s")
-    assert told({"type": "array", "maxItems": 10, "items": {**inner, "maxItems": 10}}) == []
-    (quadratic,) = told({**STRINGS, "x-kubernetes-validations": [{"rule": "self.all(a, self.exists(b, a != b))"}]})[:1]
+    assert cost_errors({"type": "array", "maxItems": 10, "items": {**inner, "maxItems": 10}}) == []
+    (quadratic,) = cost_errors(
+        {**STRINGS, "x-kubernetes-validations": [{"rule": "self.all(a, self.exists(b, a != b))"}]}
+    )[:1]
     assert "exceeds budget" in quadratic[1]

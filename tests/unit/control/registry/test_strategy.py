@@ -310,10 +310,10 @@ def test_a_service_that_turns_inward_lets_its_node_ports_go(client: Any, service
     prepare_update(client.resource(service), new, old, client.context)
     assert "nodePort" not in new["spec"]["ports"][0]
     assert "externalTrafficPolicy" not in new["spec"]
-    asked = copy.deepcopy(old)
-    asked["spec"] |= {"type": "ClusterIP", "ports": [{**old["spec"]["ports"][0], "nodePort": 31001}]}
+    changed = copy.deepcopy(old)
+    changed["spec"] |= {"type": "ClusterIP", "ports": [{**old["spec"]["ports"][0], "nodePort": 31001}]}
     with pytest.raises(ApiError, match="may not be used when `type` is 'ClusterIP'"):
-        prepare_update(client.resource(service), asked, old, client.context)
+        prepare_update(client.resource(service), changed, old, client.context)
 
 
 def test_fields_that_nobody_acts_on_are_told_of(client: Any, pod: Any) -> None:

@@ -53,15 +53,15 @@ def test_the_same_pods_get_the_same_nodes(table: Any, node: Any, pod: Any) -> No
 
 @given(
     cpus=st.lists(st.integers(1, 8), min_size=1, max_size=6),
-    asked=st.lists(st.integers(100, 4_000), max_size=40),
+    requests=st.lists(st.integers(100, 4_000), max_size=40),
 )
-def test_no_node_is_ever_overbooked(cpus: list[int], asked: list[int]) -> None:
+def test_no_node_is_ever_overbooked(cpus: list[int], requests: list[int]) -> None:
     nodes = NodeTable()
     for number, cpu in enumerate(cpus):
         status = {"allocatable": {"cpu": str(cpu), "memory": "64Gi", "pods": "10"}}
         nodes.set_node(Node.from_dict({"metadata": {"name": f"n{number}"}, "status": status}))
     pods = []
-    for number, milli in enumerate(asked):
+    for number, milli in enumerate(requests):
         container = {"name": "c", "resources": {"requests": {"cpu": f"{milli}m"}}}
         meta = {"name": f"p{number}", "uid": f"u{number}", "namespace": "d"}
         pods.append(pod_info(Pod.from_dict({"metadata": meta, "spec": {"containers": [container]}})))
@@ -74,7 +74,7 @@ def test_no_node_is_ever_overbooked(cpus: list[int], asked: list[int]) -> None:
             need = one.pod.requests["cpu"]
             assert all(refused.count for refused in one.refused)
             assert sum(refused.count for refused in one.refused) >= len(cpus)
-            assert (nodes.free("cpu")[: len(cpus)] < need).any() or len(asked) > 10 * len(cpus)
+            assert (nodes.free("cpu")[: len(cpus)] < need).any() or len(requests) > 10 * len(cpus)
     assert all(amount <= cpus[int(name[1:])] * 1000 for name, amount in booked.items())
 
 

@@ -95,13 +95,13 @@ def test_a_node_takes_as_many_volumes_as_its_driver_can_attach(node: Any, pod: A
 def test_a_pod_goes_where_its_driver_has_room(
     node: Any, pod: Any, table: Any, room: Any, topology: Any, reachable: list[str]
 ) -> None:
-    told = {"metadata": {"name": "c"}, "storageClassName": "fast", **room}
+    capacity = {"metadata": {"name": "c"}, "storageClassName": "fast", **room}
     if topology is not None:
-        told["nodeTopology"] = topology
+        capacity["nodeTopology"] = topology
     driver = CSIDriver.from_dict({"metadata": {"name": "disks"}, "spec": {"storageCapacity": True}})
     nodes = table(node("in-a", labels={"zone": "a"}), node("in-b", labels={"zone": "b"}), node("nowhere"))
     nodes.volumes = lookup(
-        claim("new"), driver=lambda _name: driver, capacities=lambda: [CSIStorageCapacity.from_dict(told)]
+        claim("new"), driver=lambda _name: driver, capacities=lambda: [CSIStorageCapacity.from_dict(capacity)]
     )
     refusals = volume_binding.refuse(pod("p", **uses("new")), nodes)
     refused = {name for one in refusals for name in nodes.named(one.nodes & nodes.alive)}

@@ -157,9 +157,9 @@ def test_a_damaged_snapshot_is_refused_and_changes_nothing() -> None:
     }
     state = Mvcc()
     state.apply(Txn((Put("/mine", b""),)), 1)
-    for form in damaged.values():
+    for data in damaged.values():
         with pytest.raises(SnapshotDamagedError):
-            state.restore(form)
+            state.restore(data)
         assert [kv.key for kv in state.range("").kvs] == ["/mine"]
 
 

@@ -17,7 +17,7 @@ LINES = [
 def test_requests_are_counted_from_a_moment_on_though_lines_are_missing() -> None:
     found = requests.since(LINES, 11.0)
     assert found is not None
-    assert (found.asked, found.failed, found.longest_s) == (8, 3, 8.0)
+    assert (found.sent, found.failed, found.longest_s) == (8, 3, 8.0)
     assert [(answer.began, answer.words) for answer in found.failures] == [(10.5, "wget: can't connect")]
 
 
@@ -26,8 +26,8 @@ def test_a_visitor_that_tells_nothing_is_not_one_without_failures() -> None:
 
 
 def test_a_promise_is_broken_by_what_the_fault_does_not_explain() -> None:
-    assert verdict.service(asked=100, explained=7, failed=0, longest_s=0.2).kept
-    assert not verdict.service(asked=100, explained=0, failed=1, longest_s=0.2).kept
-    assert not verdict.service(asked=0, explained=0, failed=0, longest_s=0.0).kept
+    assert verdict.service(sent=100, explained=7, failed=0, longest_s=0.2).kept
+    assert not verdict.service(sent=100, explained=0, failed=1, longest_s=0.2).kept
+    assert not verdict.service(sent=0, explained=0, failed=0, longest_s=0.0).kept
     assert not verdict.writes(acknowledged=10, lost=1, stood_still_s=0.1).kept
     assert not verdict.places(2).kept

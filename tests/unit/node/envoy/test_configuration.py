@@ -31,7 +31,7 @@ def configuration() -> Configuration:
     return Configuration(OWN, Path("/envoy"), lambda _what, _why: None)
 
 
-def told(*, service=service(), slices=(), secrets=None, hosts=("a", "b")) -> Inputs:  # noqa: B008
+def inputs(*, service=service(), slices=(), secrets=None, hosts=("a", "b")) -> Inputs:  # noqa: B008
     """HTTPS on one port, with a certificate, for some hosts of one Service."""
     chain = Chain(name="a", server_names=("a",), tls=True, certificates=("default/cert",), table="t")
     backend = Backend(service="default/web", port="http")
@@ -63,15 +63,15 @@ def test_ready_endpoints_are_used_and_ending_ones_only_without_any(configuration
     ready = {"addresses": ["10.0.0.1"]}
     ending = {"addresses": ["10.0.0.2"], "conditions": {"ready": False, "serving": True, "terminating": True}}
     gone = {"addresses": ["10.0.0.3"], "conditions": {"ready": False, "serving": False}}
-    assert addresses(configuration.snapshot(told(slices=(piece(ready, ending, gone),)))) == ["10.0.0.1:8080"]
-    assert addresses(configuration.snapshot(told(slices=(piece(ending, gone),)))) == ["10.0.0.2:8080"]
-    assert addresses(configuration.snapshot(told(service=None))) == []
+    assert addresses(configuration.snapshot(inputs(slices=(piece(ready, ending, gone),)))) == ["10.0.0.1:8080"]
+    assert addresses(configuration.snapshot(inputs(slices=(piece(ending, gone),)))) == ["10.0.0.2:8080"]
+    assert addresses(configuration.snapshot(inputs(service=None))) == []
 
 
 def test_how_a_service_is_spoken_to(configuration):
     def cluster(**fields):
         return unpacked(
-            configuration.snapshot(told(service=service(**fields)))[CLUSTERS]["default/web:http"], cluster_pb2.Cluster
+            configuration.snapshot(inputs(service=service(**fields)))[CLUSTERS]["default/web:http"], cluster_pb2.Cluster
         )
 
     assert not cluster().HasField("transport_socket")
@@ -84,7 +84,7 @@ def test_how_a_service_is_spoken_to(configuration):
 
 def test_a_certificate_that_is_missing_or_wrong_is_replaced(configuration):
     def shown(secrets):
-        secret = configuration.snapshot(told(secrets=secrets))[SECRETS]["certificate/default/cert"]
+        secret = configuration.snapshot(inputs(secrets=secrets))[SECRETS]["certificate/default/cert"]
         return unpacked(secret, tls_pb2.Secret).tls_certificate.certificate_chain.inline_bytes
 
     def holding(chain, key):
@@ -96,25 +96,25 @@ def test_a_certificate_that_is_missing_or_wrong_is_replaced(configuration):
 
 
 def test_a_change_makes_anew_only_what_it_is_about(configuration):
-    before = told()
+    before = inputs()
     first, second = configuration.snapshot(before), configuration.snapshot(before)
     assert all(second[kind][name] is first[kind][name] for kind in first for name in first[kind])
-    third = configuration.snapshot(told(hosts=("a", "b", "c")))
+    third = configuration.snapshot(inputs(hosts=("a", "b", "c")))
     assert third[ROUTES]["t"].version != first[ROUTES]["t"].version
     assert third[LISTENERS]["tcp-443"] is first[LISTENERS]["tcp-443"]
 
 
 def test_what_cannot_be_made_harms_no_other(configuration, monkeypatch):
-    before = configuration.snapshot(told(hosts=("a", "b")))
+    before = configuration.snapshot(inputs(hosts=("a", "b")))
     real = routes.virtual_host
     monkeypatch.setattr(routes, "virtual_host", lambda host: real(host) if host.name != "b" else 1 / 0)
-    after = configuration.snapshot(told(hosts=("a", "b", "c")))
+    after = configuration.snapshot(inputs(hosts=("a", "b", "c")))
     found = unpacked(after[ROUTES]["t"], route_pb2.RouteConfiguration)
     assert [host.name for host in found.virtual_hosts] == ["a", "b", "c"]
     assert before[LISTENERS] == after[LISTENERS]
 
 
 def test_clients_of_a_name_have_a_chain_of_their_own(configuration):
-    listener = unpacked(configuration.snapshot(told())[LISTENERS]["tcp-443"], listener_pb2.Listener)
+    listener = unpacked(configuration.snapshot(inputs())[LISTENERS]["tcp-443"], listener_pb2.Listener)
     assert list(listener.filter_chains[0].filter_chain_match.server_names) == ["a"]
     assert listener.listener_filters[0].name == "envoy.filters.listener.tls_inspector"

@@ -34,10 +34,10 @@ class Envoy:
 
     def listen(self, refuse: str = "") -> list[tuple[str, list[str], list[str]]]:
         """Everything that it is told, answered."""
-        told = []
+        responses = []
         while (response := self.stream.next_response()) is not None:
             names = [one.name for one in response.resources]
-            told.append((response.type_url.rpartition(".")[2], names, list(response.removed_resources)))
+            responses.append((response.type_url.rpartition(".")[2], names, list(response.removed_resources)))
             answer = pb.DeltaDiscoveryRequest(type_url=response.type_url, response_nonce=response.nonce)
             if refuse in names:
                 answer.error_detail.message = "no"
@@ -50,12 +50,12 @@ class Envoy:
                         resource_names_unsubscribe=response.removed_resources,
                     )
                 )
-        return told
+        return responses
 
 
 def test_routes_come_when_their_clusters_have_endpoints():
-    told = Envoy(DeltaStream(snapshot(a="1"))).listen()
-    assert [kind for kind, _, _ in told] == ["Cluster", "ClusterLoadAssignment", "Listener", "RouteConfiguration"]
+    responses = Envoy(DeltaStream(snapshot(a="1"))).listen()
+    assert [kind for kind, _, _ in responses] == ["Cluster", "ClusterLoadAssignment", "Listener", "RouteConfiguration"]
 
 
 def test_routes_wait_for_endpoints_that_envoy_has_not_asked_for():
@@ -73,9 +73,9 @@ def test_what_differs_is_told_and_clusters_go_last():
     envoy = Envoy(DeltaStream(snapshot(a="1", b="1")))
     envoy.listen()
     envoy.stream.snapshot = snapshot(b="1", c="1")
-    told = envoy.listen()
-    assert told[0] == ("Cluster", ["c"], [])
-    assert told[-1] == ("Cluster", [], ["a"])
+    responses = envoy.listen()
+    assert responses[0] == ("Cluster", ["c"], [])
+    assert responses[-1] == ("Cluster", [], ["a"])
     assert not envoy.stream.waits
 
 
@@ -83,13 +83,13 @@ def test_large_tables_go_one_by_one_and_in_turn():
     body = packed(endpoint_pb2.ClusterLoadAssignment(cluster_name="x" * TABLES_MAX))
     stream = DeltaStream({})
     stream.receive(pb.DeltaDiscoveryRequest(type_url=ROUTES, resource_names_subscribe=["b", "a"]))
-    told = []
+    responses = []
     for version in "1234":  # both change again before Envoy has answered
         stream.snapshot = {ROUTES: dict.fromkeys("ba", Resource(version, body))}
         response = stream.next_response()
-        told.append([one.name for one in response.resources])
+        responses.append([one.name for one in response.resources])
         stream.receive(pb.DeltaDiscoveryRequest(type_url=ROUTES, response_nonce=response.nonce))
-    assert told == [["a"], ["b"], ["a"], ["b"]]
+    assert responses == [["a"], ["b"], ["a"], ["b"]]
 
 
 def test_an_envoy_that_has_everything_is_told_nothing():

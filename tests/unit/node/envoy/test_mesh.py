@@ -12,7 +12,7 @@ from node.envoy import mesh
 from node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from steersman.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
-from tests.unit.node.envoy.test_configuration import OTHER, OWN, configuration, piece, service, told, unpacked
+from tests.unit.node.envoy.test_configuration import OTHER, OWN, configuration, inputs, piece, service, unpacked
 
 __all__ = ["configuration"]
 TABLE = "mesh-default.web-80"
@@ -33,7 +33,7 @@ def joined(*, annotations=None, secured=(), **fields):
         secured=mesh.Ranges(secured),
         identities={"10.244.1.5": OTHER},
     )
-    return replace(told(service=web, slices=(piece({"addresses": ["10.244.2.5"]}),)), member=member)
+    return replace(inputs(service=web, slices=(piece({"addresses": ["10.244.2.5"]}),)), member=member)
 
 
 def cluster(snapshot) -> cluster_pb2.Cluster:

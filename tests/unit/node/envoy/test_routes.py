@@ -32,7 +32,7 @@ def made(**fields) -> list[route_pb2.Route]:
 
 # The examples of the Gateway API's documentation of ReplacePrefixMatch.
 @pytest.mark.parametrize(
-    ("asked", "matched", "put", "expected"),
+    ("path", "matched", "put", "expected"),
     [
         ("/foo/bar", "/foo", "/xyz", "/xyz/bar"),
         ("/foo/bar", "/foo", "/xyz/", "/xyz/bar"),
@@ -48,9 +48,9 @@ def made(**fields) -> list[route_pb2.Route]:
         ("/bar", "/", "/xyz", "/xyz/bar"),
     ],
 )
-def test_prefixes_are_replaced_as_documented(asked, matched, put, expected):
+def test_prefixes_are_replaced_as_documented(path, matched, put, expected):
     rewrite = routes.replaced_prefix(PathMatch(value=matched), put)
-    assert re.sub(rewrite.pattern.regex, rewrite.substitution, asked) == expected
+    assert re.sub(rewrite.pattern.regex, rewrite.substitution, path) == expected
 
 
 def test_paths_by_elements_and_headers():

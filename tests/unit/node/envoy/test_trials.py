@@ -25,8 +25,8 @@ def served(trials: Trials[Host], hosts: dict[str, Host], offers: int = 60) -> di
 
 @pytest.mark.parametrize("bad", [{3}, {0, 99}, {5, 6, 7}])
 def test_bad_hosts_are_found_and_all_others_served(bad):
-    told = []
-    trials = Trials(lambda what, _why: told.append(what))
+    refused = []
+    trials = Trials(lambda what, _why: refused.append(what))
     before = {str(number): Host() for number in range(100)}
     assert served(trials, before) == before
     after = before | {str(number): Host(number in bad) for number in range(0, 100, 1)}
@@ -34,6 +34,6 @@ def test_bad_hosts_are_found_and_all_others_served(bad):
     assert {key for key, host in has.items() if host is before[key]} == {str(number) for number in bad}, (
         "they stay as they were"
     )
-    assert sorted(told) == sorted(str(number) for number in bad)
+    assert sorted(refused) == sorted(str(number) for number in bad)
     mended = after | {str(number): Host() for number in bad}
     assert served(trials, mended) == mended

@@ -49,6 +49,6 @@ async def test_a_volume_that_takes_long_to_measure_is_measured_seldom(pod: Any) 
     assert tree.walks == 2
     (sample,) = usage.samples()
     assert (sample.name, sample.used_bytes, sample.watched_only) == ("data", 3 << 20, True)
-    (told,) = usage.of_pod(user.key)
-    assert told["pvcRef"] == {"name": "data", "namespace": "default"}
+    (stats,) = usage.of_pod(user.key)
+    assert stats["pvcRef"] == {"name": "data", "namespace": "default"}
     assert b"holds 3Mi, more than the 1Mi" in events[0]

@@ -99,8 +99,8 @@ def test_the_summary_tells_rates_from_its_second_reading_on() -> None:
     assert pod["cpu"]["usageNanoCores"] == pod["containers"][0]["cpu"]["usageNanoCores"] == 100_000_000
     assert pod["memory"]["availableBytes"] == (64 - 4) << 20
     assert pod["ephemeral-storage"]["usedBytes"] == 4096 + 512 + 100, "what is in memory is on no disk"
-    told = {one["name"]: (one["usedBytes"], one["capacityBytes"]) for one in pod["volume"]}
-    assert told == {"scratch": (100, 1000), "in-memory": (7, 64)}
+    stats = {one["name"]: (one["usedBytes"], one["capacityBytes"]) for one in pod["volume"]}
+    assert stats == {"scratch": (100, 1000), "in-memory": (7, 64)}
     assert later["node"]["network"]["name"] == "eth0"
     brief = summary.document(readings(), "node-1", summary.Rates(), only_cpu_and_memory=True)
     assert set(brief["pods"][0]["containers"][0]) == {"name", "startTime", "cpu", "memory", "swap"}

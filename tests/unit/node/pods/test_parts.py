@@ -51,9 +51,9 @@ def test_credentials_are_those_of_the_images_registry(pod: Any, image: str, regi
     ],
 )
 def test_credentials_may_be_for_many_hosts_or_one_path(pod: Any, place: str, image: str, found: bool) -> None:
-    old_form = base64.b64encode(msgspec.json.encode({place: {"username": "me", "password": "p"}})).decode()
+    old_format = base64.b64encode(msgspec.json.encode({place: {"username": "me", "password": "p"}})).decode()
     found_pod = Pod.from_dict(pod(imagePullSecrets=[{"name": "pull"}]))
-    for data in (docker_config(**{place: {"username": "me", "password": "p"}}), {".dockercfg": old_form}):
+    for data in (docker_config(**{place: {"username": "me", "password": "p"}}), {".dockercfg": old_format}):
         secret = Secret.from_dict({"metadata": {"name": "pull", "namespace": "default"}, "data": data})
         assert [auth.username for auth in pull_auths(found_pod, image, {secret.key: secret})] == ["me"] * found
 

@@ -193,19 +193,19 @@ async def test_the_pre_stop_hook_runs_before_the_signal_and_only_within_the_grac
 
 
 async def test_a_stopping_container_is_asked_only_whether_it_still_takes_requests(node: Any, pod: Any) -> None:
-    asked: list[str] = []
-    node.runtime.on_exec = lambda _c, argv: asked.append(argv[0]) or (0 if "term" not in asked else 1, b"", b"")
+    commands: list[str] = []
+    node.runtime.on_exec = lambda _c, argv: commands.append(argv[0]) or (0 if "term" not in commands else 1, b"", b"")
     probe = {"periodSeconds": 1, "failureThreshold": 1}
     probes = {f"{kind}Probe": {"exec": {"command": [kind]}, **probe} for kind in ("readiness", "liveness")}
     probes["lifecycle"] = {"preStop": {"sleep": {"seconds": 20}}}
     worker = await node.start(pod(containers=[{"name": "main", "image": "busybox", **probes}]))
     await node.time.advance(1)
     assert conditions(worker.status())["Ready"] == "True"
-    asked[:] = ["term"]
+    commands[:] = ["term"]
     worker.stop(30.0)
     await node.time.advance(2)
     assert conditions(worker.status())["Ready"] == "False"
-    assert set(asked) == {"term", "readiness"}
+    assert set(commands) == {"term", "readiness"}
     assert "running" in main(worker.status())["state"]
 
 
@@ -392,8 +392,8 @@ async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Any, pod: 
 
 @pytest.mark.parametrize("why", ["liveness", "startup", "postStart", "image"])
 async def test_the_pre_stop_hook_runs_whatever_ends_a_container(node: Any, pod: Any, why: str) -> None:
-    asked: list[str] = []
-    node.runtime.on_exec = lambda _c, argv: asked.append(argv[0]) or (1 if argv[0] == "fail" else 0, b"", b"")
+    commands: list[str] = []
+    node.runtime.on_exec = lambda _c, argv: commands.append(argv[0]) or (1 if argv[0] == "fail" else 0, b"", b"")
     failing = {"exec": {"command": ["fail"]}}
     container: dict[str, Any] = {
         "name": "main",
@@ -411,7 +411,7 @@ async def test_the_pre_stop_hook_runs_whatever_ends_a_container(node: Any, pod: 
             worker, {**document, "spec": {**document["spec"], "containers": [{**container, "image": "nginx"}]}}
         )
     await node.time.advance(1)
-    assert "bye" in asked
+    assert "bye" in commands
     assert node.runtime.stops[0][1] == 30.0
     assert main(worker.status())["restartCount"] >= 1
 

@@ -37,10 +37,10 @@ class Counting(ClusterImages):
 
     def __init__(self, digest):
         super().__init__(None, list, lambda: None, SystemClock())
-        self.asked, self.digest = 0, digest
+        self.requests, self.digest = 0, digest
 
     async def find(self, _reference):
-        self.asked += 1
+        self.requests += 1
         await asyncio.sleep(0)
         return (None, type("Manifest", (), {"digest": self.digest})) if self.digest else None
 
@@ -49,7 +49,7 @@ async def test_pods_that_start_together_ask_once_or_twice_for_news():
     images = Counting("sha256:new")
     found = await asyncio.gather(*(images.is_outdated(WEB, "sha256:old") for _ in range(50)))
     assert all(found)
-    assert images.asked <= 2
+    assert images.requests <= 2
     assert not await images.is_outdated(WEB, "sha256:new")
 
 

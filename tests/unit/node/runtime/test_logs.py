@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from node.runtime import logreader
 from node.runtime.interface import LogOptions, NotFound
-from node.runtime.logs import MAX_PART_BYTES, UNHEARD_BYTES, LogFile, LogWriter, frame, timestamp
+from node.runtime.logs import EARLY_OUTPUT_BYTES, MAX_PART_BYTES, LogFile, LogWriter, frame, timestamp
 from steersman.clock import ManualClock
 from tests.patience import PATIENCE_S
 
@@ -32,9 +32,9 @@ def test_lines_are_written_in_the_form_of_cri_logs():
 
 
 def test_times_have_nine_digits_and_compare_as_text():
-    moments = [dt.datetime(2026, 1, 2, 3, 4, 5, us, tzinfo=dt.UTC) for us in (0, 9, 678901, 999999)]
-    assert timestamp(moments[2]) == TIME
-    assert all(a < b for a, b in pairwise(map(timestamp, moments)))
+    times = [dt.datetime(2026, 1, 2, 3, 4, 5, us, tzinfo=dt.UTC) for us in (0, 9, 678901, 999999)]
+    assert timestamp(times[2]) == TIME
+    assert all(a < b for a, b in pairwise(map(timestamp, times)))
 
 
 def test_long_lines_are_split_and_joined():
@@ -200,8 +200,8 @@ async def test_the_first_who_is_attached_gets_what_was_kept_for_him_and_later_on
         await follow(writer, path, until=b"before\n")
         taps = [writer.tap("c1"), writer.tap("c1")]
         out.write(b"after\n")
-    heard = [b"".join([data async for _, data in tap.output()]) for tap in taps]
-    assert heard == [b"before\nafter\n", b"after\n"]
+    outputs = [b"".join([data async for _, data in tap.output()]) for tap in taps]
+    assert outputs == [b"before\nafter\n", b"after\n"]
     assert [tap.backlog for tap in taps] == [0, 0]
 
 
@@ -210,7 +210,7 @@ async def test_of_a_container_that_has_written_much_nothing_is_kept(writer, tmp_
     os.mkfifo(fifo)
     writer.open("c1", str(path), {"stdout": fifo}, keep_first=True)
     with fifo.open("wb", buffering=0) as out:
-        out.write(b"x" * UNHEARD_BYTES + b"\nend\n")
+        out.write(b"x" * EARLY_OUTPUT_BYTES + b"\nend\n")
         await follow(writer, path, until=b"end\n")
         tap = writer.tap("c1")
         out.write(b"after\n")

@@ -69,10 +69,10 @@ async def test_a_copy_is_told_of_when_it_is_whole_and_one_that_fails_says_why(tm
     (provisioned.prepare(volumes["pvc-1"], notes) / "row").write_text("kept")
     changed, failed = asyncio.Event(), asyncio.Queue[tuple[str, str]]()
 
-    def tell(volume: PersistentVolume, why: str) -> None:
+    def report(volume: PersistentVolume, why: str) -> None:
         failed.put_nowait((volume.name, why))
 
-    made = provisioned.ProvisionedVolumes(volumes, notes, changed.set, asyncio.to_thread, asyncio.sleep, tell)
+    made = provisioned.ProvisionedVolumes(volumes, notes, changed.set, asyncio.to_thread, asyncio.sleep, report)
     assert made.names() == [name_on_node("pvc-1")]
     copying = asyncio.create_task(made.copy())
     made.look()
@@ -89,19 +89,19 @@ async def test_a_new_volume_is_told_of_while_another_one_is_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(provisioned, "to_delete", lambda one: one.name == "pvc-1")
-    volumes, told, deleting = {"pvc-1": made_for_a_claim(tmp_path / "pvc-1")}, list[list[str]](), asyncio.Event()
+    volumes, reported, deleting = {"pvc-1": made_for_a_claim(tmp_path / "pvc-1")}, list[list[str]](), asyncio.Event()
 
     async def hangs(*_: object) -> None:
         deleting.set()
         await asyncio.Event().wait()
 
     made = provisioned.ProvisionedVolumes(
-        volumes, tmp_path, lambda: told.append(made.names()), hangs, asyncio.sleep, print
+        volumes, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print
     )
     running = asyncio.create_task(made.run())
     made.look()
     await deleting.wait()
     volumes["pvc-2"] = made_for_a_claim(tmp_path / "pvc-2")
     made.look()
-    assert told[-1] == [name_on_node("pvc-1"), name_on_node("pvc-2")]
+    assert reported[-1] == [name_on_node("pvc-1"), name_on_node("pvc-2")]
     running.cancel()

@@ -25,11 +25,11 @@ class Slow(VolumePlugin):
     source = "slow"
 
     def __init__(self) -> None:
-        self.asked, self.answer = threading.Event(), threading.Event()
+        self.called, self.answer = threading.Event(), threading.Event()
         self.mounted: set[str] = set()
 
     def set_up(self, use: Use) -> Path:
-        self.asked.set()
+        self.called.set()
         assert self.answer.wait(PATIENCE_S)
         self.mounted.add(use.pod.uid)
         return Path("/dev/zero")
@@ -58,7 +58,7 @@ def test_nothing_stays_mounted_for_a_pod_that_ended_while_its_disk_was_slow(pod:
     late = threading.Thread(target=volumes.set_up, args=(found, around("Filesystem")))
     end = threading.Thread(target=volumes.tear_down, args=(found.uid,))
     late.start()
-    assert slow.asked.wait(PATIENCE_S)
+    assert slow.called.wait(PATIENCE_S)
     end.start()
     slow.answer.set()
     late.join(PATIENCE_S)

@@ -27,7 +27,7 @@ class Answering:
         return self.answer
 
 
-def said(command: click.Command, answer: Any, *words: str) -> str:
+def output_of(command: click.Command, answer: Any, *words: str) -> str:
     done = CliRunner().invoke(command, words, obj=Answering(answer), catch_exceptions=False)
     assert done.exit_code == 0
     return done.output
@@ -45,10 +45,10 @@ def test_every_command_answers_programs_too() -> None:
     found = dict((*commands(cluster, "cluster"), *commands(token, "token")))
     assert {"cluster encryption", "cluster snapshot save", "token revoke"} <= set(found)
     for name, command in found.items():
-        forms = [option for option in command.params if option.name == "output"]
-        assert forms, f"{name} has no -o"
-        assert isinstance(forms[0].type, click.Choice)
-        assert "json" in forms[0].type.choices, name
+        options = [option for option in command.params if option.name == "output"]
+        assert options, f"{name} has no -o"
+        assert isinstance(options[0].type, click.Choice)
+        assert "json" in options[0].type.choices, name
 
 
 def test_keys_and_rotation_are_told_in_json() -> None:
@@ -57,17 +57,17 @@ def test_keys_and_rotation_are_told_in_json() -> None:
         encryption_pb2.MemberEncryption(name="m2", keys=["n", "o"], seals_with="n", on_disk=["n", "o"], problem="full"),
     ]
     answer = encryption_pb2.EncryptionStatusResponse(members=reports, requested=7)
-    told = json.loads(said(encryption.encryption, answer, "-o", "json"))
-    assert [(member["rewritten"], member["diskNeeds"]) for member in told["members"]] == [
+    status = json.loads(output_of(encryption.encryption, answer, "-o", "json"))
+    assert [(member["rewritten"], member["diskNeeds"]) for member in status["members"]] == [
         (True, ["n"]),
         (False, ["n", "o"]),
     ]
-    assert (told["requested"], told["done"], told["droppable"]) == (7, False, [])
-    assert "full" in said(encryption.encryption, answer)
+    assert (status["requested"], status["done"], status["droppable"]) == (7, False, [])
+    assert "full" in output_of(encryption.encryption, answer)
     answer.done = True
     answer.droppable.append("o")
-    assert json.loads(said(encryption.rotate_encryption, answer, "-o", "json"))["droppable"] == ["o"]
-    assert "nothing needs key o any more" in said(encryption.rotate_encryption, answer)
+    assert json.loads(output_of(encryption.rotate_encryption, answer, "-o", "json"))["droppable"] == ["o"]
+    assert "nothing needs key o any more" in output_of(encryption.rotate_encryption, answer)
 
 
 def test_where_the_state_is_in_etcd_its_members_decide_what_may_be_lost() -> None:
@@ -85,21 +85,21 @@ def test_where_the_state_is_in_etcd_its_members_decide_what_may_be_lost() -> Non
         majority=2,
         well=2,
     )
-    text = said(members.members, answer)
+    text = output_of(members.members, answer)
     assert "3.0Mi" in text
     assert "UNAVAILABLE" in text
     assert "2 of 3 voters of etcd are well, 2 are needed: none may be lost" in text
-    told = json.loads(said(members.members, answer, "-o", "json"))
-    assert [server["role"] for server in told["etcd"]] == ["leader", "follower", "follower"]
+    status = json.loads(output_of(members.members, answer, "-o", "json"))
+    assert [server["role"] for server in status["etcd"]] == ["leader", "follower", "follower"]
     answer.ClearField("etcd")
-    assert "2 of 3 voters are well" in said(members.members, answer)
+    assert "2 of 3 voters are well" in output_of(members.members, answer)
     for command, words in (
         (members.add, ("d", "h:7444")),
         (members.promote, ("d",)),
         (members.remove, ("d",)),
     ):
-        told = json.loads(said(command, answer, *words, "-o", "json"))
-        assert (told["well"], told["members"][0]["name"]) == (2, "control-1")
+        status = json.loads(output_of(command, answer, *words, "-o", "json"))
+        assert (status["well"], status["members"][0]["name"]) == (2, "control-1")
 
 
 def test_an_etcd_snapshot_is_told_from_a_damaged_one(tmp_path: Path) -> None:
@@ -110,13 +110,13 @@ def test_an_etcd_snapshot_is_told_from_a_damaged_one(tmp_path: Path) -> None:
     assert "etcdctl snapshot status" in done.output
 
 
-@pytest.mark.parametrize("form", ["text", "json"])
-def test_tokens_are_listed_without_their_secret_half(form: str) -> None:
+@pytest.mark.parametrize("output", ["text", "json"])
+def test_tokens_are_listed_without_their_secret_half(output: str) -> None:
     answer = pb.ListJoinTokensResponse(
         tokens=[pb.JoinToken(token="abcdef.0123456789abcdef", expires="2026-01-01T00:00:00Z", uses_left=-1)]
     )
-    text = said(token.commands["list"], answer, "-o", form)
+    text = output_of(token.commands["list"], answer, "-o", output)
     assert "abcdef" in text
     assert "0123456789" not in text
-    if form == "json":
+    if output == "json":
         assert json.loads(text)["tokens"][0]["usesLeft"] is None

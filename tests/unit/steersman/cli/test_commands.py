@@ -93,8 +93,8 @@ def test_a_bad_duration_is_refused_with_examples() -> None:
 def test_every_timeout_is_written_alike(command: str) -> None:
     """A bare number and Go's form get as far as the missing cluster; anything else is misuse."""
     for text, code in (("60", 1), ("60s", 1), ("1m", 1), ("soon", 2)):
-        told = CliRunner().invoke(steer, ["--config", "/nowhere", *command.split(), "--timeout", text])
-        assert (told.exit_code, "not a duration" in told.output) == (code, code == 2), told.output
+        result = CliRunner().invoke(steer, ["--config", "/nowhere", *command.split(), "--timeout", text])
+        assert (result.exit_code, "not a duration" in result.output) == (code, code == 2), result.output
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ def test_an_aim_that_is_neither_is_refused_with_examples(text: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("words", "told"),
+    ("words", "message"),
     [
         (["deploy/web"], 'required flag(s) "max" not set'),
         (
@@ -154,9 +154,9 @@ def test_an_aim_that_is_neither_is_refused_with_examples(text: str) -> None:
         (["--max", "2"], "name what to scale"),
     ],
 )
-def test_autoscale_refuses_what_cannot_be(words: list[str], told: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_autoscale_refuses_what_cannot_be(words: list[str], message: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["autoscale", *words]) == 1
-    assert told in capsys.readouterr().err
+    assert message in capsys.readouterr().err
 
 
 def deployment(**status: int) -> Deployment:
@@ -166,7 +166,7 @@ def deployment(**status: int) -> Deployment:
 
 
 @pytest.mark.parametrize(
-    ("status", "told", "done"),
+    ("status", "message", "done"),
     [
         ({"observedGeneration": 1}, "spec update to be observed", False),
         ({"observedGeneration": 2, "updatedReplicas": 1}, "1 out of 3 new replicas have been updated", False),
@@ -187,14 +187,14 @@ def deployment(**status: int) -> Deployment:
         ),
     ],
 )
-def test_rollout_status_says_how_far_it_is(status: dict[str, int], told: str, done: bool) -> None:
+def test_rollout_status_says_how_far_it_is(status: dict[str, int], message: str, done: bool) -> None:
     text, finished = rollout_status.rollout_state(deployment(**status))
-    assert told in text
+    assert message in text
     assert finished is done
 
 
 @pytest.mark.parametrize(
-    ("spec", "status", "said", "done"),
+    ("spec", "status", "message", "done"),
     [
         ({}, {}, "Waiting for statefulset spec update to be observed...", False),
         ({}, {"readyReplicas": 1}, "Waiting for 2 pods to be ready...", False),
@@ -213,26 +213,26 @@ def test_rollout_status_says_how_far_it_is(status: dict[str, int], told: str, do
     ],
 )
 def test_rollout_status_of_a_stateful_set_says_what_it_waits_for(
-    spec: dict[str, int], status: dict[str, int], said: str, done: bool
+    spec: dict[str, int], status: dict[str, int], message: str, done: bool
 ) -> None:
     observed = {"observedGeneration": 2, **status} if status else {}
     strategy = {"type": "RollingUpdate", "rollingUpdate": spec}
     document = {"metadata": {"name": "db", "generation": 2}, "spec": {"replicas": 3, "updateStrategy": strategy}}
-    assert rollout_status.rollout_state(StatefulSet.from_dict({**document, "status": observed})) == (said, done)
+    assert rollout_status.rollout_state(StatefulSet.from_dict({**document, "status": observed})) == (message, done)
 
 
 @pytest.mark.parametrize(
-    ("updated", "available", "said", "done"),
+    ("updated", "available", "message", "done"),
     [
         (1, 3, 'Waiting for daemon set "log" rollout to finish: 1 out of 3 new pods have been updated...', False),
         (3, 2, 'Waiting for daemon set "log" rollout to finish: 2 of 3 updated pods are available...', False),
         (3, 3, 'daemon set "log" successfully rolled out', True),
     ],
 )
-def test_rollout_status_of_a_daemon_set_counts_nodes(updated: int, available: int, said: str, done: bool) -> None:
+def test_rollout_status_of_a_daemon_set_counts_nodes(updated: int, available: int, message: str, done: bool) -> None:
     status = {"desiredNumberScheduled": 3, "updatedNumberScheduled": updated, "numberAvailable": available}
     assert rollout_status.rollout_state(DaemonSet.from_dict({"metadata": {"name": "log"}, "status": status})) == (
-        said,
+        message,
         done,
     )
 
@@ -290,12 +290,12 @@ async def test_an_autoscaler_is_told_with_what_it_measures_and_how_fast_it_may_g
             ],
         },
     }
-    told = (await description(Quiet(), document)).splitlines()  # type: ignore[arg-type]
-    assert "  resource cpu on pods  (as a percentage of request):  90% (90m) / 60%" in told
-    assert '  "requests" on pods:                                  <unknown> / 10' in told
-    assert '  "queued" (target value):                             <unknown> / 30' in told
-    assert "      - Type: Pods  Value: 1  Period: 30 seconds" in told
-    assert any(line.startswith("Deployment pods:") and line.endswith("1 current / 2 desired") for line in told)
+    lines = (await description(Quiet(), document)).splitlines()  # type: ignore[arg-type]
+    assert "  resource cpu on pods  (as a percentage of request):  90% (90m) / 60%" in lines
+    assert '  "requests" on pods:                                  <unknown> / 10' in lines
+    assert '  "queued" (target value):                             <unknown> / 30' in lines
+    assert "      - Type: Pods  Value: 1  Period: 30 seconds" in lines
+    assert any(line.startswith("Deployment pods:") and line.endswith("1 current / 2 desired") for line in lines)
 
 
 def test_what_a_command_changed_is_a_patch_that_makes_the_same_change() -> None:

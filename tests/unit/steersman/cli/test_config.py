@@ -18,26 +18,26 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def told(words: str, capsys: pytest.CaptureFixture[str]) -> str:
+def output_of(words: str, capsys: pytest.CaptureFixture[str]) -> str:
     assert run(words.split()) == 0
     return capsys.readouterr().out
 
 
 def test_contexts_are_listed_and_chosen(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert told("config get-contexts", capsys).splitlines() == [
+    assert output_of("config get-contexts", capsys).splitlines() == [
         "CURRENT   NAME   MEMBERS    NAMESPACE",
         "          one    one:7443   default",
         "*         two    two:7443   default",
     ]
-    assert told("config use-context one", capsys) == 'Switched to context "one".\n'
-    assert told("config current-context", capsys) == "one\n"
-    assert told("config get-contexts -o name", capsys) == "one\ntwo\n"
-    assert "current: one" in told("config view", capsys)
+    assert output_of("config use-context one", capsys) == 'Switched to context "one".\n'
+    assert output_of("config current-context", capsys) == "one\n"
+    assert output_of("config get-contexts -o name", capsys) == "one\ntwo\n"
+    assert "current: one" in output_of("config view", capsys)
 
 
 def test_a_namespace_is_kept_with_its_context(home: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert told("config set-context --current --namespace=shop", capsys) == 'Context "two" modified.\n'
-    assert told("config set-context one -n kube-system", capsys) == 'Context "one" modified.\n'
+    assert output_of("config set-context --current --namespace=shop", capsys) == 'Context "two" modified.\n'
+    assert output_of("config set-context one -n kube-system", capsys) == 'Context "one" modified.\n'
     assert (config.load().name, config.load().namespace) == ("two", "shop")
     assert config.load(cluster="one").namespace == "kube-system"
 
@@ -56,8 +56,8 @@ def test_what_cannot_be_meant_is_refused(home: Path, words: str, why: str, capsy
 
 
 def test_shells_get_a_script_that_completes(capsys: pytest.CaptureFixture[str]) -> None:
-    assert "_STEER_COMPLETE=bash_complete" in told("completion bash", capsys)
-    assert "#compdef steer" in told("completion zsh", capsys)
+    assert "_STEER_COMPLETE=bash_complete" in output_of("completion bash", capsys)
+    assert "#compdef steer" in output_of("completion zsh", capsys)
 
 
 def test_a_diff_that_failed_ends_with_2(capsys: pytest.CaptureFixture[str]) -> None:

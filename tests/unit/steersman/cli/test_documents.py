@@ -4,7 +4,7 @@ import click
 import pytest
 
 from steersman import goyaml
-from steersman.cli.documents import _Form, print_documents, yaml_text
+from steersman.cli.documents import _OutputFormat, print_documents, yaml_text
 
 POD = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "a", "managedFields": [{}]}}
 
@@ -43,17 +43,17 @@ def test_several_objects_are_a_list(capsys: pytest.CaptureFixture[str]) -> None:
 def test_a_template_may_come_from_a_file(tmp_path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "path").write_text("{.kind}")
     (tmp_path / "columns").write_text("NAME           KIND\n.metadata.name .kind\n")
-    form = _Form()
-    assert form.convert(f"jsonpath-file={tmp_path}/path", None, None) == "jsonpath={.kind}"
-    print_documents([POD], form.convert(f"custom-columns-file={tmp_path}/columns", None, None), single=True)
+    output_type = _OutputFormat()
+    assert output_type.convert(f"jsonpath-file={tmp_path}/path", None, None) == "jsonpath={.kind}"
+    print_documents([POD], output_type.convert(f"custom-columns-file={tmp_path}/columns", None, None), single=True)
     assert capsys.readouterr().out == "NAME   KIND\na      Pod\n"
 
 
-@pytest.mark.parametrize("form", ["nosuch", "wide", "yaml=x", "jsonpath", "jsonpath-file=/nowhere"])
-def test_a_form_that_is_none_is_refused(form: str) -> None:
+@pytest.mark.parametrize("output", ["nosuch", "wide", "yaml=x", "jsonpath", "jsonpath-file=/nowhere"])
+def test_a_form_that_is_none_is_refused(output: str) -> None:
     with pytest.raises(click.ClickException):
-        _Form().convert(form, None, None)
-    assert _Form("wide").convert("wide", None, None) == "wide"
+        _OutputFormat().convert(output, None, None)
+    assert _OutputFormat("wide").convert("wide", None, None) == "wide"
 
 
 @pytest.mark.parametrize(

@@ -53,9 +53,9 @@ HEAD = "GROUP:      example.com\nKIND:       Ship\nVERSION:    v1\n\n"
 
 
 def page(path: str = "", *, recursive: bool = False) -> str:
-    told = "\n".join(explained(ANSWER, path.split(".") if path else [], recursive=recursive))
-    assert told.startswith(HEAD)
-    return told.removeprefix(HEAD).strip()
+    text = "\n".join(explained(ANSWER, path.split(".") if path else [], recursive=recursive))
+    assert text.startswith(HEAD)
+    return text.removeprefix(HEAD).strip()
 
 
 def test_a_kind_is_told_with_its_fields() -> None:

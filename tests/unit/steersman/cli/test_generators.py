@@ -18,8 +18,8 @@ def test_the_answer_is_kubectls(
     monkeypatch.setenv("STEERSMAN_CONFIG", "/nowhere")  # nothing here needs a cluster
     name, *words = shlex.split(fact.script)
     code = run(words, name)
-    told = capsys.readouterr()
-    assert (told.out + told.err).rstrip("\n") == "\n".join(fact.expected)
+    captured = capsys.readouterr()
+    assert (captured.out + captured.err).rstrip("\n") == "\n".join(fact.expected)
     assert code == fact.status
 
 
@@ -31,9 +31,9 @@ def test_quotes_and_comments_in_env_files_are_kept_with_a_warning(
     path.write_text("A='x y'\nB=v # note\nC=a#b\n")
     command = ["create", "configmap", "app", "--from-env-file", str(path), "--dry-run=client", "-o", "jsonpath={.data}"]
     assert run(command, "steer") == 0
-    told = capsys.readouterr()
-    assert told.out == """{"A":"'x y'","B":"v # note","C":"a#b"}"""
-    assert [line.split(": ", 1)[1].split(" in ")[0] for line in told.err.splitlines()] == [
+    captured = capsys.readouterr()
+    assert captured.out == """{"A":"'x y'","B":"v # note","C":"a#b"}"""
+    assert [line.split(": ", 1)[1].split(" in ")[0] for line in captured.err.splitlines()] == [
         f"{path}, line 1: the quotes",
         f"{path}, line 2: the comment",
     ]

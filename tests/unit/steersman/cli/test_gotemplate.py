@@ -59,6 +59,6 @@ def test_a_template_is_filled(template: str, text: str) -> None:
     ],
 )
 def test_what_cannot_be_is_told(template: str, why: str) -> None:
-    with pytest.raises(GoTemplateError) as told:
+    with pytest.raises(GoTemplateError) as refused:
         GoTemplate(template).render(PODS)
-    assert why in str(told.value)
+    assert why in str(refused.value)

@@ -31,7 +31,7 @@ def test_a_manifest_may_be_a_url(site: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("path", "told"),
+    ("path", "message"),
     [
         ("/none.yaml", r'unable to read URL "http://.*/none.yaml", server reported 404 .*, status code=404'),
         ("/logo.yaml", "error parsing http://.*/logo.yaml: it is no UTF-8 text"),
@@ -39,8 +39,8 @@ def test_a_manifest_may_be_a_url(site: str) -> None:
         ("/a b", 'unable to read URL "http://.*/a b": .'),
     ],
 )
-def test_a_url_that_cannot_be_read_is_told(site: str, path: str, told: str) -> None:
-    with pytest.raises(click.ClickException, match=told):
+def test_a_url_that_cannot_be_read_is_told(site: str, path: str, message: str) -> None:
+    with pytest.raises(click.ClickException, match=message):
         read_manifests([f"{site}{path}"])
 
 

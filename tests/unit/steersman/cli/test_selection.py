@@ -29,7 +29,7 @@ class Cluster:
         return [PODS, NODES]
 
     async def list(self, _kind: str, namespace: str, *, labels: str, fields: str) -> Any:
-        self.asked = namespace, labels, fields
+        self.listed = namespace, labels, fields
         return SimpleNamespace(items=[{"metadata": {"name": name, "namespace": "shop"}} for name in ("a", "b")])
 
 

@@ -25,12 +25,14 @@ def test_findings_are_a_tree_that_fits_the_terminal() -> None:
 
 
 def test_a_waterfall_shows_where_the_time_went() -> None:
-    def moment(second: float) -> str:
+    def timestamp(second: float) -> str:
         return (NOW - dt.timedelta(seconds=10 - second)).isoformat()
 
-    pull = Span(name="pull nginx", kind="pull", start=moment(2), end=moment(8))
-    pod = Span(name="pod web", kind="pod", start=moment(0), end=moment(10), spans=(pull,))
-    whole = Span(name="alice created Deployment web", kind="change", start=moment(0), end=moment(10), spans=(pod,))
+    pull = Span(name="pull nginx", kind="pull", start=timestamp(2), end=timestamp(8))
+    pod = Span(name="pod web", kind="pod", start=timestamp(0), end=timestamp(10), spans=(pull,))
+    whole = Span(
+        name="alice created Deployment web", kind="change", start=timestamp(0), end=timestamp(10), spans=(pod,)
+    )
     found = Trace(revision=7, actor="user:alice", span=whole, seconds=10.0, done=True, shares={"pull": 0.6})
     head, first, second, shares = trace.waterfall(found, NOW, 64)
     assert head == "alice created Deployment web (revision 7): 10.0 s until all of it was ready"
@@ -41,15 +43,15 @@ def test_a_waterfall_shows_where_the_time_went() -> None:
 
 
 async def test_all_writes_of_a_command_name_the_first_one(monkeypatch: object) -> None:
-    asked: list[pb.WriteOptions] = []
+    options: list[pb.WriteOptions] = []
 
     async def unary(_self: object, _service: str, _method: str, request: pb.ApplyRequest, **_: object) -> object:
-        asked.append(request.options)
-        outcome = pb.WriteResponse.UNCHANGED if len(asked) == 1 else pb.WriteResponse.CREATED
-        return pb.WriteResponse(outcome=outcome, object=pb.Object(revision=10 + len(asked)))
+        options.append(request.options)
+        outcome = pb.WriteResponse.UNCHANGED if len(options) == 1 else pb.WriteResponse.CREATED
+        return pb.WriteResponse(outcome=outcome, object=pb.Object(revision=10 + len(options)))
 
     monkeypatch.setattr(GrpcTransport, "unary", unary)  # type: ignore[attr-defined]
     transport = onechange.CommandTransport.__new__(onechange.CommandTransport)
     for _ in range(4):
         await transport.unary("Objects", "Apply", pb.ApplyRequest())
-    assert [options.cause.revision for options in asked] == [0, 0, 12, 12]
+    assert [options.cause.revision for options in options] == [0, 0, 12, 12]

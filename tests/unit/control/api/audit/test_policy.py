@@ -35,7 +35,7 @@ rules:
 """
 
 
-def asked(verb: str = "get", resource: str = "", **more: str) -> Attributes:
+def attributes(verb: str = "get", resource: str = "", **more: str) -> Attributes:
     caller = Caller(more.pop("user")) if "user" in more else ANN
     return Attributes(caller, verb, more.pop("path", "/x"), resource=resource, **more)
 
@@ -43,20 +43,20 @@ def asked(verb: str = "get", resource: str = "", **more: str) -> Attributes:
 @pytest.mark.parametrize(
     ("request_", "level"),
     [
-        (asked("watch", "endpoints", user="system:kube-proxy"), NONE),
-        (asked("list", "endpoints", user="system:kube-proxy"), METADATA),
-        (asked(path="/healthz/etcd?verbose"), NONE),
-        (asked(path="/version"), NONE),
-        (asked(path="/version/", user="bob"), METADATA),
-        (asked("get", "configmaps", namespace="kube-system", name="special", user="bob"), REQUEST),
-        (asked("get", "configmaps", namespace="kube-system", name="plain", user="bob"), METADATA),
-        (asked("get", "configmaps", namespace="default", name="special", user="bob"), METADATA),
-        (asked("get", "pods"), REQUEST_RESPONSE),
-        (asked("create", "pods", subresource="exec"), REQUEST_RESPONSE),
-        (asked("create", "deployments", group="apps"), REQUEST_RESPONSE),
-        (asked("create", "deployments", group="apps", subresource="scale"), REQUEST_RESPONSE),
-        (asked("create", "services"), REQUEST),
-        (asked("create", "services", user="bob"), METADATA),
+        (attributes("watch", "endpoints", user="system:kube-proxy"), NONE),
+        (attributes("list", "endpoints", user="system:kube-proxy"), METADATA),
+        (attributes(path="/healthz/etcd?verbose"), NONE),
+        (attributes(path="/version"), NONE),
+        (attributes(path="/version/", user="bob"), METADATA),
+        (attributes("get", "configmaps", namespace="kube-system", name="special", user="bob"), REQUEST),
+        (attributes("get", "configmaps", namespace="kube-system", name="plain", user="bob"), METADATA),
+        (attributes("get", "configmaps", namespace="default", name="special", user="bob"), METADATA),
+        (attributes("get", "pods"), REQUEST_RESPONSE),
+        (attributes("create", "pods", subresource="exec"), REQUEST_RESPONSE),
+        (attributes("create", "deployments", group="apps"), REQUEST_RESPONSE),
+        (attributes("create", "deployments", group="apps", subresource="scale"), REQUEST_RESPONSE),
+        (attributes("create", "services"), REQUEST),
+        (attributes("create", "services", user="bob"), METADATA),
     ],
 )
 def test_the_first_rule_that_matches_decides(request_: Attributes, level: str) -> None:
@@ -64,7 +64,7 @@ def test_the_first_rule_that_matches_decides(request_: Attributes, level: str) -
 
 
 def test_stages_are_left_out_by_the_policy_and_by_the_rule() -> None:
-    verdict = read_policy(POLICY).verdict(asked("get", "pods"))
+    verdict = read_policy(POLICY).verdict(attributes("get", "pods"))
     assert verdict.omit_stages == {RECEIVED, "Panic"}
     assert verdict.omit_managed_fields
 
@@ -75,14 +75,14 @@ def test_secrets_are_logged_whole_only_by_their_name() -> None:
         "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: "
         '[{level: RequestResponse, resources: [{group: "", resources: [secrets]}]}]}'
     )
-    assert everything.verdict(asked("get", "configmaps")).level == REQUEST_RESPONSE
+    assert everything.verdict(attributes("get", "configmaps")).level == REQUEST_RESPONSE
     for secret in (
-        asked("get", "secrets"),
-        asked("create", "serviceaccounts", subresource="token"),
-        asked("create", "tokenreviews", group="authentication.k8s.io"),
+        attributes("get", "secrets"),
+        attributes("create", "serviceaccounts", subresource="token"),
+        attributes("create", "tokenreviews", group="authentication.k8s.io"),
     ):
         assert everything.verdict(secret).level == METADATA
-    assert named.verdict(asked("get", "secrets")).level == REQUEST_RESPONSE
+    assert named.verdict(attributes("get", "secrets")).level == REQUEST_RESPONSE
 
 
 @pytest.mark.parametrize(

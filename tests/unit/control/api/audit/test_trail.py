@@ -114,16 +114,16 @@ def test_calls_over_grpc_are_told_as_rest_would_tell_them() -> None:
             ),
         ]
     )
-    told = [
+    audited = [
         (one.verb, one.group, one.combined, one.namespace, one.name)
         for one, _ in asked_by("Batch", batch, ANN, REGISTRY)
     ]
-    assert told == [("create", "apps", "deployments", "a", "d"), ("delete", "", "pods", "a", "p")]
+    assert audited == [("create", "apps", "deployments", "a", "d"), ("delete", "", "pods", "a", "p")]
     patch = pb.PatchRequest(type=pb.Type(kind="Pod", api_version="v1"), namespace="a", name="p", subresource="status")
-    ((asked, _),) = asked_by("Patch", patch, ANN, REGISTRY)
-    assert (asked.verb, asked.combined) == ("patch", "pods/status")
-    ((asked, _),) = asked_by("AddMember", None, ANN, REGISTRY)
-    assert (asked.verb, asked.group, asked.resource) == ("create", "cluster", "members")
+    ((attributes, _),) = asked_by("Patch", patch, ANN, REGISTRY)
+    assert (attributes.verb, attributes.combined) == ("patch", "pods/status")
+    ((attributes, _),) = asked_by("AddMember", None, ANN, REGISTRY)
+    assert (attributes.verb, attributes.group, attributes.resource) == ("create", "cluster", "members")
 
 
 async def test_a_list_that_is_answered_by_a_table_leaves_a_whole_event() -> None:

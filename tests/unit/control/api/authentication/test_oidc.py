@@ -20,11 +20,11 @@ class Issuer:
 
     def __init__(self) -> None:
         self.keys = [FIRST]
-        self.asked = 0
+        self.requests = 0
         self.away = False
 
     async def __call__(self, url: str) -> dict:
-        self.asked += 1
+        self.requests += 1
         if self.away:
             raise OSError("no route")
         if url == f"{ISSUER}/.well-known/openid-configuration":
@@ -81,19 +81,19 @@ async def test_other_issuers_tokens_are_not_looked_at():
     login = Login()
     assert await login.oidc.caller(login.token(iss="https://other")) is None
     assert await login.oidc.caller("no token") is None
-    assert login.issuer.asked == 0
+    assert login.issuer.requests == 0
 
 
 async def test_keys_are_fetched_once_and_again_for_an_unknown_one_but_not_for_every_bad_token():
     login = Login()
     await login.caller()
     await login.caller()
-    assert login.issuer.asked == 2
+    assert login.issuer.requests == 2
     login.issuer.keys = [FIRST, SECOND]
     for _ in range(3):
         with pytest.raises(OidcError, match="does not publish"):
             await login.caller(SECOND)
-    assert login.issuer.asked == 2
+    assert login.issuer.requests == 2
     login.clock.advance(REFETCH_S)
     await login.caller(SECOND)
     login.issuer.away = True

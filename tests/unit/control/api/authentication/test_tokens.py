@@ -57,8 +57,8 @@ class World:
     async def remove(self, key: str) -> None:
         await self.store.commit([Txn((Delete(key),))])
 
-    def token(self, **wishes: object) -> str:
-        return self.tokens.issue("shop", "cart", "sa-1", **wishes)[0]
+    def token(self, **options: object) -> str:
+        return self.tokens.issue("shop", "cart", "sa-1", **options)[0]
 
     async def refused(self, token: str, *audiences: str) -> str:
         with pytest.raises(CredentialError) as refusal:

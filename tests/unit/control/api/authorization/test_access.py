@@ -12,7 +12,7 @@ ALICE = Caller("alice", frozenset(("dev", AUTHENTICATED)))
 
 
 @pytest.mark.parametrize(
-    ("request_", "told"),
+    ("request_", "message"),
     [
         (
             pb.ListRequest(type=pb.Type(kind="Node")),
@@ -42,11 +42,11 @@ ALICE = Caller("alice", frozenset(("dev", AUTHENTICATED)))
         ),
     ],
 )
-async def test_a_user_without_rights_is_told_what_is_missing(api, request_, told):
+async def test_a_user_without_rights_is_told_what_is_missing(api, request_, message):
     method = type(request_).__name__.removesuffix("Request").lower()
     with pytest.raises(ApiError) as refused:
         await getattr(api.handlers, method)(request_, ALICE)
-    assert (refused.value.code, refused.value.message) == (403, told)
+    assert (refused.value.code, refused.value.message) == (403, message)
 
 
 async def test_existence_is_not_told_to_those_who_may_not_read(api):
@@ -69,15 +69,15 @@ def test_a_member_forwards_for_anyone_and_nobody_else_does():
     caller = Caller("müller", frozenset((MASTERS, AUTHENTICATED)), uid="u-1", extra=extra)
     metadata = forwarded_metadata(caller, "some-uid")
     assert all(value.isascii() for _, value in metadata)
-    heard = forwarded_caller(member("control-1"), metadata)
-    assert (heard.user, heard.groups, heard.request_id) == (caller.user, caller.groups, "some-uid")
-    assert (heard.uid, heard.extra) == ("u-1", extra)
-    assert heard.via == "system:member:control-1"
+    received = forwarded_caller(member("control-1"), metadata)
+    assert (received.user, received.groups, received.request_id) == (caller.user, caller.groups, "some-uid")
+    assert (received.uid, received.extra) == ("u-1", extra)
+    assert received.via == "system:member:control-1"
     with pytest.raises(PermissionError):
         forwarded_caller(ALICE, metadata)
 
 
 def test_a_forwarded_caller_has_not_the_members_rights():
-    heard = forwarded_caller(member("control-1"), forwarded_metadata(ALICE))
-    assert not heard.is_member
-    assert heard.groups == ALICE.groups
+    received = forwarded_caller(member("control-1"), forwarded_metadata(ALICE))
+    assert not received.is_member
+    assert received.groups == ALICE.groups

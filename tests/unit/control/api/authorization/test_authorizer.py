@@ -22,10 +22,10 @@ class Only:
 
     def __init__(self, *allowed: str) -> None:
         self.allowed = allowed
-        self.asked: list[Access] = []
+        self.checked: list[Access] = []
 
     def refusal(self, _caller: Caller, access: Access) -> str | None:
-        self.asked.append(access)
+        self.checked.append(access)
         return None if f"{access.verb} {access.combined}" in self.allowed else ""
 
 
@@ -46,34 +46,34 @@ async def refused(work):
 async def test_who_may_use_a_stream_of_a_pod_may_not_therefore_read_the_pod(api, stream):
     await api.pod("a")
     allow(api, f"get pods/{stream}")
-    asked = pb.GetRequest(type=POD, namespace="default", name="a", subresource=stream)
-    assert (await refused(api.handlers.get(asked, SOMEBODY))).reason == "MethodNotAllowed"
+    request = pb.GetRequest(type=POD, namespace="default", name="a", subresource=stream)
+    assert (await refused(api.handlers.get(request, SOMEBODY))).reason == "MethodNotAllowed"
 
 
 async def test_who_may_read_the_status_reads_the_status(api):
     await api.pod("a")
     allow(api, "get pods/status")
-    asked = pb.GetRequest(type=POD, namespace="default", name="a", subresource="status")
-    assert (await api.handlers.get(asked, SOMEBODY)).object.name == "a"
+    request = pb.GetRequest(type=POD, namespace="default", name="a", subresource="status")
+    assert (await api.handlers.get(request, SOMEBODY)).object.name == "a"
 
 
 async def test_deleting_a_collection_needs_no_right_to_list(api):
     await api.config_map("a")
     allow(api, "deletecollection configmaps")
-    asked = pb.DeleteCollectionRequest(list=pb.ListRequest(type=CONFIG_MAP, namespace="default"))
-    (deleted,) = msgspec.json.decode((await api.handlers.delete_collection(asked, SOMEBODY)).items)
+    request = pb.DeleteCollectionRequest(list=pb.ListRequest(type=CONFIG_MAP, namespace="default"))
+    (deleted,) = msgspec.json.decode((await api.handlers.delete_collection(request, SOMEBODY)).items)
     assert deleted["metadata"]["name"] == "a"
     assert await api.keys("/core/configmaps/default/") == []
     allow(api, "list configmaps", "delete configmaps")
-    assert (await refused(api.handlers.delete_collection(asked, SOMEBODY))).reason == "Forbidden"
+    assert (await refused(api.handlers.delete_collection(request, SOMEBODY))).reason == "Forbidden"
 
 
 async def test_a_watch_tells_the_authorizer_what_it_selects(api):
     only = allow(api)
     agent = Caller("system:node:n1", frozenset(("system:nodes",)))
-    asked = pb.WatchRequest(type=POD, field_selector="spec.nodeName=n1")
-    await refused(anext(api.handlers.watch(asked, agent)))
-    assert only.asked[-1].fields == (("spec.nodeName", "n1"),)
+    request = pb.WatchRequest(type=POD, field_selector="spec.nodeName=n1")
+    await refused(anext(api.handlers.watch(request, agent)))
+    assert only.checked[-1].fields == (("spec.nodeName", "n1"),)
 
 
 @pytest.mark.parametrize(
@@ -104,8 +104,8 @@ async def test_a_document_posted_to_a_pod_may_not_name_another(api, subresource)
     document = {"apiVersion": "v1", "kind": "Binding", "target": {"name": "n1"}}
     for field, metadata in (("namespace", {"namespace": "other"}), ("name", {"name": "b"})):
         body = pb.Object(json=msgspec.json.encode({**document, "metadata": metadata}))
-        asked = pb.CreateRequest(object=body, type=POD, namespace="default", name="a", subresource=subresource)
-        error = await refused(api.handlers.create(asked, api.admin))
+        request = pb.CreateRequest(object=body, type=POD, namespace="default", name="a", subresource=subresource)
+        error = await refused(api.handlers.create(request, api.admin))
         assert error.reason == "BadRequest"
         assert f"the {field} of the provided object does not match" in error.message
 
@@ -117,8 +117,8 @@ async def test_a_document_posted_to_a_pod_may_not_name_another(api, subresource)
 async def test_an_evictions_numbers_that_fit_nowhere_are_the_clients_mistake(api, options):
     await api.pod("a")
     body = pb.Object(json=msgspec.json.encode({"metadata": {"name": "a"}, "deleteOptions": options}))
-    asked = pb.CreateRequest(object=body, type=POD, namespace="default", name="a", subresource="eviction")
-    assert (await refused(api.handlers.create(asked, api.admin))).reason == "BadRequest"
+    request = pb.CreateRequest(object=body, type=POD, namespace="default", name="a", subresource="eviction")
+    assert (await refused(api.handlers.create(request, api.admin))).reason == "BadRequest"
 
 
 def requests(resource):
@@ -154,7 +154,7 @@ def requests(resource):
 async def test_each_method_asks_who_may(api, resource):
     only = allow(api)
     for method, request in requests(resource):
-        only.asked.clear()
+        only.checked.clear()
         try:
             answer = await getattr(api.handlers, method)(request, SOMEBODY)
             assert method == "batch", (method, request)
@@ -163,8 +163,8 @@ async def test_each_method_asks_who_may(api, resource):
             reason = error.reason
         assert reason in ("Forbidden", "MethodNotAllowed"), (method, request, reason)
         if reason == "Forbidden":
-            assert only.asked
-            assert all(access.resource == resource.plural for access in only.asked)
+            assert only.checked
+            assert all(access.resource == resource.plural for access in only.checked)
     if "watch" in resource.verbs:
         watch = api.handlers.watch(
             pb.WatchRequest(type=pb.Type(api_version=resource.api_version, kind=resource.kind)), SOMEBODY
@@ -175,18 +175,18 @@ async def test_each_method_asks_who_may(api, resource):
 async def test_a_binding_posted_by_itself_needs_the_right_to_create_bindings(api):
     await api.pod("a")
     binding = b'{"apiVersion":"v1","kind":"Binding","metadata":{"name":"a"},"target":{"name":"node-1"}}'
-    asked = pb.CreateRequest(object=pb.Object(json=binding), namespace="default")
+    request = pb.CreateRequest(object=pb.Object(json=binding), namespace="default")
     allow(api, "create pods", "create pods/binding")
-    assert (await refused(api.handlers.create(asked, SOMEBODY))).reason == "Forbidden"
+    assert (await refused(api.handlers.create(request, SOMEBODY))).reason == "Forbidden"
     allow(api, "create bindings")
-    await api.handlers.create(asked, SOMEBODY)
+    await api.handlers.create(request, SOMEBODY)
 
 
 async def test_who_may_read_a_claim_may_read_how_full_it_is(api, people):
     await people.role("claims", "get", "persistentvolumeclaims", "default")
     await people.bind("claims", "Role/claims", {"kind": "User", "name": "reader"}, namespace="default")
     authorizer = ClusterAuthorizer(api.context.store)
-    asked = Access("get", "metrics.k8s.io", "persistentvolumeclaims", "default", "data")
-    assert authorizer.refusal(people.caller("reader"), asked) is None
-    assert authorizer.refusal(people.caller("reader"), asked._replace(namespace="kube-system")) is not None
-    assert authorizer.refusal(people.caller("other"), asked) is not None
+    access = Access("get", "metrics.k8s.io", "persistentvolumeclaims", "default", "data")
+    assert authorizer.refusal(people.caller("reader"), access) is None
+    assert authorizer.refusal(people.caller("reader"), access._replace(namespace="kube-system")) is not None
+    assert authorizer.refusal(people.caller("other"), access) is not None

@@ -57,9 +57,9 @@ class Kept:
         self.clock, self.folder = ManualClock(), folder
         self.store, self.raft = Keys(self.clock), Raft()
         self.file: list[EncryptionKey] = [OLD]
-        self.told: list[pb.MemberEncryption] = []
+        self.reports: list[pb.MemberEncryption] = []
         self.needs(OLD)
-        self.keeper = KeyRotation("m1", self.store, self.raft, self.search, self.read, self.tell, self.clock)
+        self.keeper = KeyRotation("m1", self.store, self.raft, self.search, self.read, self.send, self.clock)
 
     async def search(self, identities: Sequence[str]) -> set[str]:
         return key_ids_on_disk(self.folder, identities)
@@ -72,12 +72,12 @@ class Kept:
     def needs(self, *keys: EncryptionKey) -> None:
         (self.folder / "wal").write_bytes(b"x" * 5000 + b"".join(MAGIC + key.id.encode() for key in keys))
 
-    async def tell(self, request: pb.ReportEncryptionRequest) -> None:
-        self.told.append(request.member)
+    async def send(self, request: pb.ReportEncryptionRequest) -> None:
+        self.reports.append(request.member)
         await self.reported("m1", request.member)
 
-    async def reported(self, name: str, told: pb.MemberEncryption) -> None:
-        report = Report(tuple(told.keys), told.seals_with, tuple(told.on_disk), told.rewritten, told.problem)
+    async def reported(self, name: str, status: pb.MemberEncryption) -> None:
+        report = Report(tuple(status.keys), status.seals_with, tuple(status.on_disk), status.rewritten, status.problem)
         await self.store.commit([Txn((Put(REPORTS + name, msgspec.json.encode(report)),))])
 
     async def ask(self) -> int:
@@ -96,32 +96,32 @@ async def test_a_new_key_is_used_when_every_member_holds_it(kept: Kept) -> None:
     kept.file = [NEW, OLD]
     await kept.keeper.look()
     assert kept.store.order == (OLD.id, NEW.id)
-    assert (list(kept.told[-1].keys), kept.told[-1].seals_with) == ([NEW.id, OLD.id], OLD.id)
+    assert (list(kept.reports[-1].keys), kept.reports[-1].seals_with) == ([NEW.id, OLD.id], OLD.id)
     await kept.reported("m2", pb.MemberEncryption(keys=[NEW.id, OLD.id]))
     await kept.keeper.look()
     assert kept.store.order == (NEW.id, OLD.id)
-    assert kept.told[-1].seals_with == NEW.id
-    told = len(kept.told)
+    assert kept.reports[-1].seals_with == NEW.id
+    reports = len(kept.reports)
     await kept.keeper.look()
-    assert len(kept.told) == told
+    assert len(kept.reports) == reports
 
 
 async def test_a_rotation_is_done_when_the_disk_needs_no_other_key(kept: Kept) -> None:
     kept.file = [NEW, OLD]
     await kept.keeper.look()
-    asked = await kept.ask()
+    requested = await kept.ask()
     await kept.keeper.look()
-    assert (kept.told[-1].rewritten, list(kept.told[-1].on_disk)) == (0, [OLD.id])
+    assert (kept.reports[-1].rewritten, list(kept.reports[-1].on_disk)) == (0, [OLD.id])
     kept.raft.on_purge = lambda: kept.needs(NEW)
     await kept.keeper.look()
-    assert (kept.told[-1].rewritten, list(kept.told[-1].on_disk)) == (asked, [NEW.id])
+    assert (kept.reports[-1].rewritten, list(kept.reports[-1].on_disk)) == (requested, [NEW.id])
 
 
 async def test_a_file_that_is_gone_is_told_and_changes_nothing_else(kept: Kept) -> None:
     await kept.keeper.look()
     kept.file = []
     await kept.keeper.look()
-    assert kept.told[-1].problem == "the file is gone"
+    assert kept.reports[-1].problem == "the file is gone"
     assert kept.store.order == (OLD.id,)
 
 
@@ -137,20 +137,20 @@ def test_keys_can_be_dropped_when_nobody_needs_them() -> None:
 
 async def test_a_rotation_is_refused_until_all_files_agree_and_members_speak_for_themselves(api: ApiUnderTest) -> None:
     handlers = EncryptionHandlers(api.context, Raft())
-    told = pb.MemberEncryption(name="m1", keys=[NEW.id, OLD.id], seals_with=OLD.id)
-    await handlers.report(pb.ReportEncryptionRequest(member=told), member("m1"))
+    status = pb.MemberEncryption(name="m1", keys=[NEW.id, OLD.id], seals_with=OLD.id)
+    await handlers.report(pb.ReportEncryptionRequest(member=status), member("m1"))
     with pytest.raises(ApiError, match=f"m1: {NEW.id}, m2: none"):
         await handlers.rotate(pb.RotateEncryptionRequest(), api.admin)
     for caller in (member("m2"), api.admin):
         with pytest.raises(ApiError, match="tell their own state"):
-            await handlers.report(pb.ReportEncryptionRequest(member=told), caller)
+            await handlers.report(pb.ReportEncryptionRequest(member=status), caller)
     with pytest.raises(ApiError, match="cannot get"):
         await handlers.status(pb.EncryptionStatusRequest(), Caller("eve"))
     other = pb.MemberEncryption(name="m2", keys=[NEW.id, OLD.id], seals_with=NEW.id)
     await handlers.report(pb.ReportEncryptionRequest(member=other), member("m2"))
     answer = await handlers.rotate(pb.RotateEncryptionRequest(), api.admin)
     assert (answer.requested > 0, answer.done, list(answer.droppable)) == (True, False, [])
-    for one in (told, other):
+    for one in (status, other):
         one.rewritten, one.seals_with = answer.requested, NEW.id
         await handlers.report(pb.ReportEncryptionRequest(member=one), member(one.name))
     answer = await handlers.status(pb.EncryptionStatusRequest(), api.admin)

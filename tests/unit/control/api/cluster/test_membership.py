@@ -132,9 +132,9 @@ async def test_nothing_is_called_done_or_absent_while_it_may_still_be_undone(han
         (handlers.promote_member, pb.PromoteMemberRequest(name="b")),
         (handlers.remove_member, pb.RemoveMemberRequest(name="gone")),
     ):
-        with pytest.raises(ApiError) as told:
+        with pytest.raises(ApiError) as refused:
             await call(request, ADMIN)
-        assert (told.value.reason, raft.done) == ("ServiceUnavailable", [])
+        assert (refused.value.reason, raft.done) == ("ServiceUnavailable", [])
 
 
 async def test_a_member_that_goes_takes_its_addresses_with_it(handlers, raft, members):
@@ -147,10 +147,10 @@ async def test_a_member_that_goes_takes_its_addresses_with_it(handlers, raft, me
 
 async def test_a_leader_that_is_to_go_hands_over_to_the_most_advanced_and_sends_the_caller_there(handlers, raft):
     raft.members = (LEADER, one("b", match=7), one("c", match=8))
-    with pytest.raises(ApiError) as told:
+    with pytest.raises(ApiError) as refused:
         await handlers.remove_member(pb.RemoveMemberRequest(name="a"), ADMIN)
     assert raft.done == [("transfer", "c")]
-    assert (told.value.reason, "c does" in told.value.message) == ("ServiceUnavailable", True)
+    assert (refused.value.reason, "c does" in refused.value.message) == ("ServiceUnavailable", True)
 
 
 @pytest.mark.parametrize(
@@ -163,19 +163,19 @@ async def test_a_leader_that_is_to_go_hands_over_to_the_most_advanced_and_sends_
 )
 async def test_what_raft_refuses_is_told_so_that_only_what_was_not_done_is_repeated(handlers, raft, refusal, reason):
     raft.refusal = refusal
-    with pytest.raises(ApiError) as told:
+    with pytest.raises(ApiError) as refused:
         await handlers.promote_member(pb.PromoteMemberRequest(name="d"), ADMIN)
-    assert told.value.reason == reason
+    assert refused.value.reason == reason
 
 
 @pytest.mark.parametrize(("name", "address"), [("No_Name", "h:1"), ("ok", "h"), ("ok", ":1"), ("ok", "h:99999")])
 async def test_nonsense_is_refused_before_it_is_in_the_log(handlers, raft, name, address):
-    with pytest.raises(ApiError) as told:
+    with pytest.raises(ApiError) as refused:
         await handlers.add_member(pb.AddMemberRequest(name=name, raft_address=address), ADMIN)
-    assert (told.value.reason, raft.done) == ("BadRequest", [])
+    assert (refused.value.reason, raft.done) == ("BadRequest", [])
 
 
 async def test_only_masters_change_members(handlers):
-    with pytest.raises(ApiError) as told:
+    with pytest.raises(ApiError) as refused:
         await handlers.remove_member(pb.RemoveMemberRequest(name="b"), Caller("alice", frozenset((AUTHENTICATED,))))
-    assert told.value.reason == "Forbidden"
+    assert refused.value.reason == "Forbidden"

@@ -139,8 +139,8 @@ class Cluster:
         async with asyncio.timeout(PATIENCE_S):
             while True:
                 found: dict[str, Any] = await self.client.get(CRD, document["metadata"]["name"])
-                if told := condition(found, "Established"):
-                    if told["status"] == "True":
+                if established := condition(found, "Established"):
+                    if established["status"] == "True":
                         await changed.wait()
                     return found
                 await asyncio.sleep(0)

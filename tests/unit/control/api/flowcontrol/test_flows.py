@@ -143,12 +143,12 @@ async def test_a_flow_schema_tells_that_its_level_is_missing_and_matches_nothing
     document = {"apiVersion": "flowcontrol.apiserver.k8s.io/v1", "kind": "FlowSchema", "spec": spec}
     await client.create({**document, "metadata": {"name": "mine"}})
     await upkeep.look(context, client)
-    told = {
+    statuses = {
         one["metadata"]["name"]: one["status"]["conditions"][0]["status"]
         for one in await client.list("flowschemas", "")
     }
-    assert told.pop("mine") == "True"
-    assert set(told.values()) == {"False"}
+    assert statuses.pop("mine") == "True"
+    assert set(statuses.values()) == {"False"}
     settled = context.store.revision
     await upkeep.look(context, client)
     assert context.store.revision == settled

@@ -33,14 +33,14 @@ def test_who_asks_much_does_not_keep_others_waiting():
 def test_full_queues_take_nobody_and_who_gives_up_makes_room():
     levels = PriorityLevels(1)
     levels.configure([level("one", 1, queues=1, handSize=1, queueLengthLimit=2)])
-    asked = flow(levels, "one", "a")
-    assert asked.enter()
-    assert not asked.enter()
-    first, second = asked.join(lambda: None), asked.join(lambda: None)
-    assert asked.join(lambda: None) is None
+    one = flow(levels, "one", "a")
+    assert one.enter()
+    assert not one.enter()
+    first, second = one.join(lambda: None), one.join(lambda: None)
+    assert one.join(lambda: None) is None
     first.withdraw()
-    assert asked.join(lambda: None)
-    asked.leave(0.0)
+    assert one.join(lambda: None)
+    one.leave(0.0)
     assert second.seated
     assert levels.waiting == 1
 
@@ -58,11 +58,11 @@ def test_unused_seats_are_lent_and_their_owner_has_them_at_once():
 def test_who_waits_at_a_level_that_is_deleted_is_served():
     levels = PriorityLevels(1)
     levels.configure([level("one", 1, queues=1, handSize=1, queueLengthLimit=2)])
-    asked = flow(levels, "one", "a")
-    assert asked.enter()
-    ticket = asked.join(lambda: None)
+    one = flow(levels, "one", "a")
+    assert one.enter()
+    ticket = one.join(lambda: None)
     levels.configure([level("other", 1)])
     assert ticket.seated
     ticket.leave(0.0)
-    asked.leave(0.0)
-    assert (levels.waiting, asked.level.executing) == (0, 0)
+    one.leave(0.0)
+    assert (levels.waiting, one.level.executing) == (0, 0)

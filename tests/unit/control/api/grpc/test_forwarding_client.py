@@ -101,9 +101,9 @@ def servicer(leader: Leader, peer: str = "system:member:b") -> ForwardingService
     return ForwardingServicer(leader, Gate(Caller(peer, frozenset((MEMBERS,)))), SystemClock())
 
 
-def create(carrier: ForwardingClient, name: str, timeout: float = PATIENCE_S):
+def create(client: ForwardingClient, name: str, timeout: float = PATIENCE_S):
     request = pb.CreateRequest(object=pb.Object(name=name))
-    return asyncio.ensure_future(carrier.call("Create", request, ALICE, timeout))
+    return asyncio.ensure_future(client.call("Create", request, ALICE, timeout))
 
 
 @pytest.fixture
@@ -111,29 +111,29 @@ async def ends():
     wire, leader = Wire(), Leader()
     service = servicer(leader)
     serving = asyncio.ensure_future(service.Carry(None, wire))
-    carrier = ForwardingClient(wire)
-    yield wire, leader, service, serving, carrier
-    await carrier.close()
+    client = ForwardingClient(wire)
+    yield wire, leader, service, serving, client
+    await client.close()
     await serving
 
 
 async def test_each_write_has_its_own_outcome_and_caller(ends):
-    _, leader, _, _, carrier = ends
+    _, leader, _, _, client = ends
     good, bad, broken = await asyncio.gather(
-        *(create(carrier, name) for name in ("good", "bad", "broken")), return_exceptions=True
+        *(create(client, name) for name in ("good", "bad", "broken")), return_exceptions=True
     )
     assert good.object.name == "good"
     assert (bad.reason, bad.causes[0].field) == ("Invalid", "spec.colour")
     assert broken.reason == "InternalError"
     assert "secret" not in str(broken)
-    told = msgspec.structs.replace(ALICE, via="system:member:b")
-    assert leader.callers == [told] * 3
+    forwarded = msgspec.structs.replace(ALICE, via="system:member:b")
+    assert leader.callers == [forwarded] * 3
 
 
 async def test_what_comes_together_travels_together_and_a_slow_write_holds_up_none(ends):
-    wire, leader, _, _, carrier = ends
+    wire, leader, _, _, client = ends
     leader.go.clear()
-    slow, *rest = (create(carrier, name) for name in ("slow", "a", "b", "c"))
+    slow, *rest = (create(client, name) for name in ("slow", "a", "b", "c"))
     assert [answer.object.name for answer in await asyncio.gather(*rest)] == ["a", "b", "c"]
     assert len(wire.sent) == 1
     assert not slow.done()
@@ -142,17 +142,17 @@ async def test_what_comes_together_travels_together_and_a_slow_write_holds_up_no
 
 
 async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(ends):
-    wire, leader, _, _, carrier = ends
+    wire, leader, _, _, client = ends
     for name in ("a", "b", "c"):
-        assert (await create(carrier, name)).object.name == name
+        assert (await create(client, name)).object.name == name
     assert [len(message.calls) for message in wire.sent] == [1, 1, 1]  # alone: each leaves at once
     leader.go.clear()
-    first = create(carrier, "slow")
+    first = create(client, "slow")
     while len(wire.sent) < 4:
         await asyncio.sleep(0)
     later = []
     for number in range(ENOUGH):
-        later.append(create(carrier, str(number)))
+        later.append(create(client, str(number)))
         await asyncio.sleep(0)
         await asyncio.sleep(0)
     await asyncio.gather(*later)
@@ -164,58 +164,58 @@ async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(en
 
 
 async def test_a_write_that_outlasts_its_deadline_is_told_to_be_uncertain(ends):
-    _, leader, _, _, carrier = ends
+    _, leader, _, _, client = ends
     leader.go.clear()
     with pytest.raises(ApiError, match="may or may not be done") as late:
-        await create(carrier, "slow", timeout=0.01)
+        await create(client, "slow", timeout=0.01)
     assert late.value.reason == "Timeout"
-    assert (await create(carrier, "next")).object.name == "next"
+    assert (await create(client, "next")).object.name == "next"
 
 
 async def test_a_broken_stream_tells_what_was_certainly_not_sent():
     wire = Wire()
     wire.connected.clear()
-    carrier = ForwardingClient(wire)
-    unsent = create(carrier, "a")
+    client = ForwardingClient(wire)
+    unsent = create(client, "a")
     await asyncio.sleep(0)
-    await carrier.close()
+    await client.close()
     with pytest.raises(BrokenError) as never:
         await unsent
     assert never.value.never_sent
-    assert carrier.broken
+    assert client.broken
 
     wire = Wire()
-    carrier = ForwardingClient(wire)
-    sent = create(carrier, "b")
+    client = ForwardingClient(wire)
+    sent = create(client, "b")
     await wire.calls.get()
     wire.answers.put_nowait(grpc.aio.EOF)
     with pytest.raises(BrokenError) as broken:
         await sent
     assert not broken.value.never_sent
     with pytest.raises(BrokenError) as later:
-        await create(carrier, "c")
+        await create(client, "c")
     assert later.value.never_sent
 
 
 async def test_a_retiring_carrier_waits_for_the_former_leaders_last_answers(ends):
-    _, leader, _, _, carrier = ends
+    _, leader, _, _, client = ends
     leader.go.clear()
-    under_way = create(carrier, "slow")
+    under_way = create(client, "slow")
     await asyncio.sleep(0)
     while not leader.callers:
         await asyncio.sleep(0)
-    retired = asyncio.ensure_future(carrier.retire())
+    retired = asyncio.ensure_future(client.retire())
     await asyncio.sleep(0)
-    assert carrier.broken
+    assert client.broken
     leader.go.set()
     assert (await under_way).object.name == "slow"
     await retired
 
 
 async def test_a_member_that_stops_answers_what_it_has_begun(ends):
-    _, leader, service, serving, carrier = ends
+    _, leader, service, serving, client = ends
     leader.go.clear()
-    under_way = create(carrier, "slow")
+    under_way = create(client, "slow")
     while not leader.callers:
         await asyncio.sleep(0)
     service.close()

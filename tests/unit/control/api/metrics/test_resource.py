@@ -24,14 +24,14 @@ async def measured(api: ApiUnderTest) -> MetricsCache:
     web = await api.pod("web", app="web")
     await api.pod("young", app="web")
     metrics_cache = MetricsCache(api.clock, resource.pod_labels(api.context))
-    told = node_pb2.ResourceSamples(interval_ms=15_000)
-    told.node.CopyFrom(node_pb2.UsageSample(window_ms=15_000, window_cpu_ns=3 * 10**9, memory_bytes=1 << 30))
+    samples = node_pb2.ResourceSamples(interval_ms=15_000)
+    samples.node.CopyFrom(node_pb2.UsageSample(window_ms=15_000, window_cpu_ns=3 * 10**9, memory_bytes=1 << 30))
     for name, uid in (("web", web["metadata"]["uid"]), ("young", "of another life")):  # type: ignore[index]
-        pod = told.pods.add(namespace="default", name=name, uid=uid)
+        pod = samples.pods.add(namespace="default", name=name, uid=uid)
         pod.containers.add(
             name="c", usage=node_pb2.UsageSample(window_ms=15_000, window_cpu_ns=15 * 10**8, memory_bytes=5 << 20)
         )
-    metrics_cache.update("node-1", told)
+    metrics_cache.update("node-1", samples)
     return metrics_cache
 
 
@@ -67,10 +67,10 @@ async def test_a_member_that_does_not_lead_asks_the_leader_as_the_caller(api: Ap
     metrics_cache = await measured(api)
     resource.register(api.context, metrics_cache, never)
     follower = ApiUnderTest()
-    asked: list[Caller] = []
+    callers: list[Caller] = []
 
     async def ask(request: pb.ListRequest, caller: Caller) -> pb.ListResponse:
-        asked.append(caller)
+        callers.append(caller)
         return await api.handlers.list(request, caller)
 
     resource.register(follower.context, MetricsCache(follower.clock, lambda *_: None), ask)
@@ -78,7 +78,7 @@ async def test_a_member_that_does_not_lead_asks_the_leader_as_the_caller(api: Ap
     found: list[Any] = list((await follower.client.list(PODS, "default", labels="app=web")).items)
     assert [pod["metadata"]["name"] for pod in found] == ["web"]
     assert (await follower.client.get(NODES, "node-1"))["usage"]["cpu"] == "200000000n"
-    assert asked == [api.admin, api.admin]
+    assert callers == [api.admin, api.admin]
 
 
 async def test_nothing_is_written_to_a_measurement(api: ApiUnderTest) -> None:

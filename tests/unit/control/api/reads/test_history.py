@@ -53,8 +53,8 @@ async def test_a_compacted_past_is_gone_and_the_refusal_says_what_is_left(api: A
         assert (gone.value.reason, gone.value.code) == ("Expired", 410)
     with pytest.raises(ApiError, match=left):
         await api.client.list(ConfigMap, "default", revision=newest - 2)
-    moment = await api.client.moment()
-    assert (moment.oldest_revision, moment.revision) == (newest - 1, newest)
+    point = await api.client.moment()
+    assert (point.oldest_revision, point.revision) == (newest - 1, newest)
 
 
 @pytest.mark.parametrize("at", ["tomorrow", "999999", "2126-01-01T00:00:00Z"])

@@ -144,14 +144,14 @@ async def test_a_scale_has_a_table_of_its_own(api):
     assert table["rows"][0]["cells"][:3] == ["web", 3, 0]
 
 
-@pytest.mark.parametrize("asked", [{"labels": "app=web"}, {"labels": "app"}, {"fields": "metadata.name=p17"}])
-async def test_a_page_by_selector_reads_no_more_than_it_shows(api, monkeypatch, asked):
+@pytest.mark.parametrize("selectors", [{"labels": "app=web"}, {"labels": "app"}, {"fields": "metadata.name=p17"}])
+async def test_a_page_by_selector_reads_no_more_than_it_shows(api, monkeypatch, selectors):
     for number in range(20):
         await api.pod(f"p{number}", app="web")
     read, peek = [], api.store.peek
     monkeypatch.setattr(api.store, "peek", lambda key: read.append(key) or peek(key))
     monkeypatch.setattr(api.store, "range", None)
-    assert len(await api.client.list("pods", "", limit=1, **asked)) == 1
+    assert len(await api.client.list("pods", "", limit=1, **selectors)) == 1
     assert 1 <= len(read) <= 2
 
 

@@ -29,8 +29,8 @@ def test_json_is_yaml_and_stays_what_it_is(value: object) -> None:
 
 
 def test_scalars_are_read_as_kubernetes_reads_them() -> None:
-    told = b"{a: 012, b: yes, c: 2020-01-01, d: ~, e: 1e3, f: '1', g: 1:30, h: .5, i: 2020-01-01T00:00:00Z}"
-    assert json.loads(json_of_yaml(told)) == {
+    text = b"{a: 012, b: yes, c: 2020-01-01, d: ~, e: 1e3, f: '1', g: 1:30, h: .5, i: 2020-01-01T00:00:00Z}"
+    assert json.loads(json_of_yaml(text)) == {
         "a": 10,
         "b": True,
         "c": "2020-01-01",

@@ -57,7 +57,7 @@ class Served:
 
     def __init__(self) -> None:
         self.wire, self.successor = Wire(), Successor()
-        self.asked: list[Request] = []
+        self.requests: list[Request] = []
         self.held: asyncio.Event | None = None
         self.kept: set[Connection] = set()
         self.headers: dict[str, str] = {}
@@ -69,7 +69,7 @@ class Served:
         self.connection.connection_made(self.wire)
 
     async def handle(self, request: Request) -> Response:
-        self.asked.append(request)
+        self.requests.append(request)
         if "watch" in request.target:
             request.stream()
         if self.held is not None:
@@ -92,7 +92,7 @@ async def test_a_request_is_answered_however_it_is_cut(pieces: tuple[bytes, ...]
     served = Served()
     assert await served.get(*pieces) == [b"body"]
     assert await served.get(GET) == [b"body", b"-"]
-    first, second = served.asked
+    first, second = served.requests
     assert (first.method, first.target, first.body, second.target) == ("POST", "/a", b"body", "/a?b=c")
     assert second.headers["accept"] == "application/json"
     assert served.kept == {served.connection}
@@ -113,7 +113,7 @@ async def test_who_does_not_wait_for_answers_gets_them_in_order() -> None:
     served.connection.data_received(POST)
     served.connection.data_received(GET)
     await asyncio.sleep(0)
-    assert len(served.asked) == 1
+    assert len(served.requests) == 1
     served.held.set()
     assert await served.get() == [b"body", b"-"]
 

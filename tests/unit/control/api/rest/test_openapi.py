@@ -81,20 +81,20 @@ def test_every_served_kind_is_described_in_every_form() -> None:
     packed = dict(fields(built.v2_protobuf[0]))
     for resource in REGISTRY.resources:
         path = f"apis/{resource.api_version}" if resource.group else f"api/{resource.version}"
-        told = f'"kind":"{resource.kind}","version":"{resource.version}"'.encode()
-        assert told in built.v3[path][0]
-        assert told in built.v2[0]
+        marker = f'"kind":"{resource.kind}","version":"{resource.version}"'.encode()
+        assert marker in built.v3[path][0]
+        assert marker in built.v2[0]
     assert b"fieldValidation" in named(packed[8], "/api/v1/namespaces/{namespace}/configmaps/{name}")
 
 
 def test_versions_are_preferred_by_their_stability_and_number() -> None:
-    told = ["v1beta1", "v1", "foo", "v2alpha1", "v10", "v2", "v1beta2"]
-    assert sorted(told, key=version_order) == ["v10", "v2", "v1", "v1beta2", "v1beta1", "v2alpha1", "foo"]
+    versions = ["v1beta1", "v1", "foo", "v2alpha1", "v10", "v2", "v1beta2"]
+    assert sorted(versions, key=version_order) == ["v10", "v2", "v1", "v1beta2", "v1beta1", "v2alpha1", "foo"]
 
 
 def test_closed_lists_of_values_are_told_where_schemas_have_the_field() -> None:
-    told = msgspec.json.decode(build(REGISTRY.resources, 0, "v1").v3["api/v1"][0])["components"]["schemas"]
-    assert told["io.k8s.api.core.v1.ContainerPort"]["properties"]["protocol"]["enum"] == ["SCTP", "TCP", "UDP"]
+    definitions = msgspec.json.decode(build(REGISTRY.resources, 0, "v1").v3["api/v1"][0])["components"]["schemas"]
+    assert definitions["io.k8s.api.core.v1.ContainerPort"]["properties"]["protocol"]["enum"] == ["SCTP", "TCP", "UDP"]
     for definition, field in enums.known():
         assert field in schemas.published().raw(definition)["properties"], (definition, field)
 

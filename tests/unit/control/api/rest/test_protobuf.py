@@ -255,13 +255,13 @@ def test_events_of_watches_follow_their_length() -> None:
     pod = {"kind": "Pod", "apiVersion": "v1", "metadata": {"name": "a"}}
     frame = event(b"ADDED", json.dumps(pod).encode())
     assert int.from_bytes(frame[:4], "big") == len(frame) - 4
-    told = dict(fields(frame[4:]))
-    assert told[1] == b"ADDED"
-    assert json.loads(to_json(dict(fields(told[2]))[1])) == pod
+    decoded = dict(fields(frame[4:]))
+    assert decoded[1] == b"ADDED"
+    assert json.loads(to_json(dict(fields(decoded[2]))[1])) == pod
 
 
 @pytest.mark.parametrize(
-    ("data", "told"),
+    ("data", "message"),
     [
         (b"{}", "does not begin"),
         (MAGIC + b"\xff", "cut short"),
@@ -271,8 +271,8 @@ def test_events_of_watches_follow_their_length() -> None:
         (body("v1", "ConfigMap", message((1, message((1, b"\xff"))))), "not a protobuf-encoded object"),
     ],
 )
-def test_what_is_no_object_is_refused(data: bytes, told: str) -> None:
-    with pytest.raises(ApiError, match=told) as refused:
+def test_what_is_no_object_is_refused(data: bytes, message: str) -> None:
+    with pytest.raises(ApiError, match=message) as refused:
         to_json(data)
     assert refused.value.code == 400
 

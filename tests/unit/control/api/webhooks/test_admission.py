@@ -45,10 +45,10 @@ class Answering:
 
     def __init__(self) -> None:
         self.allowed = True
-        self.asked = 0
+        self.calls = 0
 
     async def post(self, _config: Any, body: bytes, _timeout_s: float) -> bytes:
-        self.asked += 1
+        self.calls += 1
         uid = msgspec.json.decode(body)["request"]["uid"]
         response = {"uid": uid, "allowed": self.allowed, "warnings": ["seen"]}
         return msgspec.json.encode(
@@ -70,7 +70,7 @@ def hooks(webhook: Answering) -> WebhooksAndPolicies:
     return made
 
 
-def asked(**more: Any) -> Request:
+def write_request(**more: Any) -> Request:
     document = {"metadata": {"name": "a", "namespace": "default", "uid": "1"}, "spec": {"replicas": 1}}
     return msgspec.structs.replace(Request(CREATE, DEPLOYMENTS, document, caller=Caller("alice")), warnings=[], **more)
 
@@ -94,13 +94,13 @@ async def test_a_write_that_is_planned_again_asks_only_about_what_changed(
 ) -> None:
     answers: dict[bytes, Any] = {}
     planned_again = {"metadata": {"name": "a", "namespace": "default", "uid": "2"}, "spec": {"replicas": 1}}
-    first, again = asked(), asked(document=planned_again)
+    first, again = write_request(), write_request(document=planned_again)
     await hooks.validate(first, View(), answers)
     await hooks.validate(again, View(), answers)
-    assert webhook.asked == 1
+    assert webhook.calls == 1
     assert again.warnings == first.warnings == ["seen"]
-    await hooks.validate(asked(document={"metadata": {"name": "a"}, "spec": {"replicas": 2}}), View(), answers)
-    assert webhook.asked == 2
+    await hooks.validate(write_request(document={"metadata": {"name": "a"}, "spec": {"replicas": 2}}), View(), answers)
+    assert webhook.calls == 2
 
 
 async def test_configurations_that_could_not_be_read_are_looked_at_again(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -124,8 +124,8 @@ async def test_a_refusal_is_remembered_too(hooks: WebhooksAndPolicies, webhook: 
     answers: dict[bytes, Any] = {}
     for _ in range(2):
         with pytest.raises(ApiError, match=r'admission webhook "judge.hooks.example.com" denied the request'):
-            await hooks.validate(asked(), View(), answers)
-    assert webhook.asked == 1
+            await hooks.validate(write_request(), View(), answers)
+    assert webhook.calls == 1
 
 
 @pytest.mark.parametrize(
@@ -140,8 +140,8 @@ async def test_a_refusal_is_remembered_too(hooks: WebhooksAndPolicies, webhook: 
 async def test_rules_say_what_is_asked_about(
     hooks: WebhooksAndPolicies, webhook: Answering, more: dict[str, Any], count: int
 ) -> None:
-    await hooks.validate(asked(**more), View(), {})
-    assert webhook.asked == count
+    await hooks.validate(write_request(**more), View(), {})
+    assert webhook.calls == count
 
 
 def test_configurations_themselves_are_never_asked_about(hooks: WebhooksAndPolicies) -> None:
@@ -255,7 +255,7 @@ async def test_a_failure_that_a_policy_audits_stands_in_the_audit_log(api: Any) 
 FAILING = "object.data.absent == 'x'"
 
 
-def judging(api: Any, actions: list[str], **spec: Any) -> None:
+def bind_policy(api: Any, actions: list[str], **spec: Any) -> None:
     """Put a ValidatingAdmissionPolicy about ConfigMaps to use, by a binding with these actions."""
     rule = {"operations": ["*"], "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"]}
     policy = {"failurePolicy": "Fail", "matchConstraints": {"resourceRules": [rule]}, **spec}
@@ -266,12 +266,12 @@ def judging(api: Any, actions: list[str], **spec: Any) -> None:
 
 
 async def test_a_policy_that_only_warns_lets_pass_also_what_it_cannot_evaluate(api: Any) -> None:
-    judging(api, ["Warn"], validations=[{"expression": FAILING}])
+    bind_policy(api, ["Warn"], validations=[{"expression": FAILING}])
     document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}
     body = pb.CreateRequest(object=pb.Object(json=msgspec.json.encode(document)))
     response = await api.handlers.create(body, api.admin)
     assert any("resulted in error" in warning for warning in response.warnings)
-    judging(api, ["Deny"], validations=[{"expression": FAILING}])
+    bind_policy(api, ["Deny"], validations=[{"expression": FAILING}])
     api.context.dynamic_admission[:] = api.context.dynamic_admission[-1:]
     with pytest.raises(ApiError, match="resulted in error"):
         await api.config_map("b")
@@ -279,7 +279,7 @@ async def test_a_policy_that_only_warns_lets_pass_also_what_it_cannot_evaluate(a
 
 async def test_a_match_condition_that_fails_loses_to_one_that_is_false(api: Any) -> None:
     conditions = [{"name": "fails", "expression": FAILING}, {"name": "no", "expression": "false"}]
-    judging(api, ["Deny"], validations=[{"expression": "false"}], matchConditions=conditions)
+    bind_policy(api, ["Deny"], validations=[{"expression": "false"}], matchConditions=conditions)
     await api.config_map("a")
     webhook = Answering()
     hooks = WebhooksAndPolicies(api.context, webhook)  # type: ignore[arg-type]
@@ -288,7 +288,7 @@ async def test_a_match_condition_that_fails_loses_to_one_that_is_false(api: Any)
     hooks.take({VALIDATING_WEBHOOKS.key("", "v"): {"metadata": {"name": "v"}, "webhooks": [hook]}})
     api.context.dynamic_admission[:] = [hooks]
     await api.config_map("b")
-    assert webhook.asked == 0
+    assert webhook.calls == 0
     hook["matchConditions"] = conditions[:1]
     with pytest.raises(ApiError, match="match condition 'fails'"):
         await api.config_map("c")

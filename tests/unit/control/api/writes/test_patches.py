@@ -53,7 +53,7 @@ class Cluster:
     async def patch(
         self,
         patch: Any,
-        form: str,
+        patch_type: str,
         manager: str = "m",
         kind: str = "Deployment",
         name: str = "web",
@@ -67,7 +67,7 @@ class Cluster:
             type=pb.Type(kind=kind),
             namespace="default",
             name=name,
-            format=FORMATS[form],
+            format=FORMATS[patch_type],
             patch=json.dumps(patch).encode(),
             subresource=subresource,
             force=force,
@@ -239,10 +239,10 @@ async def test_status_has_managers_of_its_own(cluster: Any) -> None:
     assert "f:status" not in owners(made)["creator", "Update"]
     made["status"] = {"observedGeneration": 1, "replicas": 2}
     made["spec"]["replicas"] = 8
-    told = await cluster.update(made, "deployment-controller", "status")
-    mine = owners(told)["deployment-controller", "Update", "status"]
+    updated = await cluster.update(made, "deployment-controller", "status")
+    mine = owners(updated)["deployment-controller", "Update", "status"]
     assert mine == {"f:status": {"f:observedGeneration": {}, "f:replicas": {}}}
-    assert told["spec"]["replicas"] == 2
+    assert updated["spec"]["replicas"] == 2
     applied = await cluster.patch(
         {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "status": {"readyReplicas": 1}},
         "apply",
@@ -323,7 +323,7 @@ async def test_a_dry_run_shows_the_owners_and_keeps_them_not(cluster: Any) -> No
 
 
 @pytest.mark.parametrize(
-    ("change", "more", "code", "told"),
+    ("change", "more", "code", "message"),
     [
         ({}, {"manager": ""}, 422, "fieldManager: Required value: is required for apply patch"),
         ({}, {"manager": "x" * 129}, 422, "may not be more than 128 bytes"),
@@ -339,12 +339,12 @@ async def test_a_dry_run_shows_the_owners_and_keeps_them_not(cluster: Any) -> No
         ({"spec": {"nope": 1}}, {}, 400, ".spec.nope: field not declared in schema"),
     ],
 )
-async def test_bad_applies_are_refused(cluster: Any, change: Any, more: Any, code: int, told: str) -> None:
+async def test_bad_applies_are_refused(cluster: Any, change: Any, more: Any, code: int, message: str) -> None:
     await cluster.apply(DEPLOYMENT)
     document = {key: value for key, value in {**DEPLOYMENT, **change}.items() if value is not None}
     with pytest.raises(ApiError) as refused:
         await cluster.patch(document, "apply", **more)
-    assert (refused.value.code, told in refused.value.message) == (code, True), refused.value.message
+    assert (refused.value.code, message in refused.value.message) == (code, True), refused.value.message
 
 
 async def test_a_uid_asks_for_an_object_that_is_there(cluster: Any) -> None:

@@ -35,8 +35,8 @@ rules:
   backendRefs: [{name: other, port: 80}]
 """
     cluster = Cluster(gateway(HTTP), route(spec))
-    asked = cluster.ask("http://a.example/one"), cluster.ask("http://a.example/x", version="two")
-    assert [service_of(one) for one in asked] == ["other", "other"]
+    responses = cluster.ask("http://a.example/one"), cluster.ask("http://a.example/x", version="two")
+    assert [service_of(one) for one in responses] == ["other", "other"]
     assert service_of(cluster.ask("http://a.example/one/more")) == "web"
 
 

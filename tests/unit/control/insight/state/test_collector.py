@@ -92,12 +92,14 @@ async def test_a_pods_series_say_what_alerts_ask() -> None:
     assert found[at("kube_pod_container_status_restarts_total", **OF_MAIN)] == 4
     assert found[at("kube_pod_container_status_waiting_reason", **OF_MAIN, reason="CrashLoopBackOff")] == 1
     assert found[at("kube_pod_container_status_last_terminated_reason", **OF_MAIN, reason="OOMKilled")] == 1
-    asked = {**OF_MAIN, "node": "node-1"}
-    assert found[at("kube_pod_container_resource_requests", **asked, resource="cpu", unit="core")] == 0.25
-    assert found[at("kube_pod_container_resource_requests", **asked, resource="memory", unit="byte")] == 64 << 20
-    assert found[at("kube_pod_container_resource_limits", **asked, resource="nvidia_com_gpu", unit="integer")] == 1
-    told = next(dict(labels) for name, labels in found if name == "kube_pod_info")
-    assert (told["node"], told["created_by_kind"], told["created_by_name"]) == ("node-1", "ReplicaSet", "web")
+    of_container = {**OF_MAIN, "node": "node-1"}
+    assert found[at("kube_pod_container_resource_requests", **of_container, resource="cpu", unit="core")] == 0.25
+    assert found[at("kube_pod_container_resource_requests", **of_container, resource="memory", unit="byte")] == 64 << 20
+    assert (
+        found[at("kube_pod_container_resource_limits", **of_container, resource="nvidia_com_gpu", unit="integer")] == 1
+    )
+    info = next(dict(labels) for name, labels in found if name == "kube_pod_info")
+    assert (info["node"], info["created_by_kind"], info["created_by_name"]) == ("node-1", "ReplicaSet", "web")
 
 
 @pytest.mark.parametrize(

@@ -54,8 +54,8 @@ def test_taints_and_cordons_are_named_with_the_command_that_lifts_them() -> None
 def test_without_the_right_to_see_nodes_the_schedulers_own_words_are_quoted() -> None:
     world = World()
     world.put(node())
-    told = {"type": "PodScheduled", "status": "False", "message": "0/1 nodes are available: 1 Insufficient cpu."}
-    world.put(pod(on="", status={"conditions": [told]}, **REQUESTS))
+    condition = {"type": "PodScheduled", "status": "False", "message": "0/1 nodes are available: 1 Insufficient cpu."}
+    world.put(pod(on="", status={"conditions": [condition]}, **REQUESTS))
     world.forbidden.add("nodes")
     assert "the scheduler says: 0/1 nodes are available: 1 Insufficient cpu" in world.why("Pod", "web").cause
 

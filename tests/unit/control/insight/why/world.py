@@ -108,12 +108,12 @@ class World:
 
         history = History(self._state)
         source = StateSource(history, self._index, may, self._state.revision, lambda: self._state.revision)
-        source.hears = lambda _namespace, pod, port, local: self.ports.get((pod, port, local))  # type: ignore[method-assign]
+        source.is_listening = lambda _namespace, pod, port, local: self.ports.get((pod, port, local))  # type: ignore[method-assign]
         return View(source, REGISTRY, self.now)
 
-    def why(self, kind: str, name: str, namespace: str = "default", **asked: Any) -> Answer:
+    def why(self, kind: str, name: str, namespace: str = "default", **options: Any) -> Answer:
         resource = REGISTRY.find(kind=kind)
-        return why.answer(self.view(), resource, namespace if resource.namespaced else "", name, **asked)
+        return why.answer(self.view(), resource, namespace if resource.namespaced else "", name, **options)
 
     def _key(self, resource: Resource, document: Document) -> str:
         return resource.key(document["metadata"].get("namespace", ""), document["metadata"]["name"])
@@ -154,8 +154,8 @@ def pod(
         metadata["ownerReferences"] = [{"controller": True, **owner}]
     status: Document = {"phase": "Running" if ready or (state or {}).get("state", {}).get("running") else "Pending"}
     if on:
-        told = {"lastTransitionTime": rfc3339(START)}
-        status["conditions"] = [{"type": "Ready", "status": "True" if ready else "False", **told}]
+        since = {"lastTransitionTime": rfc3339(START)}
+        status["conditions"] = [{"type": "Ready", "status": "True" if ready else "False", **since}]
         running = {"state": {"running": {"startedAt": rfc3339(START)}}} if ready else {}
         status["containerStatuses"] = [{"name": "c", "ready": ready, "restartCount": 0, **running, **(state or {})}]
     status |= more.pop("status", {})

@@ -8,7 +8,7 @@ from control.registry.custom.formats import fits
 
 
 @pytest.mark.parametrize(
-    ("form", "fitting", "others"),
+    ("format_name", "fitting", "others"),
     [
         ("byte", ["QQ==", "Zm9v"], ["", "a", "Zm9v\n"]),
         ("cidr", ["10.0.0.1/8", "fd00::/64"], ["10.0.0.0", "10.0.0.0/33", "10.0.0.0/255.0.0.0"]),
@@ -30,6 +30,6 @@ from control.registry.custom.formats import fits
         ("int32", ["anything"], []),
     ],
 )
-def test_a_text_fits_its_format_or_not(form: str, fitting: list[str], others: list[str]) -> None:
-    assert [text for text in fitting if not fits(form, text)] == []
-    assert [text for text in others if fits(form, text)] == []
+def test_a_text_fits_its_format_or_not(format_name: str, fitting: list[str], others: list[str]) -> None:
+    assert [text for text in fitting if not fits(format_name, text)] == []
+    assert [text for text in others if fits(format_name, text)] == []

@@ -31,7 +31,7 @@ def problems(schema: dict[str, Any], value: Any) -> list[tuple[str, str]]:
 
 
 @pytest.mark.parametrize(
-    ("schema", "value", "told"),
+    ("schema", "value", "expected"),
     [
         (SOURCE, {"claim": "c"}, []),
         (SOURCE, {}, [("<nil>", ('"a" must validate one and only one schema (oneOf). '
@@ -46,8 +46,8 @@ def problems(schema: dict[str, Any], value: Any) -> list[tuple[str, str]]:
         ({"type": "string", "not": {"enum": ["x"]}}, "x", [("<nil>", '"a" must not validate the schema (not)')]),
     ],
 )  # fmt: skip
-def test_alternatives_are_told_with_what_the_nearest_one_lacks(schema: Any, value: Any, told: Any) -> None:
-    assert [(field, text.removeprefix('Invalid value: "": ')) for field, text in problems(schema, value)] == told
+def test_alternatives_are_told_with_what_the_nearest_one_lacks(schema: Any, value: Any, expected: Any) -> None:
+    assert [(field, text.removeprefix('Invalid value: "": ')) for field, text in problems(schema, value)] == expected
 
 
 def test_what_is_missing_hides_no_other_problem() -> None:
@@ -60,7 +60,7 @@ def test_what_is_missing_hides_no_other_problem() -> None:
 
 
 @pytest.mark.parametrize(
-    ("schema", "value", "told"),
+    ("schema", "value", "expected"),
     [
         ({"type": "integer", "format": "int32"}, 1 << 31, ["<nil>"]),
         ({"type": "integer", "format": "int32", "maximum": 4294967295}, 64512, ["<nil>"]),
@@ -70,5 +70,5 @@ def test_what_is_missing_hides_no_other_problem() -> None:
         ({"type": "integer"}, 1.5, ["<nil>", "a"]),
     ],
 )
-def test_numbers_and_their_bounds_are_of_the_format(schema: Any, value: Any, told: list[str]) -> None:
-    assert [field for field, _ in problems(schema, value)] == told
+def test_numbers_and_their_bounds_are_of_the_format(schema: Any, value: Any, expected: list[str]) -> None:
+    assert [field for field, _ in problems(schema, value)] == expected

@@ -63,11 +63,11 @@ def autoscaler(**spec: Any) -> dict[str, Any]:
 )
 def test_targets_are_shown_as_kubernetes_shows_them(numbers: list[int], current: list[Any], shown: str) -> None:
     metrics = [METRICS[number] for number in numbers]
-    told = []
+    statuses = []
     for metric, value in zip(metrics, current, strict=True):
         name = metric["type"][0].lower() + metric["type"][1:]
-        told.append({"type": metric["type"], name: {"current": value}} if value is not None else {"type": ""})
-    document = {**autoscaler(metrics=metrics), "status": {"currentMetrics": told}}
+        statuses.append({"type": metric["type"], name: {"current": value}} if value is not None else {"type": ""})
+    document = {**autoscaler(metrics=metrics), "status": {"currentMetrics": statuses}}
     document["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
     row = HORIZONTAL_POD_AUTOSCALERS.row
     assert row is not None

@@ -75,9 +75,9 @@ def test_what_cannot_be_signed_is_not_accepted(spec: Any, words: str) -> None:
 
 
 def test_a_decision_is_the_approvers_and_the_certificate_the_signers() -> None:
-    asked = created()
-    approved = updated(asked, "approval", "Approved", certificate="ignored")
-    assert approved["spec"] == asked["spec"]
+    request = created()
+    approved = updated(request, "approval", "Approved", certificate="ignored")
+    assert approved["spec"] == request["spec"]
     assert approved["status"] == {
         "conditions": [
             {
@@ -88,8 +88,8 @@ def test_a_decision_is_the_approvers_and_the_certificate_the_signers() -> None:
             }
         ]
     }
-    assert 'may not add a condition of type "Approved"' in refusal(updated, asked, "status", "Approved")
-    assert 'may not add a condition of type "Failed"' in refusal(updated, asked, "approval", "Failed")
+    assert 'may not add a condition of type "Approved"' in refusal(updated, request, "status", "Approved")
+    assert 'may not add a condition of type "Failed"' in refusal(updated, request, "approval", "Failed")
     issued = updated(
         approved, "status", "Approved", certificate="-----BEGIN CERTIFICATE-----\nx\n-----END CERTIFICATE-----"
     )

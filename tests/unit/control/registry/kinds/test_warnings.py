@@ -21,7 +21,7 @@ def written(api_version: str, kind: str, spec: dict[str, Any], **annotations: st
 
 
 @pytest.mark.parametrize(
-    ("document", "told"),
+    ("document", "warning"),
     [
         (written("v1", "Service", {"ports": PORTS, "externalIPs": ["192.0.2.7"]}), "spec.externalIPs is deprecated"),
         (
@@ -46,7 +46,7 @@ def written(api_version: str, kind: str, spec: dict[str, Any], **annotations: st
     ],
     ids=lambda value: value["kind"] if isinstance(value, dict) else "",
 )
-def test_what_has_no_effect_or_is_of_the_past_is_told(client: Any, document: dict[str, Any], told: str) -> None:
+def test_what_has_no_effect_or_is_of_the_past_is_told(client: Any, document: dict[str, Any], warning: str) -> None:
     resource, decoded, _ = client.decode(copy.deepcopy(document))
     warnings = prepare_create(resource, decoded, client.context)
-    assert [one for one in warnings if one.startswith(told)], warnings
+    assert [one for one in warnings if one.startswith(warning)], warnings

@@ -168,7 +168,7 @@ def test_reducing_takes_what_has_nothing_left_with_it() -> None:
 
 
 @pytest.mark.parametrize(
-    ("config", "told"),
+    ("config", "message"),
     [
         ({"spec": {"foo": 1}}, ".spec.foo: field not declared in schema"),
         ({"spec": {"replicas": "2"}}, '.spec.replicas: expected numeric (int or float), got "2"'),
@@ -190,9 +190,9 @@ def test_reducing_takes_what_has_nothing_left_with_it() -> None:
         ),
     ],
 )
-def test_what_cannot_be_applied_is_told_with_its_path(config: Any, told: str) -> None:
+def test_what_cannot_be_applied_is_told_with_its_path(config: Any, message: str) -> None:
     (found,) = errors(DEPLOYMENT, config)
-    assert found.startswith(told)
+    assert found.startswith(message)
 
 
 def test_unknown_fields_of_an_open_object_can_be_applied() -> None:

@@ -78,9 +78,9 @@ def test_a_stream_is_opened_answered_carried_and_closed_however_the_bytes_are_cu
         for at in range(0, len(sent), step):
             events += server.receive(sent[at : at + step])
         assert events[0] == Opened(1, {"streamtype": "stdin", "port": "80"}, fin=False)
-        carried = [event for event in events if isinstance(event, Data)]
-        assert b"".join(event.data for event in carried) == b"hello"
-        assert [event.fin for event in carried][-1]
+        data_frames = [event for event in events if isinstance(event, Data)]
+        assert b"".join(event.data for event in data_frames) == b"hello"
+        assert [event.fin for event in data_frames][-1]
         assert frames(server.take())[0][0] == spdy.SYN_REPLY
         server.send(1, b"bye", fin=True)
         assert frames(server.take()) == [(0, (1).to_bytes(4, "big") + b"bye")]

@@ -56,6 +56,6 @@ async def test_a_content_type_that_a_server_does_not_tell_is_not_made_up() -> No
 
 def test_links_from_the_root_lead_below_the_proxy() -> None:
     page = b"<SCRIPT src='/a.js'>let x = \"<a href='/b'>\"</SCRIPT><!-- <a href=/c> --><form action=/d data-href='/e'>"
-    told = with_prefix(page, "/p")
-    assert told == page.replace(b"'/a.js'", b"'/p/a.js'").replace(b"action=/d", b"action=/p/d")
+    rewritten = with_prefix(page, "/p")
+    assert rewritten == page.replace(b"'/a.js'", b"'/p/a.js'").replace(b"action=/d", b"action=/p/d")
     assert with_prefix_encoded(b"no gzip", "gzip", "/p") == b"no gzip"
