@@ -3,12 +3,15 @@
     sandbox ─► network ─► volumes ─► init containers, one by one ─► all containers ─► … ─► stop ─► clean up
 
 A pod ends in one of three ways: its containers end for good (Succeeded, Failed), the API wants it gone (deletion with a
-grace, or absence at once), or the agent must end it (deadline, a volume over its limit, fence). All of them go the same road:
+grace, or absence at once), or the agent must end it (deadline, a volume over its limit, fence). All take the same steps:
 stop what runs, wait for its exits, give back network, volumes and namespaces. The record stays until the API has forgotten
 the pod, so that a pod that ended is not started again.
 
 Everything on the way is idempotent, and every step that leaves something behind (an address, a namespace, an instance)
-is in the record first: after a crash of the agent at any point the same road is walked again and finds what is there.
+is in the record first: after a crash of the agent at any point the steps are repeated and find what is there.
+
+This module has the order of the steps and their retries. `admission` decides whether the pod may start, `sandbox` sets up and
+tears down, `container` runs one container, and `monitors` has the tasks that run beside the containers.
 """
 
 from __future__ import annotations
@@ -23,30 +26,24 @@ from typing import Any, TypeVar
 
 from msgspec import UNSET
 
-from node import etcfiles, sysctls
 from node.environment import ConfigError
-from node.pods import backoff, hostports, storage
-from node.pods.allocations import Allocations, Refusal
+from node.pods import admission, backoff, monitors, sandbox, storage
 from node.pods.container import ContainerWorker, Stopping
 from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
-from node.pods.resize import Resize, amounts, bounds, with_amounts
-from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
+from node.pods.resize import Resize, amounts, with_amounts
+from node.pods.state import ContainerLocal, PodLocal, Waiting
 from node.pods.status import default_waiting_state, is_sidecar, pod_status
 from node.runtime import interface as rt
-from node.tokens import ServiceAccountTokens, TokenError, projected_tokens
-from node.volumes.interface import VolumeError, VolumeWaits, mounted
+from node.tokens import TokenError, projected_tokens
+from node.volumes.interface import VolumeError, VolumeWaits
 from steersman.cancellation import cancel_and_wait
-from steersman.clock import parse_time, rfc3339
+from steersman.clock import rfc3339
 from steersman.types.core import Pod
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-USAGE_PERIOD_S = (
-    10.0  # between looks at what a pod with a limit has on the disk, as the kubelet; a look walks its directories
-)
-EVICTION_GRACE_S = 1.0  # for a pod that is over its limit, as the kubelet's
 VOLUME_PATIENCE_S = 20.0  # until a pod's events say that others have not brought its volume yet
 TEARDOWN_RETRY_S = 1.0  # between tries to give back what a runtime or kernel that is away still holds
 
@@ -79,7 +76,7 @@ class PodWorker:
         self._resize = Resize(self, self._spawn)
         self._deadline: asyncio.Task[None] | None = None
 
-    # --- what is told ---
+    # --- changes from outside ---
 
     @property
     def stopping(self) -> bool:
@@ -215,41 +212,32 @@ class PodWorker:
         if self.stopping:
             raise Stopping
 
-    # --- the road ---
+    # --- starting and running ---
 
     async def run(self) -> None:
-        """Walk the whole road. Returns when nothing of the pod is left on the node but its record and logs."""
+        """Take the pod through its whole life. Returns when nothing of the pod is left on the node but its record and logs."""
         watches: list[asyncio.Task[None]] = []
         try:
             if not self._over():
                 self._resize.decide()
                 self.changed()
-                if why := sysctls.forbidden(self.pod):
-                    self._reject("SysctlForbidden", why)
-                elif not (self._adopted or self.host.ports.free_for(self.pod)):
-                    self._reject("NodePorts", hostports.REFUSAL)
-                elif not self._adopted and (short := self._beyond_the_node()):
-                    self._reject(f"OutOf{short.resource}", short.message)
+                if rejection := admission.rejection(self.host, self.pod, adopted=self._adopted):
+                    self._reject(*rejection)
                 elif not self.stopping:
                     self.host.ports.take(self.pod)
                 self._follow_deadline()
                 if storage.limited(self.pod):
-                    watches.append(self._spawn(self._watch_storage()))
+                    watches.append(self._spawn(monitors.enforce_storage_limits(self)))
                 with suppress(Stopping):
                     await self._set_up()
                     if self.host.tokens is not None and projected_tokens(self.pod):
-                        watches.append(self._spawn(self._renew_tokens(self.host.tokens)))
+                        watches.append(self._spawn(monitors.renew_tokens(self, self.host.tokens)))
                     await self._init_containers()
                     await self._containers()
         finally:
             for watch in (*watches, *([self._deadline] if self._deadline is not None else ())):
                 watch.cancel()
         await self._tear_down()
-
-    def _beyond_the_node(self) -> Refusal | None:
-        """What the node could not give the pod if it were alone: somebody else than the scheduler sent it here."""
-        refusal = Allocations().refusal(self.pod, self.host.node.allocatable)
-        return refusal if refusal is not None and refusal.resource in self.host.node.allocatable else None
 
     def _over(self) -> bool:
         """Whether a restarted agent finds the pod at its end."""
@@ -271,42 +259,13 @@ class PodWorker:
             self._deadline.cancel()
             self._deadline = None
         if (seconds := self.pod.spec.active_deadline_seconds) is not None:
-            self._deadline = self._spawn(self._meet_deadline(seconds))
-
-    async def _meet_deadline(self, seconds: int) -> None:
-        age = self.host.clock.now().timestamp() - parse_time(self.local.start_time).timestamp()
-        await self.host.sleep(max(0.0, seconds - age))
-        message = "Pod was active on the node longer than the specified deadline"
-        self.host.events.pod(self.pod, "DeadlineExceeded", message)
-        self.end("DeadlineExceeded", message, float(self.pod.spec.termination_grace_period_seconds))
-
-    async def _renew_tokens(self, tokens: ServiceAccountTokens) -> None:
-        """Keep the tokens in the pod's volumes ones that count."""
-        while True:
-            await self.host.sleep(tokens.next_in(self.pod))
-            try:
-                await tokens.obtain(self.pod)
-            except TokenError as error:
-                log.warning("pod %s: its token cannot be renewed: %s", self.pod.key, error)
-            self.surroundings_changed()
-
-    async def _watch_storage(self) -> None:
-        """Evict the pod when it has written more to the node's disk than it may."""
-        excess = ""
-        while not excess:
-            await self.host.sleep(USAGE_PERIOD_S)
-            try:
-                excess = await storage.excess(self.host, self.pod)
-            except OSError as error:  # the next look may find more
-                log.warning("what pod %s has on the disk cannot be measured: %s", self.pod.key, error)
-        self.host.events.pod(self.pod, "Evicted", excess, warning=True)
-        self.end("Evicted", excess, EVICTION_GRACE_S)
+            self._deadline = self._spawn(monitors.enforce_deadline(self, seconds))
 
     async def _set_up(self) -> None:
         """Namespaces, address, network, files and volumes; tried again until they are there or the pod stops."""
         while True:
             try:
-                await self._sandbox()
+                await sandbox.set_up(self)
                 return
             except Stopping:
                 raise
@@ -331,87 +290,6 @@ class PodWorker:
 
     def _failed(self, reason: str, message: str) -> None:
         self.host.events.pod(self.pod, reason, message, warning=True)
-
-    async def _sandbox(self) -> None:
-        host, pod, local = self.host, self.pod, self.local
-        clock, phase = host.clock.monotonic, host.metrics.phase
-        hostname = etcfiles.kernel_name(pod, host.cluster.cluster_domain, host.node.hostname)
-        if len(hostname) > etcfiles.KERNEL_NAME_MAX:
-            raise rt.RuntimeFailure(
-                rt.CREATE_SANDBOX_ERROR,
-                f"FQDN {hostname} is too long ({etcfiles.KERNEL_NAME_MAX} characters is the max, "
-                f"{len(hostname)} characters requested)",
-            )
-        own_network = not pod.spec.host_network
-        if own_network and not local.ip:
-            local.ip = host.addresses.allocate(pod.uid)
-            host.checkpoint.save(self.document, local)  # an address is on disk before it is used
-        if host.tokens is not None:
-            await self.unless_stopping(host.tokens.obtain(pod))
-        async with host.starts:
-            if self.stopping:
-                raise Stopping
-            began = clock()
-            self.sandbox = await host.runtime.create_sandbox(
-                rt.SandboxSpec(
-                    pod_uid=pod.uid,
-                    hostname=hostname,
-                    host_network=pod.spec.host_network,
-                    host_ipc=pod.spec.host_ipc,
-                    host_pid=pod.spec.host_pid,
-                    share_pid=pod.spec.share_process_namespace,
-                    user_namespace=not pod.spec.host_users,
-                    runtime=self._runtime(),
-                    sysctls=sysctls.requested(pod),
-                    resources=bounds(pod, local),
-                )
-            )
-            local.netns = self.sandbox.netns
-            made = clock()
-            phase.labels("sandbox").observe(made - began)
-            if own_network:
-                ports = [port for one in (*pod.spec.init_containers, *pod.spec.containers) for port in one.ports]
-                await host.network.attach(pod.uid, self.sandbox.netns, local.ip, ports)
-                phase.labels("network").observe(clock() - made)
-        attached = clock()
-        await self._volumes()
-        self._files()
-        phase.labels("volumes").observe(clock() - attached)
-        local.sandbox_ready = True
-
-    async def _volumes(self) -> None:
-        """Make the volumes that containers mount. Others are left alone, as by the kubelet, whatever is wrong with
-        them. Raises VolumeError.
-        """
-        host, pod = self.host, self.pod
-        around = host.surroundings(self.local.ip, pod.uid)
-        await self.unless_stopping(host.in_thread(host.volumes.set_up, pod, around, mounted(pod)))
-
-    def _runtime(self) -> str:
-        """The handler of the pod's RuntimeClass."""
-        name = self.pod.spec.runtime_class_name
-        found = self.host.assignments.objects["RuntimeClass"].get(name)
-        if name and found is None:
-            raise rt.RuntimeFailure(rt.CREATE_SANDBOX_ERROR, f'RuntimeClass "{name}" not found')
-        return found.handler if found is not None else ""
-
-    def _files(self) -> None:
-        """/etc/hostname, /etc/hosts, /etc/resolv.conf for the containers to mount."""
-        pod, facts = self.pod, self.host.cluster
-        directory = self.directory()
-        contents = {
-            "resolv.conf": etcfiles.resolv_conf(pod, facts.dns_ip, facts.cluster_domain, self.host.node.resolver)
-        }
-        if pod.spec.host_network:
-            contents["hosts"] = etcfiles.host_network_hosts(pod, Path("/etc/hosts").read_text("utf-8", "replace"))
-        else:
-            contents["hosts"] = etcfiles.hosts(pod, self.local.ip, facts.cluster_domain)
-        contents["hostname"] = etcfiles.kernel_name(pod, facts.cluster_domain, self.host.node.hostname) + "\n"
-        for name, text in contents.items():
-            path = directory / name
-            if not path.exists():
-                path.write_text(text)
-                path.chmod(0o644)
 
     async def _init_containers(self) -> None:
         """One after the other; a sidecar is only waited for until it has started."""
@@ -466,7 +344,7 @@ class PodWorker:
         with suppress(Stopping):
             while worker.spec.volume_mounts:  # perhaps some that no container had before
                 try:
-                    await self._volumes()
+                    await sandbox.set_up_volumes(self)
                     break
                 except VolumeError as error:
                     self._failures += 1
@@ -481,7 +359,7 @@ class PodWorker:
                 await self.unless_stopping(worker.running.wait())
             self.host.metrics.phase.labels("total").observe(self.host.clock.monotonic() - self._assigned_at)
 
-    # --- the end ---
+    # --- stopping ---
 
     async def _stop_for_sure(self) -> None:
         """Stop the containers; tried again until it is done, for `run` waits for their ends."""
@@ -524,7 +402,7 @@ class PodWorker:
                 if self._stopping_task is None or self._stopping_task.done():
                     await self._stop_containers(self.grace)
                 await asyncio.gather(*self._running, return_exceptions=True)
-                await self._remove_everything()
+                await sandbox.tear_down(self)
                 break
             except ConfigError as error:  # a volume's
                 failures += 1
@@ -535,42 +413,6 @@ class PodWorker:
                 await self.host.sleep(TEARDOWN_RETRY_S)
         self.torn_down = True
         self.changed(urgent=True)
-
-    async def _remove_everything(self) -> None:
-        host, uid = self.host, self.pod.uid
-        left = [container for container in await host.runtime.containers() if container.key.pod_uid == uid]
-        # No worker looks after these: the agent was restarted while the pod was stopping. They still get their grace.
-        if any(container.running for container in left):
-            await host.network.in_line()
-        await asyncio.gather(*(host.runtime.stop(c.id, self.grace) for c in left if c.running), return_exceptions=True)
-        for container in left:
-            await host.runtime.remove(container.id)
-            host.exits.forget(container.id)
-        if self.local.netns or self.local.ip:
-            await host.network.detach(uid)
-        await host.runtime.remove_sandbox(uid)
-        await host.in_thread(host.volumes.tear_down, uid)
-        if host.tokens is not None:
-            host.tokens.forget(uid)
-        self.sandbox = None
-        self.local.sandbox_ready = False
-        self.local.netns = ""
-        host.addresses.release(uid)
-        host.allocations.release(uid)
-        for state in self.local.every():
-            if isinstance(
-                state.state, Running
-            ):  # its worker never came to record the end: the agent was restarted meanwhile
-                now = rfc3339(host.clock.now())
-                state.state = Terminated(
-                    137,
-                    "ContainerStatusUnknown",
-                    now,
-                    state.state.started_at,
-                    "The container was removed with its pod",
-                    container_id=state.container_id,
-                )
-            state.ready, state.started = state.ready and state.succeeded, False
 
     def remove_logs(self) -> None:
         """Delete the pod's log files: the API has forgotten the pod."""
@@ -585,7 +427,7 @@ class PodWorker:
         return self.torn_down and self.pod.deleting
 
     def status(self) -> dict[str, Any]:
-        """The PodStatus document of this moment."""
+        """The present PodStatus document."""
         return pod_status(self.pod, self.local, host_ip=self.host.node.ip, now=rfc3339(self.host.clock.now()))
 
 

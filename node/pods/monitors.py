@@ -1,0 +1,56 @@
+"""Tasks that run beside a pod's containers until its worker cancels them: deadline, storage limits, token renewal."""
+
+from __future__ import annotations
+
+import logging
+from typing import Protocol
+
+from node.pods import storage
+from node.pods.container import PodContext
+from node.tokens import ServiceAccountTokens, TokenError
+from steersman.clock import parse_time
+
+log = logging.getLogger(__name__)
+
+USAGE_PERIOD_S = 10.0  # between measurements of a pod's disk usage, as the kubelet; each walks the pod's directories
+EVICTION_GRACE_S = 1.0  # for a pod that is over its limit, as the kubelet's
+
+
+class MonitoredPod(PodContext, Protocol):
+    """What these tasks need of the pod's worker."""
+
+    def end(self, reason: str, message: str, grace: float) -> None: ...
+    def surroundings_changed(self) -> None: ...
+
+
+async def enforce_deadline(context: MonitoredPod, seconds: int) -> None:
+    """End the pod when it has been active for `seconds`."""
+    age = context.host.clock.now().timestamp() - parse_time(context.local.start_time).timestamp()
+    await context.host.sleep(max(0.0, seconds - age))
+    message = "Pod was active on the node longer than the specified deadline"
+    context.host.events.pod(context.pod, "DeadlineExceeded", message)
+    context.end("DeadlineExceeded", message, float(context.pod.spec.termination_grace_period_seconds))
+
+
+async def enforce_storage_limits(context: MonitoredPod) -> None:
+    """Evict the pod when it has written more to the node's disk than it may."""
+    excess = ""
+    while not excess:
+        await context.host.sleep(USAGE_PERIOD_S)
+        try:
+            excess = await storage.excess(context.host, context.pod)
+        except OSError as error:  # the next look may find more
+            log.warning("what pod %s has on the disk cannot be measured: %s", context.pod.key, error)
+    context.host.events.pod(context.pod, "Evicted", excess, warning=True)
+    context.end("Evicted", excess, EVICTION_GRACE_S)
+
+
+async def renew_tokens(context: MonitoredPod, tokens: ServiceAccountTokens) -> None:
+    """Renew the tokens in the pod's volumes before they expire."""
+    while True:
+        await context.host.sleep(tokens.next_in(context.pod))
+        try:
+            await tokens.obtain(context.pod)
+        except TokenError as error:
+            log.warning("pod %s: its token cannot be renewed: %s", context.pod.key, error)
+        context.surroundings_changed()

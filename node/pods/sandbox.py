@@ -1,0 +1,148 @@
+"""Sets up and tears down what a pod has besides its containers: namespaces, address, network, volumes and /etc files.
+
+Both directions are idempotent. Each call is one attempt; the pod's worker reports a failure and calls again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Protocol
+
+from node import etcfiles, sysctls
+from node.pods.container import PodContext, Stopping
+from node.pods.resize import bounds
+from node.pods.state import Running, Terminated
+from node.runtime import interface as rt
+from node.volumes.interface import mounted
+from steersman.clock import rfc3339
+
+
+class SandboxedPod(PodContext, Protocol):
+    """What setting up needs of the pod's worker."""
+
+    document: bytes
+
+    def directory(self) -> Path: ...
+
+
+async def set_up(context: SandboxedPod) -> None:
+    """One attempt at namespaces, address, network, volumes and files. Raises Stopping, or the error of the step that failed."""
+    host, pod, local = context.host, context.pod, context.local
+    clock, phase = host.clock.monotonic, host.metrics.phase
+    hostname = etcfiles.kernel_name(pod, host.cluster.cluster_domain, host.node.hostname)
+    if len(hostname) > etcfiles.KERNEL_NAME_MAX:
+        raise rt.RuntimeFailure(
+            rt.CREATE_SANDBOX_ERROR,
+            f"FQDN {hostname} is too long ({etcfiles.KERNEL_NAME_MAX} characters is the max, "
+            f"{len(hostname)} characters requested)",
+        )
+    own_network = not pod.spec.host_network
+    if own_network and not local.ip:
+        local.ip = host.addresses.allocate(pod.uid)
+        host.checkpoint.save(context.document, local)  # an address is on disk before it is used
+    if host.tokens is not None:
+        await context.unless_stopping(host.tokens.obtain(pod))
+    async with host.starts:
+        if context.stopping:
+            raise Stopping
+        began = clock()
+        context.sandbox = await host.runtime.create_sandbox(
+            rt.SandboxSpec(
+                pod_uid=pod.uid,
+                hostname=hostname,
+                host_network=pod.spec.host_network,
+                host_ipc=pod.spec.host_ipc,
+                host_pid=pod.spec.host_pid,
+                share_pid=pod.spec.share_process_namespace,
+                user_namespace=not pod.spec.host_users,
+                runtime=_runtime_handler(context),
+                sysctls=sysctls.requested(pod),
+                resources=bounds(pod, local),
+            )
+        )
+        local.netns = context.sandbox.netns
+        made = clock()
+        phase.labels("sandbox").observe(made - began)
+        if own_network:
+            ports = [port for one in (*pod.spec.init_containers, *pod.spec.containers) for port in one.ports]
+            await host.network.attach(pod.uid, context.sandbox.netns, local.ip, ports)
+            phase.labels("network").observe(clock() - made)
+    attached = clock()
+    await set_up_volumes(context)
+    _write_etc_files(context)
+    phase.labels("volumes").observe(clock() - attached)
+    local.sandbox_ready = True
+
+
+async def set_up_volumes(context: PodContext) -> None:
+    """Make the volumes that containers mount. Others are left alone, as by the kubelet, whatever is wrong with
+    them. Raises VolumeError.
+    """
+    host, pod = context.host, context.pod
+    around = host.surroundings(context.local.ip, pod.uid)
+    await context.unless_stopping(host.in_thread(host.volumes.set_up, pod, around, mounted(pod)))
+
+
+def _runtime_handler(context: PodContext) -> str:
+    """The handler of the pod's RuntimeClass."""
+    name = context.pod.spec.runtime_class_name
+    found = context.host.assignments.objects["RuntimeClass"].get(name)
+    if name and found is None:
+        raise rt.RuntimeFailure(rt.CREATE_SANDBOX_ERROR, f'RuntimeClass "{name}" not found')
+    return found.handler if found is not None else ""
+
+
+def _write_etc_files(context: SandboxedPod) -> None:
+    """/etc/hostname, /etc/hosts, /etc/resolv.conf for the containers to mount."""
+    pod, facts = context.pod, context.host.cluster
+    directory = context.directory()
+    contents = {
+        "resolv.conf": etcfiles.resolv_conf(pod, facts.dns_ip, facts.cluster_domain, context.host.node.resolver)
+    }
+    if pod.spec.host_network:
+        contents["hosts"] = etcfiles.host_network_hosts(pod, Path("/etc/hosts").read_text("utf-8", "replace"))
+    else:
+        contents["hosts"] = etcfiles.hosts(pod, context.local.ip, facts.cluster_domain)
+    contents["hostname"] = etcfiles.kernel_name(pod, facts.cluster_domain, context.host.node.hostname) + "\n"
+    for name, text in contents.items():
+        path = directory / name
+        if not path.exists():
+            path.write_text(text)
+            path.chmod(0o644)
+
+
+async def tear_down(context: PodContext) -> None:
+    """Remove the pod's containers, network, namespaces and volumes, and release its address and resources."""
+    host, uid = context.host, context.pod.uid
+    left = [container for container in await host.runtime.containers() if container.key.pod_uid == uid]
+    # No worker looks after these: the agent was restarted while the pod was stopping. They still get their grace.
+    if any(container.running for container in left):
+        await host.network.in_line()
+    await asyncio.gather(*(host.runtime.stop(c.id, context.grace) for c in left if c.running), return_exceptions=True)
+    for container in left:
+        await host.runtime.remove(container.id)
+        host.exits.forget(container.id)
+    if context.local.netns or context.local.ip:
+        await host.network.detach(uid)
+    await host.runtime.remove_sandbox(uid)
+    await host.in_thread(host.volumes.tear_down, uid)
+    if host.tokens is not None:
+        host.tokens.forget(uid)
+    context.sandbox = None
+    context.local.sandbox_ready = False
+    context.local.netns = ""
+    host.addresses.release(uid)
+    host.allocations.release(uid)
+    for state in context.local.every():
+        if isinstance(state.state, Running):  # the agent was restarted before the container's worker recorded the exit
+            now = rfc3339(host.clock.now())
+            state.state = Terminated(
+                137,
+                "ContainerStatusUnknown",
+                now,
+                state.state.started_at,
+                "The container was removed with its pod",
+                container_id=state.container_id,
+            )
+        state.ready, state.started = state.ready and state.succeeded, False
