@@ -13,7 +13,7 @@ from control.gateway.feed import Feed
 from control.gateway.proxies import Proxies
 from steersman.errors import ApiError
 from steersman.types.proxy import ProxyHost, ProxyPorts
-from tests.unit.control.gateway.test_gateway import Plane
+from tests.unit.control.gateway.plane import Plane
 
 PATHS = [{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}]
 

@@ -10,8 +10,7 @@ import pytest
 
 from steersman.types import Node
 from steersman.v1 import node_pb2
-
-from .test_gateway import Plane, drain
+from tests.unit.control.gateway.plane import Plane, drain
 
 STORAGE = "storage.k8s.io/v1"
 
