@@ -1,9 +1,9 @@
 """Events: what controllers tell people about objects, counted and rate limited.
 
 `record` only notes; `flush` writes what was noted in one batch. The same event about the same object again raises the
-count of the one that exists. More than `SIMILAR` different messages of one reason about one object are told as one
-event "(combined from similar events)". Each object has a budget of events; what is over it is dropped and counted.
-Events are best effort: a write that fails is dropped, and nothing waits for it.
+count of the one that exists. More than `SIMILAR` different messages of one reason about one object are recorded as one
+event "(combined from similar events)". Each object has a budget of events; what is over it is dropped and counted. Events
+are best effort: a write that fails is dropped, and nothing waits for it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """What all gRPC services of a member share: finding the caller, reporting errors, counting calls.
 
 An `ApiError` becomes the status code with its Status in the details. Anything else that is raised is logged with its
-traceback here and told as an internal error: nobody outside ever sees a traceback. A peer that goes away in the middle
+traceback here and returned as an internal error: nobody outside ever sees a traceback. A peer that goes away in the middle
 of a call is nothing to report.
 """
 

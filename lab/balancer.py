@@ -4,11 +4,11 @@ It first listens on 127.0.0.1 in the machine's own network namespace, then enter
 where they were made, new ones are made where the process is. So clients outside reach the API though no route leads to
 the lab. Addresses of the switch are listened on afterwards, for clients inside. A new connection goes to the members in
 turn; one that cannot be reached is passed over. A dead member's connections are closed within seconds, so that clients
-turn to another. Dead is whose kernel leaves repeated segments unanswered; one that answers and takes nothing is slow,
-and is waited for. (TCP_USER_TIMEOUT would not tell them apart.)
+turn to another. A member counts as dead when its kernel leaves retransmissions unanswered; one that answers but reads
+nothing is slow, and is waited for. (TCP_USER_TIMEOUT would not tell them apart.)
 
-Who the members are stands in a file, address -> ["HOST:PORT", …], which is read again when it is replaced: connections
-that there are stay, new ones go to whoever is in it then. A file that cannot be read changes nothing.
+The members are listed in a file, address -> ["HOST:PORT", …], which is read again when it is replaced: open connections
+stay, new ones go to whoever is in it then. A file that cannot be read changes nothing.
 
     python -m lab.balancer NAMESPACE FILE
 """

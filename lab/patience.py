@@ -1,4 +1,4 @@
-"""How long is waited for what must come true: longer on a slow machine, which is measured when it matters first."""
+"""How long to wait for a condition: longer on a slow machine, whose speed is measured on first use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Load balancers' addresses that this host has on its network: taken when nobody else has them, and announced.
+"""Takes load balancers' addresses on this host's network when no other host has them, and announces them.
 
 The control plane names one node for each address. Whoever is named asks the network first (an ARP probe, RFC 5227): while another
 host still answers, it waits. So an address moves without ever being in two places, and stays where it works when it is only the

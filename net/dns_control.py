@@ -4,7 +4,7 @@
     the agent                 `Names`: all Services, then whatever changes; at last perhaps `END`
     the process               its metrics, as text
 
-But for the greeting, each message stands behind four bytes of length.
+Each message except the greeting is preceded by its length in four bytes.
 """
 
 from __future__ import annotations

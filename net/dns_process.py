@@ -1,7 +1,7 @@
 """The process of a host's DNS server. An agent starts it, and it outlives the agent: names are answered while none runs.
 
-It begins to answer with the first `Names` that it is told, and answers from the last ones when its agent ends. The next agent
-finds it at its control socket and tells it all names anew. It ends when an agent says so, and when none will come:
+It begins to answer with the first `Names` that it receives, and answers from the last ones when its agent ends. The next
+agent finds it at its control socket and tells it all names anew. It ends when an agent says so, and when none will come:
 
 - the control socket's file is gone, or another process': the host has left the cluster
 - an agent runs that answers names itself, as those of version 0.1 do: it emptied the file that agents lock

@@ -3,8 +3,8 @@ to the proxy of the pods' node.
 
     client ─► Service's address ─► proxy of its node ─► pod's address, packets with `DSCP` ─► proxy of the pod's node ─► pod
 
-Anybody may write that number into packets: who answers asks for a certificate. NetworkPolicies are kept to before
-packets are led away, for the proxy is the host, which may reach all of its pods.
+Anybody may set that DSCP value, so the receiving proxy asks for a certificate. NetworkPolicies are enforced before packets
+are redirected, because the proxy runs on the host, which may reach all of its pods.
 """
 
 from __future__ import annotations

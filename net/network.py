@@ -1,6 +1,6 @@
-"""One host's pod network: the running thing.
+"""One host's pod network: applies the desired state to the kernel and keeps it there.
 
-What should be is data on the event loop (peers, attached pods, Services' rules); two threads make it so, one for links
+The desired state is data on the event loop (peers, attached pods, Services' rules); two threads apply it, one for links
 and routes, one for nftables. Each change computes its difference in memory and sends just that. Beside them a watch
 looks for drift: on a hint from the kernel, and every half minute without one, what is there is read, compared with what
 should be, and put right.

@@ -1,4 +1,4 @@
-"""From NetworkPolicies to the rules that keep to them: pure, and by differences.
+"""From NetworkPolicies to the rules that enforce them: pure and incremental.
 
 A policy is a chain for each of its directions, with the connections that it allows. A pod of this node that policies select has a
 chain that tries theirs one after the other and drops what is left; the maps `ingress` and `egress` lead to it by the
@@ -15,7 +15,7 @@ that comes or goes, wherever it runs, is a few elements.
 Only packets that this host passes on are looked at, after a Service's address was translated: the host reaches its own
 pods, and they reach it. Connections that are open are asked about again when what allowed them may have changed
 (`PolicySnapshot`).
-Source: the NetworkPolicy API; what it means stands in `steersman.networkpolicies`.
+Source: the NetworkPolicy API; its meaning is modelled in `steersman.networkpolicies`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""What a Service's rules say, in the words of each proxy mode.
+"""A Service's rules in the syntax of each proxy mode.
 
-`Builder` decides which chains there are and where they lead; a `Syntax` writes them. nftables' rules stand in the table
-that all else is in, too. Those of iptables are in its table `nat` and do just the translation of addresses
-(`iptables.py`).
+`Builder` decides which chains there are and where they lead; a `Syntax` writes them. nftables' rules go into the same table
+as everything else. Those of iptables are in its table `nat` and do just the translation of addresses (`iptables.py`).
 """
 
 from __future__ import annotations

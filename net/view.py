@@ -1,4 +1,4 @@
-"""What the pod network is told: the host it serves, and the cluster as the agent sees it.
+"""The pod network's input: the host it serves, and the cluster as the agent sees it.
 
 Both are data. `NetworkView` holds the agent's own mappings, not copies; whoever reads one compares the objects in it by
 identity, because a watch cache replaces an object when it changes and never edits it.

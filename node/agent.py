@@ -1,6 +1,6 @@
 """The agent: one process per node that makes its part of the cluster's state true and says what it observed.
 
-`Agent` joins the parts: the session brings assignments, `podworkers` keeps one worker for each pod, the reporter tells the
+`Agent` joins the parts: the session brings assignments, `podworkers` keeps one worker for each pod, the reporter sends the
 outcome, `networking` follows Services and nodes. The order of a start matters for what a crash left behind:
 
 1. what the control plane said last is read, and the network set up by it; then the runtime is asked what runs, and the

@@ -1,10 +1,10 @@
-"""What the control plane told this node, and what follows from it. Pure.
+"""What the control plane sent to this node, and what follows from it. Pure.
 
 `Assignments` is the node's copy of the objects that the gateway sends: the pods bound to it, the ConfigMaps,
 Secrets and volume claims that those name, and all Nodes, Namespaces, Services and EndpointSlices. A session begins with
 the present state; when its last part has arrived (`synced`), whatever the agent held and was not sent is gone. Until
 then nothing is taken away, so a slow or broken first sync stops no pod. An agent that starts while the control plane is
-away goes on from what the one before it was told (`objectfiles`).
+away goes on from what the one before it received (`objectfiles`).
 
 `plan` compares the assigned pods with the pods that run here and answers actions with reasons.
 """

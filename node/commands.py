@@ -1,4 +1,4 @@
-"""Programs of the host that the agent has do what they know best: making, checking and mounting file systems."""
+"""Runs the host's programs that make, check and mount file systems."""
 
 from __future__ import annotations
 

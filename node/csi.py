@@ -1,5 +1,4 @@
-"""Drivers of volumes (CSI) on this node, joined to the agent: who is registered, what is in use, what the control plane
-is told of it.
+"""The CSI drivers on this node: which are registered, which volumes are in use, and what is reported of both.
 
 A volume that the control plane attaches is used only when the node's status has named it as in use: from then on nobody
 detaches it.

@@ -1,9 +1,9 @@
 """Which images may go when the disk fills.
 
 An image is in use while a container here was made from it or a pod assigned here names it. The one that has been out of
-use for longest goes first, and none that came a moment ago: the pod that it was pulled for may not be known yet. Who
-removes looks at the disk again after each: what an image frees cannot be told beforehand, since images share layers.
-What was used when is remembered only as long as the agent runs; after a restart all images begin anew, and stay a while.
+use for longest goes first, and none that came a moment ago: the pod that it was pulled for may not be known yet. The disk
+is measured again after each removal: what an image frees cannot be known beforehand, since images share layers. What was
+used when is remembered only as long as the agent runs; after a restart all images begin anew, and stay a while.
 """
 
 from __future__ import annotations

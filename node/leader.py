@@ -2,8 +2,8 @@
 
 Members are dialled one after the other, but connect side by side: the next is dialled when one failed, or has no connection
 within `NEXT_S` (as RFC 8305 has it for addresses). So a host that is off costs a moment of the node's lease instead of a whole
-time-out, and one that is only slow is waited for all the same. Who connected, or failed to, is asked for a session; who
-refused one is asked again after a jittered back-off, the others meanwhile.
+time-out, and one that is only slow is waited for all the same. Once its connection has succeeded or failed, a member is
+asked for a session. One that refused is asked again after a jittered back-off, and the others are tried meanwhile.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """The pod network as the agent uses it: set up from what the control plane said last, kept in line with the objects
-that it is told of.
+that it receives.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ PATIENCE_S = 10.0  # for a network that is slow, on a busy host; one that is out
 
 
 class PodNetworking(Protocol):
-    """`net.PodNetwork`, as it is used here."""
+    """`net.network.PodNetwork`, as it is used here."""
 
     async def start(self, pod_cidr: str) -> None: ...
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None: ...

@@ -1,4 +1,4 @@
-"""Claims, volumes and what belongs to their drivers, as the control plane tells them and as far as mounting needs them."""
+"""Claims, volumes and what belongs to their drivers, as the control plane sends them and as far as mounting needs them."""
 
 from __future__ import annotations
 

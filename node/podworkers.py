@@ -1,6 +1,6 @@
 """The workers of a node's pods: one for each, kept in line with the assignments.
 
-Whatever goes wrong with one pod is told in its events and tried again, and reaches no other. A worker that fails for a
+Whatever goes wrong with one pod is reported in its events and tried again, and reaches no other. A worker that fails for a
 reason that nobody thought of is replaced by another, which takes the pod up as after a restart of the agent: its
 containers run on meanwhile.
 """

@@ -1,7 +1,7 @@
 """Probes and hooks: ask a container whether it is well, as the kubelet does.
 
 `check` performs one probe and answers whether it succeeded and in which words it failed. `Threshold` is the pure counting of
-successes and failures. Who acts on the outcome is the container's worker cycle. Source: k8s.io/kubernetes/pkg/kubelet/prober
+successes and failures. The container's worker acts on the outcome. Source: k8s.io/kubernetes/pkg/kubelet/prober
 and pkg/probe.
 """
 

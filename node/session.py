@@ -6,8 +6,9 @@ Within a session one task writes and one reads. Heartbeats go out every `heartbe
 leader that acknowledges none for a few of them is given up, because a connection may look alive long after its other
 end is gone.
 
-Who the members are is told at the start of a session and whenever they change; the addresses that the agent was started with stay
-behind those, as a last resort. So an agent follows a control plane all of whose members are replaced, one by one.
+The leader sends the list of members at the start of a session and whenever it changes; the addresses that the agent was
+started with stay behind those, as a last resort. So an agent follows a control plane all of whose members are replaced, one
+by one.
 
 When all agents lose their sessions at once, each waits for a part of the time that the leader named to spread them over.
 

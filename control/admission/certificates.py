@@ -1,8 +1,8 @@
-"""Certificate requests: who asks is written by the API, and nobody asks for the control plane's own identity.
+"""Certificate requests: the API records the requester, and nobody may request the control plane's own identity.
 
 `spec.username`, `uid`, `groups` and `extra` are the caller's, whatever the document says: approvers decide by them. A
-client certificate of the groups that may do everything, or of a member's name, is not asked for here (Kubernetes'
-CertificateSubjectRestriction forbids system:masters; this cluster's members are as almighty).
+client certificate of the groups that may do everything, or of a member's name, cannot be requested (Kubernetes'
+CertificateSubjectRestriction forbids system:masters; this cluster's members have the same rights).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Default tolerations: how long a pod stays bound to a node that is not ready or not heard of.
+"""Default tolerations: how long a pod stays bound to a node that is not ready or unreachable.
 
 Added to every pod that does not say so itself (a toleration of that taint, or of every taint, with effect NoExecute or
 any). Seconds: `Config`. Source: Kubernetes' DefaultTolerationSeconds.

@@ -1,4 +1,4 @@
-"""What is not served of an Ingress' annotations is told to whoever writes them, and snippets are refused.
+"""Warns of unsupported annotations on an Ingress, and refuses snippets.
 
 Only for Ingresses that this cluster's proxies serve: another controller may know more.
 """

@@ -1,7 +1,7 @@
-"""LimitRanger: what a container is given that names no amounts, and how little or much a pod, container or claim may ask for.
+"""LimitRanger: default resources for containers, and the least and most that a pod, container or claim may request.
 
-Defaults go in at creation; bounds hold at creation, and at changes of a claim's size or a pod's resources. What was filled in is
-told in the pod's annotation. Source: Kubernetes' LimitRanger.
+Defaults go in at creation; bounds hold at creation, and at changes of a claim's size or a pod's resources. What was filled
+in is recorded in the pod's annotation. Source: Kubernetes' LimitRanger.
 """
 
 from __future__ import annotations

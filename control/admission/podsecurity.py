@@ -1,6 +1,6 @@
-"""The step of the chain: what a namespace's policy makes of a write.
+"""The PodSecurity admission step: applies a namespace's policy to a write.
 
-Pods that are created, or changed in what matters, are held against all three modes. Workloads (whatever has a pod
+Pods that are created, or changed in what matters, are checked against all three modes. Workloads (whatever has a pod
 template) are only audited and warned of: it is their pods that are refused. A namespace whose labels begin to refuse
 more is accepted, with a warning for each way in which pods that already run there break the new level; nothing is
 done to these. Exempt are the users, namespaces and runtime classes that the operator named.

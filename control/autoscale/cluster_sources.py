@@ -22,10 +22,13 @@ PodNames = Callable[[str, Selector], Iterable[str]]
 class ClusterSources:
     """See `sources.Sources`.
 
-    Args: metrics_cache: what agents send; on the leader. prometheus: custom and external metrics; None: there are none.
-        names: the pods of a namespace that a selector finds. resource_of: the resource of a kind, as "deployments.apps"
-        of a Deployment: what rules of custom metrics name. Raises UnusableMetricError. adapters: other servers that
-        have custom or external metrics: asked first.
+    Args:
+        metrics_cache: what agents send; on the leader.
+        prometheus: custom and external metrics; None: there are none.
+        names: the pods of a namespace that a selector finds.
+        resource_of: the resource of a kind, as rules of custom metrics name it ("deployments.apps" of a Deployment).
+            Raises UnusableMetricError.
+        adapters: other servers that have custom or external metrics; they are asked first.
     """
 
     def __init__(

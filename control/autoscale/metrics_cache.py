@@ -6,8 +6,7 @@ the span that its CPU time was used in, and an agent repeats its last one when a
 everything as soon as the agents have found it. Times are counted back from this member's clock; an agent's is not
 asked.
 
-Whoever reads finds no answer rather than an old one: samples of a node that has been silent for a few intervals count
-    no more.
+Readers get no answer rather than an old one: the samples of a node that has been silent for a few intervals are ignored.
 """
 
 from __future__ import annotations
@@ -108,8 +107,8 @@ class _NodeReport:
 class MetricsCache:
     """See the module.
 
-    Args: labels: a pod's labels by namespace and name, None when there is no such pod; asked only for readings with a
-        selector.
+    Args:
+        labels: a pod's labels by namespace and name, None when there is no such pod; called only for readings with a selector.
     """
 
     def __init__(self, clock: Clock, labels: Callable[[str, str], Labels | None]) -> None:

@@ -6,10 +6,11 @@ from the metric's selector (each preceded by a comma, so that it can end a list 
 
     prometheus: http://172.29.0.3:9090
     custom:                     # custom.metrics.k8s.io: of pods and other objects
-      - name: http_requests_per_second resource: pods          # which objects have it label: pod              # the
-        label of the answer's series that names the object; default: the resource in the singular query: sum by (pod)
-        (rate(http_requests_total{namespace="$namespace",pod=~"$names"$labels}[1m])) external:                   #
-        external.metrics.k8s.io
+      - name: http_requests_per_second
+        resource: pods          # which objects have it
+        label: pod              # the label of the answer's series that names the object; default: the resource's singular
+        query: sum by (pod) (rate(http_requests_total{namespace="$namespace",pod=~"$names"$labels}[1m]))
+    external:                   # external.metrics.k8s.io
       - name: queue_messages
         query: sum by (queue) (queue_messages{namespace="$namespace"$labels})
 

@@ -1,7 +1,7 @@
 """Join tokens, by which a host becomes a node.
 
 A token is `ID.SECRET`. The store keeps, at `/bootstrap/tokens/ID`, the secret's SHA-256, when it ends, and how many
-uses are left; the secret is told once, to whoever made it, and is 80 bits of chance, so a plain hash is enough. A use
+uses are left; the secret is shown once, to whoever made it, and has 80 random bits, so a plain hash is enough. A use
 is counted by a compare-and-put: of two nodes that race for the last use, one is refused.
 """
 

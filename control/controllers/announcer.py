@@ -1,4 +1,4 @@
-"""Which node announces the address of a load balancer: one that is heard from, and another soon after it is not.
+"""Which node announces the address of a load balancer: a live one, and another soon after that one falls silent.
 
 An announced address is the node's on the network until it is told otherwise; the choice stands in an annotation of the
 Services that have the address, which is how the nodes learn of it. It is made by the address and the nodes' names, so that

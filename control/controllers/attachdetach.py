@@ -1,10 +1,10 @@
 """Volumes of drivers (CSI) are attached to the nodes whose pods use them, and to no others: by VolumeAttachments, which
 the drivers carry out.
 
-A volume is detached when no pod on its node needs it and the node says that it is in use no more. What a node that is
-not heard from has mounted nobody knows: its volumes stay attached until a person says that it is out of service, or,
-when a person has deleted the pods, for another six minutes. A volume that one node at a time may use goes to the next
-one only when it is detached from the last.
+A volume is detached when no pod on its node needs it and the node says that it is in use no more. Nobody knows what an
+unreachable node has mounted: its volumes stay attached until a person says that it is out of service, or, when a person has
+deleted the pods, for another six minutes. A volume that one node at a time may use goes to the next one only when it is
+detached from the last.
 Source: Kubernetes' attach/detach controller.
 """
 

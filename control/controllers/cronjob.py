@@ -1,12 +1,11 @@
-"""CronJob: make a Job at each moment of a schedule.
+"""CronJob: make a Job at each time of a schedule.
 
-The Job of a moment has a name of its own, CRONJOB-MINUTES (minutes since 1970), so that no moment gets two, whoever
-leads; and it says which moment it is for. (`@every` with less than a minute makes one Job a minute, as in Kubernetes.)
-Status and history are read from the Jobs that exist: active are those made here that have not finished, and the last
-schedule is the latest moment that any was made for. So nothing depends on whether the creation or the status was
-written first.
+Each Job is named after its scheduled time, CRONJOB-MINUTES (minutes since 1970), so that no time gets two, whoever leads;
+an annotation holds the time, too. (`@every` with less than a minute makes one Job a minute, as in Kubernetes.) Status and
+history are read from the Jobs that exist: active are those made here that have not finished, and the last schedule is the
+latest time that any was made for. So nothing depends on whether the creation or the status was written first.
 
-Of several moments that were missed only the last is made up for, unless startingDeadlineSeconds says that it is too
+Of several times that were missed only the last is made up for, unless startingDeadlineSeconds says that it is too
 late. Replace deletes what runs and makes the next Job when that is gone. Times are UTC unless spec.timeZone names a
 zone. Source of the rules: k8s.io/kubernetes/pkg/controller/cronjob.
 """

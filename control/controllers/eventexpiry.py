@@ -1,6 +1,6 @@
-"""Event expiry: Events tell of the last hour, then they go (Kubernetes' --event-ttl).
+"""Event expiry: Events are deleted after an hour (Kubernetes' --event-ttl).
 
-An event written by hand may tell of long ago: it stays for an hour after it was written all the same.
+An event written by hand may carry an old timestamp: it stays for an hour after it was written all the same.
 """
 
 from __future__ import annotations

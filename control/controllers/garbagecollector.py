@@ -10,8 +10,8 @@ Owners are named by `metadata.ownerReferences`, by uid. The three ways to delete
 An owner that no cache shows is read live before it counts as absent: a cache may be behind, and deleting wrongly cannot
 be mended. An owner that was seen absent stays absent, since uids are never used twice. A reference to a kind that is
 not served counts as present, because nothing can be known of it. The caches of most kinds keep only what can matter
-here: what has owners, finalizers or a mark of deletion (`informers`); of the rest only the end is told. Source of the
-rules: k8s.io/kubernetes/pkg/controller/garbagecollector.
+here: what has owners, finalizers or a mark of deletion (`informers`); of other objects only the deletion is reported.
+Source of the rules: k8s.io/kubernetes/pkg/controller/garbagecollector.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """What an ended pod means for its Job: failure policy, success policy, and the pause before the next try.
 
-All are read from the pods that exist, and nothing is kept in memory: a new leader comes to the same decisions. Who
-deletes a Job's failed pods by hand takes their share of the pause with them, never of the counts (those are in the
-status). Source of the rules: k8s.io/kubernetes/pkg/controller/job, KEP-3329, KEP-3850, KEP-3998.
+All are read from the pods that exist, and nothing is kept in memory: a new leader comes to the same decisions. Deleting a
+Job's failed pods by hand shortens the pause, but never changes the counts, which are in the status. Source of the rules:
+k8s.io/kubernetes/pkg/controller/job, KEP-3329, KEP-3850, KEP-3998.
 """
 
 from __future__ import annotations

@@ -4,11 +4,11 @@ Heartbeats stay in the leader's memory and come here as the seconds since the la
 more than its lease plus a margin; a new leader, who has heard from nobody, counts from the start of its leadership and
 a second for each hundred nodes, or from the node's creation if that is later. A silent node's Ready becomes Unknown,
 its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when they tolerate that no
-longer (DefaultTolerationSeconds of admission). Which of them are replaced, and when, stands in `tainteviction`.
+longer (DefaultTolerationSeconds of admission). `tainteviction` decides which of them are replaced, and when.
 
 Silent is not dead: the agent and its pods run on without us. So when many nodes are silent at once, which is then more
 likely our network than all of theirs, their pods are replaced slowly or not at all (`nodezones`), and while no node is
-heard from, not even their readiness is judged: Services go on with what they have.
+heard from, not even their readiness is changed: Services go on with what they have.
 
 A node that is back reports its status again; the taints follow its Ready condition. Who writes what: Ready and the
 pressure conditions are the agent's while it is heard from and ours while it is silent; the taints

@@ -1,5 +1,4 @@
-"""How fast the pods of lost nodes are replaced: a node after the other, and not at all when so many are lost that it is
-rather us.
+"""How fast the pods of lost nodes are replaced: one node at a time, and not at all when the fault is probably ours.
 
 Nodes are counted by zone (the labels `topology.kubernetes.io/region` and `…/zone`), as Kubernetes' node life cycle
 controller does it:

@@ -1,4 +1,4 @@
-"""What all controllers that keep pods have in common: how they make one of a template, judge it, and choose who goes.
+"""What all controllers that keep pods have in common: making one from a template, its state, and which to delete first.
 
 A pod counts while it is active: not finished, not being deleted. Source of the rules: k8s.io/kubernetes/pkg/controller.
 """

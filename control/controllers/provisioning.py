@@ -5,7 +5,7 @@ and its pods may run anywhere.
 
 Nothing is made here but the PersistentVolume; the node's agent makes the directory when a pod first mounts it, and
 deletes it when the volume is to go. A copy of another claim (`dataSource`) is made at once, by the node that has the
-original. Claims of other provisioners get the annotation that tells those whose turn it is.
+original. Claims of other provisioners get the annotation that asks their provisioner to act.
 """
 
 from __future__ import annotations

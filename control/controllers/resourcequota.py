@@ -1,7 +1,7 @@
-"""A quota's status tells the bounds of its spec: whoever writes others there is put right.
+"""Keeps `status.hard` of a ResourceQuota equal to `spec.hard`, whoever else writes it.
 
-What is used is counted with each write (`control.api.writes.quota`), and bounded by the spec: nothing hangs on how soon
-this comes.
+What is used is counted with each write (`control.api.writes.quota`), and bounded by the spec: nothing depends on how soon
+this controller acts.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Topology aware routing: whose clients each endpoint of a Service is for, so that most traffic stays in its zone.
 
 A Service asks for it by the annotation `service.kubernetes.io/topology-mode: Auto`. Endpoints are for their own zone; a
-zone that has more than its share of the cluster's CPUs asks for lends some to those that have fewer. Where that cannot
-be fair there are no hints, and clients go to all endpoints.
+zone with more endpoints than its share of the cluster's CPUs calls for lends some to zones with fewer. Where that cannot be
+fair there are no hints, and clients go to all endpoints.
 Source: KEP-2433, and the numbers of Kubernetes' topology cache.
 """
 

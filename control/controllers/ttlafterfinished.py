@@ -15,7 +15,7 @@ NAME = "ttl-after-finished-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The Job to judge."""
+    """The Job to decide about."""
 
     job: Job
 

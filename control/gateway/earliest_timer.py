@@ -1,4 +1,4 @@
-"""A call to come, of which only the soonest time counts."""
+"""A timer that fires once, at the earliest of the times that it was set to."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Follows the objects of a kind in the member's own store by their names alone, for kinds with very many of which few matter."""
+"""Follows the objects of a kind in the member's own store by name alone, for kinds with many objects of which few matter."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@ an election time-out (about a second); a new leader counts a node's silence from
 earliest and grants a margin on top of the lease that is longer than that. So whatever the old leader acknowledged last
 is over before the new one calls a node lost.
 
-A node is only as silent as we are able to hear. When this member did not get its turn for a while, or heard from no
+Silence counts only while this member is able to listen. When this member did not get its turn for a while, or heard from no
 node at all (its own network, then, rather than all of theirs), every node has a whole lease from the moment in which it
 hears again. That can only lengthen what a node is granted.
 

@@ -2,7 +2,7 @@
 writes the objects' status.
 
 Each object is translated when it changes; then all translations are joined, and of the documents those that differ are
-told. Until all objects are known nothing is told, and proxies go on with what they have.
+sent. Until all objects are known nothing is sent, and proxies go on with what they have.
 """
 
 from __future__ import annotations

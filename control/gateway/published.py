@@ -1,6 +1,4 @@
-"""Documents that nodes are told and that nobody stores: they follow from others, as what proxies are to do follows from
-Ingresses.
-"""
+"""Documents that are sent to nodes and never stored: they are derived from others, as proxies' routes are from Ingresses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The other members, as far as images go: contents that they have and this one lacks, and the other way round.
+"""Copies images' contents between this member and the others, in both directions.
 
 Members know each other by their certificates. A call has a connection of its own: there are few, and long ones.
 """

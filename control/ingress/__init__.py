@@ -1,4 +1,4 @@
-"""What Ingresses and the Gateway API's objects ask for, as the ports, hosts and routes that every node's proxy is told.
+"""Translates Ingresses and the Gateway API's objects into the ports, hosts and routes of every node's proxy.
 
     views         the objects as they are read here           ingressclass   which Ingresses are served here
     annotations   those of ingress-nginx, as settings         ingresses      an Ingress as rules, and all of them as tables

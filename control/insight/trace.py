@@ -1,6 +1,6 @@
-"""From a change to running containers: which decision took how long, read from the log and from what agents told.
+"""From a change to running containers: which decision took how long, read from the log and from agents' events.
 
-Writes carry the time at which they entered the log. What happens on a node between two of them is told by its events,
+Writes carry the time at which they entered the log. What happens on a node between two of them is known from its events,
 whose names end in the node's own clock, to the microsecond; where that disagrees with the log's, the log is right, so
 no step ends before it began. A Deployment's pods may be replaced for other reasons later, which also leads back to the
 change that made it. So a trace ends when all its pods have been ready for a while and no other was made.

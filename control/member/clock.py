@@ -3,12 +3,12 @@
 Members write times into the log, let tokens and history end by them, and sign certificates with them. A clock that is
 set wrong for a minute (a hypervisor, a bad time server, a slip of the hand) would do harm that setting it right cannot
 undo: history forgotten, tokens removed. So a jump is not followed at once: this clock goes on at the pace of the
-machine's uptime, says so, and takes up what the machine's clock shows only when that has stood for `HOLD_S`. One that
-is set back in time is never noticed by anybody.
+machine's uptime, says so, and takes up what the machine's clock shows only when that has stood for `HOLD_S`. A wrong
+setting that is corrected before then has no effect.
 
 Slow corrections are followed all the time, and so is a machine that slept: its uptime counts the sleep.
 
-Not told: a clock that was wrong already when the process started. The log's times never run backwards
+Not detected: a clock that was wrong already when the process started. The log's times never run backwards
 (`control/store/mvcc.py`).
 """
 

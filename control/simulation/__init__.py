@@ -5,6 +5,6 @@ nodes that start what is bound to them.
 on a copy of a real cluster's state, for `steer whatif` (`control.api.simulations` starts it); `forecast` tells what
 became of it. The tests in `tests/sim/controllers` use the same cluster.
 
-What is not played: webhooks (they are taken to allow everything), storage drivers, images that cannot be pulled for the
+Not simulated: webhooks (they are taken to allow everything), storage drivers, images that cannot be pulled for the
 first time, and what only the clock brings: CronJobs, expiry of events and of finished Jobs.
 """

@@ -1,8 +1,8 @@
-"""What became of a simulation: which objects are others than before, told as people think of it.
+"""The result of a simulation: which objects differ from before, grouped as people think of them.
 
 A pod that is gone and one that its workload made instead are a move. Status is left out of changes; what matters of it is
-told apart: pods that find no node, pods that are not ready any more, and writes of controllers that were refused, which they
-tell by events.
+listed separately: pods that find no node, pods that are not ready any more, and writes of controllers that were refused,
+which they report by events.
 """
 
 from __future__ import annotations

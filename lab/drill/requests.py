@@ -1,4 +1,4 @@
-"""Clients of a Service: a script that asks it without end, and what its output tells of a span of time."""
+"""Clients of a Service: a script that sends requests in a loop, and a summary of its output for a span of time."""
 
 from __future__ import annotations
 

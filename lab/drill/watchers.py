@@ -1,6 +1,4 @@
-"""What is watched while something goes wrong: writes that were acknowledged, and where a pod runs of which there may be
-one only.
-"""
+"""What is watched while something goes wrong: acknowledged writes, and where a pod runs that must never run twice."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`steer cluster create|list|describe|resize|delete`: the forms are those of the cloud providers' command lines."""
+"""`steer cluster create|list|describe|resize|delete`: modelled on the cloud providers' command lines."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The node's proxy, Envoy: started when there is an Ingress or a Gateway, and told by delta xDS what the control plane said.
+"""The node's proxy, Envoy: started when there is an Ingress or a Gateway, and configured by delta xDS.
 
 resources       messages as Envoy's resources; `listeners`, `routes`, `clusters`, `endpoints` and `secrets` make one type each
 configuration   all of them, made anew where something changed

@@ -1,8 +1,7 @@
 """Checks users' passwords for Envoy, which asks here (`authentication.lua`) about requests of routes with `auth-type: basic`.
 
-Envoy remembers who was right, so that they notice nothing when the agent is away for a moment. Here too a password that
-was right isn't computed again:
-good hashes take long, that is what they are for.
+Envoy caches successful checks, so users notice nothing when the agent is briefly away. They are cached here too, because
+good password hashes are slow by design.
 """
 
 from __future__ import annotations

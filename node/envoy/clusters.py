@@ -1,4 +1,4 @@
-"""Where requests go: a cluster for each way in which a Service's port is spoken to."""
+"""Where requests go: a cluster for each Service port and protocol."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""All that Envoy is told, made anew only where something changed.
+"""Envoy's whole configuration, rebuilt only where something changed.
 
 An input is never edited: a new one takes its place. So what was made from an object is kept with it,
-and made again when another stands there. With 1,000 hosts a change costs one host, and one pass over the others to join
+and made again when the object is replaced. With 1,000 hosts a change costs one host, and one pass over the others to join
 them.
 """
 
@@ -99,8 +99,10 @@ class _Host:
 class Configuration:
     """Makes snapshots.
 
-    Args: own: the certificate for names without one. folder: of log and sockets. refused: is told of hosts that Envoy
-        refuses, and why.
+    Args:
+        own: the certificate for names without one.
+        folder: of log and sockets.
+        refused: is called with each host that Envoy refuses, and why.
         listen: the address of the listeners.
     """
 

@@ -1,13 +1,13 @@
-"""The conversation in which Envoy learns what it should be: delta xDS, all types on one stream (ADS).
+"""The protocol by which Envoy gets its configuration: delta xDS, all types on one stream (ADS).
 
 Envoy names the resources that it wants (of clusters and listeners: all) and what it holds of them; it is sent what
 differs, and acknowledges or refuses it. The order makes sure that no request meets a route to something that is not
 there yet: new clusters first, then their endpoints, then listeners and routes when Envoy has both; clusters that nobody
 needs any more go last.
 
-What Envoy refuses stays as it was, and is not offered again until it changes. Secrets are never said to be gone:
-connections wait for one that they are the first to need, as that of a pod's identity, and who needs one no more lets go
-of it.
+What Envoy refuses stays as it was, and is not offered again until it changes. Secrets are never reported as removed: a
+connection waits for a secret that it is the first to need, such as a pod's identity, and Envoy drops those that it no
+longer needs.
 """
 
 from __future__ import annotations

@@ -1,6 +1,4 @@
-"""What happens to a request before it is sent on, where its route asks for it: who may, how often, from which page,
-with whose word.
-"""
+"""HTTP filters that a route can switch on: access control, rate limits, CORS and external authorization."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The agent's part for Ingresses, Gateways and the mesh: Envoy runs while there are any, and has what the control plane said.
 
-An agent that was told nothing yet leaves a running Envoy alone, which goes on with what it has. What keeps Ingresses
-from being served is told by an event of the node, once.
+An agent that has received nothing yet leaves a running Envoy alone, which goes on with what it has. What keeps Ingresses
+from being served is reported by an event of the node, once.
 """
 
 from __future__ import annotations

@@ -1,6 +1,4 @@
-"""Envoy's resources: a message, packed, with a version that is its content's. So an agent that starts anew sends
-nothing that Envoy has.
-"""
+"""Envoy's resources: packed messages versioned by their content, so that a restarted agent resends nothing."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Certificates for Envoy, from Secrets and ConfigMaps.
 
-Envoy would refuse one that makes no sense and wait for a better one, with everything that names it. So what is missing
+Envoy would refuse an invalid one, and everything that names it would wait for a valid one. So what is missing
 or wrong is replaced:
-by a certificate that the proxy signed itself, and by authorities that nobody's certificate is from.
+by a certificate that the proxy signed itself, and by a CA that has signed no certificate.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What was told, as snapshots for Envoy: apart from `proxy`, because this loads Envoy's messages."""
+"""Serves the configuration to Envoy as snapshots. It is separate from `proxy` because it imports Envoy's messages."""
 
 from __future__ import annotations
 
@@ -28,8 +28,10 @@ IPV6: Final = Path("/proc/net/if_inet6")
 class Serving:
     """The servers that Envoy asks, and what it is told.
 
-    Args: member: this node in the mesh. refused: is told of what Envoy refuses, and why. outdated: is called when there
-        is something else to tell.
+    Args:
+        member: this node in the mesh.
+        refused: is called with what Envoy refuses, and why.
+        outdated: is called when Envoy needs a new snapshot.
         joined: is called when Envoy serves the mesh, and when it does no more.
     """
 

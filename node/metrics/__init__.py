@@ -1,7 +1,7 @@
 """What the agent measures: itself (`agent`), and what the node, its pods and containers use.
 
     cgroups     the kernel's files, parsed              host        the machine's
-    readings    what was read, once, of everything      sampler     every interval: up the session to the leader
+    usage       what was read, once, of everything      sampler     every interval: up the session to the leader
     cadvisor, resource, summary     the pages that Kubernetes' kubelet serves, from readings
     pages       which page a path means
 

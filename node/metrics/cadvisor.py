@@ -2,7 +2,7 @@
 
 Dashboards select by them, so: `container` is empty for a pod's own control group and "/" (with neither pod nor
 namespace) is the node; network series stand beside the pod; `name` is the runtime's id. What is not measured here is
-left out and not told as 0.
+left out and not reported as 0.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A control group's files, parsed: versions 1 and 2 into one form. No I/O.
 
-What one version does not tell is derived as cAdvisor derives it, or 0. A file that is missing counts as empty, because
-controllers may be off; a group whose memory file is missing is gone. Limits that the kernel tells as a huge number or
+What one version does not provide is derived as cAdvisor derives it, or 0. A file that is missing counts as empty, because
+controllers may be off; a group whose memory file is missing is gone. Limits that the kernel shows as a huge number or
 "max" are 0: none.
 """
 

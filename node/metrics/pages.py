@@ -1,4 +1,4 @@
-"""The pages that an agent tells: which path means which.
+"""The pages that an agent serves, by path.
 
     metrics             the agent's own series            healthz    "ok", or why not
     metrics/cadvisor    containers, pods, the machine     pods       the pods assigned to this node (PodList)
@@ -6,8 +6,8 @@
     metrics/probes      how containers' probes went       stats/summary    CPU, memory, disks as a document
     metrics/envoy       requests by route, of the proxy for Ingresses and Gateways; empty while there are none
 
-Who may read which is the control plane's to say: requests come through it. On the agent's own listener, which nobody
-authenticates at, only those are served that tell no object's content (`PUBLIC`).
+Requests come through the control plane, which authorizes them. The agent's own listener has no authentication and serves
+only the pages that show no object's content (`PUBLIC`).
 """
 
 from __future__ import annotations

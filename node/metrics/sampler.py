@@ -2,7 +2,7 @@
 to the leader.
 
 A sample carries the span that its CPU time was used in, so whoever receives one message knows rates. A container that
-was not there the last time is told over its life, once that is long enough to say anything. The last samples are sent
+was not there the last time is averaged over its life, once that is long enough to say anything. The last samples are sent
 again, with their age, when a session begins: a new leader need not wait for the next interval.
 
 Cheap by reading three files for each container, all in one thread.

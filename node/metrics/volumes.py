@@ -2,7 +2,7 @@
 
 Each lies in a directory of its pod's. One that is a file system of its own (an emptyDir in memory, a Secret) is asked;
 of any other the whole tree is walked, as the kubelet does, and the sum kept for a minute. A hostPath belongs to the
-host and is not told. Blocks: call it in a thread.
+host and is not measured. This blocks, so call it in a thread.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ from steersman.types.core import ContainerPort
 
 
 class Network(Protocol):
-    """The part of `net.PodNetwork` that pods need."""
+    """The part of `net.network.PodNetwork` that pods need."""
 
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None: ...
     async def detach(self, pod_uid: str) -> None: ...

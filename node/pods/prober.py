@@ -1,7 +1,7 @@
 """The probes of one running instance: when to ask, and what an established verdict changes.
 
 The startup probe goes first and alone; once it succeeded (or without one, at once) liveness and readiness begin.
-Readiness begins as not ready, or true at once when there is no such probe; liveness begins as well. An agent that was
+Readiness begins as not ready, or true at once when there is no such probe; liveness begins as healthy. An agent that was
 restarted goes on with what was established before.
 """
 

@@ -1,4 +1,4 @@
-"""Keeps the files of a running pod's volumes true, in a task of its own: what fails or hangs here is this pod's alone."""
+"""Keeps the files of a running pod's volumes up to date, in a task of its own: what fails or hangs here is this pod's alone."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Refresh:
             self._task = self._spawn(self._run())
 
     async def _run(self) -> None:
-        """Bring the files up to date until nothing is left to do; a volume that cannot be is told, and tried again."""
+        """Bring the files up to date until nothing is left to do; a volume that fails is reported, and tried again."""
         pod, failures = self._pod, 0
         host = pod.host
         with suppress(Stopping):

@@ -1,7 +1,7 @@
-"""Comparing what we know with what containerd has: whose word counts is containerd's, by its state and the events after it.
+"""Reconciles the agent's view with containerd's; containerd's state, and the events after it, decide.
 
-An agent that starts adopts the containers that ran on without it. One that was away from containerd finds the exits that nobody
-told it of.
+An agent that starts adopts the containers that ran on without it. One that was away from containerd finds the exits that it
+missed.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ time, can say how the container ended.
     <state>/containers/<id>/started          process id and time; absent: it never ran
     <state>/containers/<id>/exit             how it ended
 
-How a container begins stands in `starts`, how one is found again in `adoption`.
+`starts` starts containers; `adoption` finds them again after a restart.
 """
 
 from __future__ import annotations

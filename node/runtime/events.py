@@ -1,8 +1,8 @@
 """containerd's events: which containers end, for as long as the runtime lives.
 
-They are only told to those who listen at that moment. So each (re)connection first proves that its subscription stands (it
-publishes a probe and waits to see it), and then has the whole state read: every exit is either in that state or in the stream
-after it.
+containerd sends them only to those who are subscribed at the time. So each (re)connection first proves that its
+subscription stands (it publishes a probe and waits to see it), and then has the whole state read: every exit is either in
+that state or in the stream after it.
 """
 
 from __future__ import annotations

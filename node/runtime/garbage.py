@@ -1,4 +1,4 @@
-"""What an agent that died had asked for, and nobody waits for any more.
+"""Removes containers that an agent had asked containerd for before it died.
 
 containerd may still be making, or undoing, a container that a dead agent asked it for, and its undoing goes by the
 container's id. So each try to start a container has an id that was never used before, and what turns up without being ours is

@@ -1,6 +1,6 @@
-"""What is taken away of a container in containerd, piece by piece, and what there is to be taken away.
+"""Lists and removes the parts of a container in containerd.
 
-Each of these may be asked for what is gone already, so that an end that a crash cut off is simply walked again.
+Removing what is already gone succeeds, so a removal that a crash interrupted is simply repeated.
 """
 
 from __future__ import annotations

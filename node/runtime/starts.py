@@ -1,6 +1,6 @@
 """Starting containers: each once, not too many at a time, and again when a shim ended under a start.
 
-How a container is made in containerd stands in `creation`. A start runs to its end even when its caller is cancelled: half a
+`creation` makes the container in containerd. A start runs to its end even when its caller is cancelled: half a
 container is never left behind.
 """
 

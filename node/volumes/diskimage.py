@@ -1,4 +1,4 @@
-"""Sparse images: files that are disks of their own, for what a directory can't be, held to a size or a block device.
+"""Sparse disk images, for volumes that a plain directory can't provide: those with a size limit, and block devices.
 
 An image takes of the disk below it what is written to it, and gives back what is deleted. The kernel shows it as a loop
 device. That of a mounted image goes with its last mount; the one of a block volume stays until it is detached. An image

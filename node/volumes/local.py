@@ -1,6 +1,4 @@
-"""`local`: directories and devices of this host as PersistentVolumes, those that people made and those that are made
-for claims (`provisioned`).
-"""
+"""`local`: directories and devices of this host as PersistentVolumes, made by hand or for claims (`provisioned`)."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""`nfs`: a directory of a server, mounted by the host's own client. Whom files belong to is the server's to say:
-fsGroup changes nothing.
+"""`nfs`: a directory of a server, mounted by the host's own client. The server decides who owns files: fsGroup changes
+nothing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What volumes show that come from the API (configMap, secret, downwardAPI, projected): names to bytes and modes. Pure."""
+"""The files of volumes that come from the API (configMap, secret, downwardAPI, projected): names, bytes and modes. Pure."""
 
 from __future__ import annotations
 

@@ -68,9 +68,10 @@ class VolumeUsage:
 
 
 class VolumePlugin(ABC):
-    """One source of volumes. What it raises, ConfigError and OSError among it, is told in the pod's events, and tried again.
+    """One source of volumes. Its errors, such as ConfigError and OSError, become the pod's events; the step is retried.
 
-    Attributes: source: the field of a PersistentVolume's spec that names it, as "nfs".
+    Attributes:
+        source: the field of a PersistentVolume's spec that names it, as "nfs".
     """
 
     source: ClassVar[str]

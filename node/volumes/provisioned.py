@@ -7,10 +7,10 @@ A directory is held to its size by the disk's project quotas; where there are no
 in an image. Where that can't be either, and for directories that were made before images, the size is only watched
 (`VolumeUsage.enforced`).
 
-A volume begins with the first pod that uses it, a copy of another one (`copies`) when it is told of, and ends when the
-control plane says that it goes. Nothing else deletes one: not a pod's end, not the agent's, and not that a volume is no
-longer told of. The agent notes beside its own records what it made: when that is missing, it lies on a disk that is not
-mounted, and no pod may begin anew in an empty one.
+A volume begins with the first pod that uses it, a copy of another one (`copies`) as soon as the node learns of it, and ends
+when the control plane says that it goes. Nothing else deletes one: not a pod's end, not the agent's, and not that the
+control plane no longer sends the volume. The agent notes beside its own records what it made: when that is missing, it lies
+on a disk that is not mounted, and no pod may begin anew in an empty one.
 """
 
 from __future__ import annotations

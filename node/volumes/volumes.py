@@ -1,4 +1,4 @@
-"""The volumes of all pods: made before their containers, kept true while they run, gone after them.
+"""The volumes of all pods: made before their containers, kept up to date while they run, gone after them.
 
 Every volume lies below the pod's own directory but hostPath and what plug-ins serve (`served`), so that cleaning up
 after a crash is unmounting and deleting that directory. Secrets lie in a memory file system and leave no trace on the

@@ -1,4 +1,4 @@
-"""Time and chance, injected.
+"""Time and randomness, injected.
 
 Decisions are pure functions of the log; whoever decides is handed the time and never reads it. This module is the
 only place that touches the machine's clocks and entropy (a lint rule holds everyone else to that), so that tests and

@@ -2,7 +2,7 @@
 
 An `ApiError` is Kubernetes' meta/v1 Status: an HTTP code, a reason that programs test, a sentence that people read, and
 for invalid objects one cause per field. In gRPC it travels as a `steersman.v1.Status` in the standard
-`grpc-status-details-bin` trailer; the status code follows from the HTTP code by `GRPC_CODES`.
+`grpc-status-details-bin` trailer; the status code is `ApiError.grpc_code`.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ A check may be younger than the version that a namespace pins, or have looked at
 so (minor versions; `LATEST` is the newest).
 
 Containers are looked at in this order: init, ordinary, ephemeral. The relaxations for pods with a user namespace of
-their own (hostUsers: false) are not taken over: nothing gives pods one here yet.
+their own (hostUsers: false) are not applied.
 """
 
 from __future__ import annotations

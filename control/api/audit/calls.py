@@ -1,6 +1,6 @@
-"""gRPC's side of the audit log: the calls of clients, told in the terms of REST.
+"""gRPC's side of the audit log: the calls of clients, described in REST's terms.
 
-Calls that another member carried here were logged there; what members ask for themselves is not logged. A batch has one
+Calls that another member forwarded here were logged there; what members ask for themselves is not logged. A batch has one
 entry for each write in it, all of one identity.
 """
 

@@ -1,7 +1,7 @@
-"""What a gRPC call asks for, told as REST would tell it: so that one policy covers both interfaces.
+"""Describes a gRPC call as the equivalent REST request, so that one policy covers both interfaces.
 
 Calls about objects name their kind, namespace and name; a batch is one entry for each of its writes. The other services
-(cluster, streams, encryption) are told as the resources that authorization knows them by. The URI of a call is its
+(cluster, streams, encryption) are logged as the resources that authorization knows them by. The URI of a call is its
 method: `/steersman.v1.Objects/Get`.
 """
 

@@ -48,7 +48,8 @@ class Authenticator:
     async def authenticate(self, certificate_pem: bytes | None, headers: Mapping[str, str]) -> Caller:
         """The caller of a request. `certificate_pem`: the connection's verified client certificate, PEM or DER, if any.
 
-        Raises: ApiError: 401, the credentials are not valid.
+        Raises:
+            ApiError: 401, the credentials are not valid.
         """
         if certificate_pem:
             caller = self._subjects.caller(certificate_pem)

@@ -1,8 +1,9 @@
-"""What a browser is made to ask by another site's page.
+"""Protection against cross-site requests from browsers.
 
-A browser that holds a client certificate shows it whoever's page asks. So a certificate does not count for what a page
-of another origin sends, but for links that lead here. Browsers say where a request comes from (Fetch Metadata), and no
-page can make them say something else; other clients say nothing. Tokens need no such rule: a page has to know one.
+A browser that holds a client certificate presents it no matter which page makes the request. So the certificate is ignored
+in requests from pages of another origin, except when the user follows a link. Browsers say where a request comes from
+(Fetch Metadata), and no page can make them say something else; other clients say nothing. Tokens need no such rule: a page
+has to know one.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What is asked of an authorizer, and how a refusal is told.
+"""The access that an authorizer decides about, and the message of a refusal.
 
 Whoever calls was authenticated before (`control.api.authentication`); an `Authorizer` answers None (allowed) or why
 not. The words of a refusal are Kubernetes', because programs and people look for them.

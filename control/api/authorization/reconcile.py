@@ -2,7 +2,7 @@
 
 What is missing is created. What is there keeps whatever people added (rules, subjects, labels) and gets back what was
 taken from it, unless its annotation `rbac.authorization.kubernetes.io/autoupdate` says "false". A binding that points
-to another role is made anew, because a binding cannot be turned. The rules of aggregated roles are left to their
+to another role is made anew, because a binding's role cannot be changed. The rules of aggregated roles are left to their
 controller.
 
 Source: Kubernetes' RBAC reference, "Auto-reconciliation".

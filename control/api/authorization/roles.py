@@ -10,7 +10,7 @@ Promise (freshness): a decision sees every role and binding that this member had
 wrote a role through this member, and has the answer, finds it in force here; other members follow as they apply the
 log.
 
-Failure: a binding to a role that does not exist grants nothing and is told in the refusal, as Kubernetes does. When the
+Failure: a binding to a role that does not exist grants nothing and is named in the refusal, as Kubernetes does. When the
 watch fell behind what is remembered, the present state is read again. What cannot be decrypted raises `StoreError`:
 nobody is let in by guess.
 """

@@ -5,10 +5,10 @@ when it has caught up, remove an old one. Raft keeps that safe. Here a change is
 would leave fewer healthy voters than a majority: it would stop every write, and could not be undone, because that is a
 write too.
 
-All of it is the leader's (`forwarding` carries it there). What a change waits for, another change under way, a
-hand-over, is answered as unavailable, and `forwarding` tries again. A leader that is to be removed hands over first and
-answers so, which leads the same call to its successor. Repeating an addition or a promotion that was done changes
-nothing.
+Only the leader makes these changes (`control.api.grpc.forwarding` sends calls there). While another change or a hand-over
+is under way the answer is Unavailable, and the forwarding member tries again. A leader that is to be removed hands over
+first and answers the same, so that the call is repeated at its successor. Repeating an addition or a promotion that was
+done changes nothing.
 
 Where the state is in an etcd, members do not vote and every change is refused with what to do instead; etcd's own
 members are shown.

@@ -1,7 +1,7 @@
 """The cluster service: members, leadership, join tokens.
 
-Everything but `status` is the leader's to do (`forwarding` carries it there): tokens are counted in the log, and a
-member may only announce itself.
+Everything but `status` is done by the leader (`control.api.grpc.forwarding` sends calls there): tokens are counted in the
+log, and a member may only announce itself.
 """
 
 from __future__ import annotations

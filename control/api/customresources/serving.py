@@ -1,6 +1,6 @@
 """Every member follows the definitions in its own store, and serves the kinds of those that are Established.
 
-The store's watch tells of a definition in the moment in which this member applies it, so a kind is served here as soon
+The store's watch reports a definition as soon as this member applies it, so a kind is served here as soon
 as its definition is seen here to be Established. A definition that stays as it was keeps its kinds (and what they
 remember) through changes of others. A kind whose definition is being deleted can be read and deleted, but nothing of it
 is created any more.

@@ -1,4 +1,4 @@
-"""What the leader does for FlowSchemas and priority levels: the defaults exist, and each FlowSchema tells whether its
+"""What the leader does for FlowSchemas and priority levels: the defaults exist, and each FlowSchema's status says whether its
 level is missing.
 
 A default that was changed gets its spec back, unless its annotation `apf.kubernetes.io/autoupdate-spec` says "false".

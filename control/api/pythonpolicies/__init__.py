@@ -1,7 +1,7 @@
 """Policies, controllers and scheduler plug-ins that users bring as Python files (`steersman.policies`).
 
 Each file is an object of the kind PythonPolicy, and runs in a process of its own (`process.py`,
-`steersman.policyworker`), which may be slow, large or wrong without harm: who fails three times in a row is switched
+`steersman.policyworker`), which may be slow, large or wrong without harm: one that fails three times in a row is switched
 off, and its status says why.
 
     definition.py    the kind

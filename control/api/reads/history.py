@@ -1,4 +1,4 @@
-"""The past through the API: `at` of reads, `PointInTime` and `History`.
+"""Reading the past through the API: the `at` option of reads, and the calls `Moment` and `History`.
 
 Any member answers: it first makes sure that it knows everything acknowledged so far. A store that does not keep history
 itself (an external one) refuses.

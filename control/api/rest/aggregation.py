@@ -5,8 +5,8 @@ Service is handed to it as it came, over TLS with this member's certificate, wit
 `X-Remote-Group` and `X-Remote-Extra-…`; the caller's own credentials are not handed on. The remote server trusts those
 headers from members alone, as the ConfigMap kube-system/extension-apiserver-authentication tells it.
 
-The leader writes an APIService for each group and version served here, removes those that are served no more, and tells
-of each remote one whether its Service can be reached (`look`).
+The leader writes an APIService for each group and version served here, removes those that are served no more, and records
+for each remote one whether its Service can be reached (`look`).
 """
 
 from __future__ import annotations

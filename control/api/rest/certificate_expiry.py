@@ -1,5 +1,4 @@
-"""How long the certificates of clients will last, under the name of Kubernetes' API server, so that nobody's ends
-unnoticed:
+"""When clients' certificates expire, under the metric's name in Kubernetes' API server, so that none expires unnoticed:
 
     apiserver_client_certificate_expiration_seconds    requests by how much life was left of the certificate that they showed
 

@@ -3,9 +3,9 @@
     docker push MEMBER:6443/web:v1          `docker login` before: any user, a token as the password
     steer image load, nodes' pulls          with their certificates
 
-Who may do what is told by roles with `nonResourceURLs: [/v2/*]`: reading is `get`, pushing also `post`, `put` and `patch`.
-Nodes may read. What changes something is handed to the leader, which alone writes names; everything else any member
-answers. The names of repositories are those that pods use: `web` is docker.io/library/web.
+Who may do what is decided by roles with `nonResourceURLs: [/v2/*]`: reading is `get`, pushing also `post`, `put` and
+`patch`. Nodes may read. Writes are forwarded to the leader, which alone stores names; any member answers reads. The names
+of repositories are those that pods use: `web` is docker.io/library/web.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Content negotiation: JSON, YAML or protobuf; whole objects, their metadata, or a Table (KEP 555, meta.k8s.io).
 
-The Accept header is read once for each of its values. Objects are stored as JSON, so that clients that take it as
-gladly as protobuf get it.
+The Accept header is read once for each of its values. Objects are stored as JSON, so clients that accept JSON and protobuf
+equally get JSON.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Query parameters as what they mean: options of lists, watches, deletions and writes, each refused in Kubernetes' way.
+"""Parses query parameters into options of lists, watches, deletions and writes; bad ones get Kubernetes' errors.
 
 Parameters that no handler knows are passed over, as everywhere in HTTP.
 """

@@ -1,4 +1,4 @@
-"""What explains the cluster, over REST; its documents are the SDK's structs (`steersman.answers`, `traces`, `undoing`).
+"""Why, changes, trace and undo over REST; the documents are the SDK's structs (`steersman.answers`, `traces`, `undoing`).
 
     GET  /why/PATH            why an object is as it is; PATH is its own, as api/v1/namespaces/default/pods/web
     GET  /changes             what people changed lately

@@ -1,4 +1,4 @@
-"""/metrics/slis: whether each health check passes, and how often it did, as Kubernetes' components tell it (KEP 3466).
+"""/metrics/slis: whether each health check passes, and how often it did, as Kubernetes' components report it (KEP 3466).
 
 The checks are made when the page is asked for.
 """

@@ -1,4 +1,4 @@
-"""The page at /ui: its files, and what it asks that Kubernetes' API does not tell.
+"""The page at /ui: its files, and the few calls that it needs beyond Kubernetes' API.
 
     /ui/             the files of `control/ui`, for anyone: they say nothing of the cluster
     /ui/api/me       who the caller is

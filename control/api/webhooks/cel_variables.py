@@ -1,4 +1,4 @@
-"""What expressions of policies and match conditions see of a request, the authorizer among it."""
+"""The variables, `authorizer` among them, that expressions of policies and match conditions see of a request."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Document = dict[str, Any]
 def values_of(
     context: ApiContext, request: Request, view: View, sent: Resource, params: Document | None = None
 ) -> dict[str, Any]:
-    """The variables' values; `registry.policies` has their types. `sent`: as in `review_request`."""
+    """The variables' values; `control.registry.policies.compiled` has their types. `sent`: as in `review_request`."""
     return {
         "object": request.document,
         "oldObject": request.old,

@@ -1,7 +1,7 @@
 """Conversion webhooks: ConversionReview, v1 or v1beta1 (apiextensions.k8s.io).
 
-A webhook may change everything of an object but who it is: name, namespace, uid and what the server writes in metadata
-stay. What it answers otherwise refuses the request, as Kubernetes does.
+A webhook may change everything of an object but its identity: name, namespace, uid and what the server writes in metadata
+stay. Any other answer fails the request, as in Kubernetes.
 """
 
 from __future__ import annotations

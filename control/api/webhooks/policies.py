@@ -4,7 +4,7 @@ A ValidatingAdmissionPolicy only looks. Its binding's actions say what a failed 
 tells the client, Audit is noted in the audit log. An expression that can't be evaluated is a failed validation, too,
 unless the policy's failurePolicy is Ignore. A MutatingAdmissionPolicy changes the object before it is validated, as
 mutating webhooks do, and before them. All expressions of a policy share a budget of steps for each request
-(`registry.policies`).
+(`control.registry.policies.compiled`).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The leader tells in each ValidatingAdmissionPolicy's status how its expressions fit the kinds that it is for."""
+"""The leader type-checks each ValidatingAdmissionPolicy against the kinds that it matches, and writes its status."""
 
 from __future__ import annotations
 

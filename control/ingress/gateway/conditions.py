@@ -1,4 +1,4 @@
-"""Conditions: what is so, why, and since when."""
+"""Conditions of the Gateway API's objects: status, reason and time of the last transition."""
 
 from __future__ import annotations
 

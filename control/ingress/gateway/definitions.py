@@ -1,7 +1,7 @@
-"""The kinds of the Gateway API, for clusters that nobody brought them to.
+"""The kinds of the Gateway API, for clusters where nobody has installed them.
 
 They have the names, defaults and bounds of the specification's standard channel, version 1.6, and `retry` of its
-experimental one. Who brings definitions of his own, by a chart or from the project, replaces these
+experimental one. Definitions that users install, by a chart or from the project, replace these
 (`control.api.writes.builtin_definitions`); those that are there already are left alone.
 """
 

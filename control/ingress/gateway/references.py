@@ -1,4 +1,4 @@
-"""What objects name: whether they may, whether it is there, and how a backend is spoken to."""
+"""References between objects: whether they are allowed, whether the target exists, and a backend's protocol."""
 
 from __future__ import annotations
 

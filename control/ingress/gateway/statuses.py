@@ -1,4 +1,4 @@
-"""What the objects are told about themselves, in the specification's words.
+"""The statuses of the Gateway API's objects, in the specification's words.
 
 Each function answers a whole status whose conditions have no times; `changed` adds them, joins what other controllers
 wrote, and leaves out what says nothing new.

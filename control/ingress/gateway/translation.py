@@ -1,4 +1,4 @@
-"""All objects of the Gateway API as rules and ports, and what each of them is told about itself."""
+"""All objects of the Gateway API as rules and ports, and the status of each."""
 
 from __future__ import annotations
 

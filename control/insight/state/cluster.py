@@ -1,7 +1,7 @@
 """The families of everything that is neither a pod nor makes any: nodes, namespaces, services, volumes, configuration.
 Pure.
 
-Of ConfigMaps and Secrets only their names and types are told, never what they hold.
+Of ConfigMaps and Secrets only their names and types are exported, never what they hold.
 """
 
 from __future__ import annotations

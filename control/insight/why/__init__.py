@@ -10,7 +10,7 @@
         volumes, nodes      claims.py, nodes.py
         anything else       anything.py                 conditions and events
 
-Rules are functions from a `View` to explanations; the gravest becomes the sentence, the others are told below it.
+Rules are functions from a `View` to explanations; the gravest becomes the sentence, the others are listed below it.
 Whoever adds a rule lets it say what it knows and nothing more: an answer that is wrong costs more than "I don't know".
 """
 

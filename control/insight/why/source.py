@@ -1,4 +1,4 @@
-"""Where answers read: the state at one revision, as far as the caller may see it.
+"""Where answers get their data: the state at one revision, as far as the caller may see it.
 
 `StateSource` reads a member's own state. It belongs to the event loop; a `View` in another thread reads through `LoopSource`,
 whose every read is a short turn of that loop. So a question about thousands of objects holds nobody up.

@@ -1,4 +1,4 @@
-"""Who did it: a write, and the writes that led to it, told one behind the other back to whoever began.
+"""Who did it: a write, and the writes that led to it, listed in order back to the first.
 
 Each write in the log names the revision that its author had observed. Writes that only reported something (a status) are
 passed over, so that what remains reads as a story: the agent removed a pod, because its ReplicaSet was scaled down, because

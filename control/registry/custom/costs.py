@@ -1,4 +1,4 @@
-"""Whether a schema's rules can become too expensive: told to whoever writes them, not to those whose objects are large.
+"""Whether a schema's rules can become too expensive: reported to whoever writes them, not to those whose objects are large.
 
 A rule costs what its expression may (`control.cel.costs`), as often as its place may occur in an object. The limits and
 the estimate are Kubernetes', so that a definition is taken here when it is taken there.

@@ -1,7 +1,7 @@
 """What one place of a schema says of a value, keyword by keyword, in the words of kube-openapi's validation.
 
-What allOf, anyOf, oneOf and not find is told as Kubernetes does: a sentence of the whole that belongs to no field, and
-what is wrong with the alternative that comes nearest.
+Failures of `allOf`, `anyOf`, `oneOf` and `not` are reported as in Kubernetes: one message for the whole, without a field,
+and the errors of the alternative that comes nearest.
 """
 
 from __future__ import annotations

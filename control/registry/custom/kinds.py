@@ -1,6 +1,6 @@
 """Custom kinds: a served version of a CustomResourceDefinition as a `Resource`.
 
-Beside what every Resource has, documents are brought into form by the version's own schema: metadata by Kubernetes',
+Beside what every Resource has, documents are normalised by the version's own schema: metadata by Kubernetes',
 unknown fields pruned (or refused, or warned of), defaults filled in, then values and CEL rules checked. A CRD that
 was accepted always makes its kinds; nothing here can fail on one.
 

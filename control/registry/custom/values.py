@@ -1,4 +1,4 @@
-"""Whether a custom object's values are as its schema asks, told as Kubernetes tells it.
+"""Validates a custom object's values against its schema, with Kubernetes' messages.
 
 The words are those of kube-openapi's validation ("spec.replicas in body should be less than or equal to 10"), the paths
 Kubernetes'. What an update leaves as it was is not checked again (validation ratcheting, KEP 4008): a schema that was

@@ -1,7 +1,7 @@
 """The core group (v1): Namespace, Node, Pod, Service, ConfigMap, Secret.
 
 Pods and Services have modules of their own (`pods`, `services`), and so have the group's further kinds (`endpoints`, `events`,
-`persistent`, `quotas`, `replication`).
+`persistentvolumes`, `quotas`, `replicationcontrollers`, `serviceaccounts`).
 """
 
 from __future__ import annotations

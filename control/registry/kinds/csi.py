@@ -1,4 +1,4 @@
-"""What drivers of storage say and are told, in storage.k8s.io/v1: CSIDriver, CSINode, CSIStorageCapacity, VolumeAttachment.
+"""The kinds for storage drivers in storage.k8s.io/v1: CSIDriver, CSINode, CSIStorageCapacity, VolumeAttachment.
 
 Source: Kubernetes' storage defaulting and validation.
 """

@@ -1,7 +1,7 @@
 """The core group's bounds of a namespace: ResourceQuota and LimitRange.
 
-What they do to other writes is admission's business (`control.admission.resourcequota`, `limits`). Source: Kubernetes' core
-defaulting and validation.
+What they do to other writes is admission's business (`control.admission.resourcequota`, `limitranger`). Source: Kubernetes'
+core defaulting and validation.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The groups authentication.k8s.io/v1 and authorization.k8s.io/v1: questions, answered and never stored.
 
-Who answers is registered in `ApiContext.virtuals` (`control.api.reviews`).
+`control.api.authentication.reviews` and `control.api.authorization.reviews` answer them, through `ApiContext.virtuals`.
 """
 
 from __future__ import annotations

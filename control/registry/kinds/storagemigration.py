@@ -1,5 +1,5 @@
-"""The group storagemigration.k8s.io/v1: StorageVersionMigration, a wish that a kind's objects be stored in its newest
-form. Source: KEP-4192.
+"""The group storagemigration.k8s.io/v1: StorageVersionMigration, a request to store a kind's objects in its newest version.
+Source: KEP-4192.
 """
 
 from __future__ import annotations

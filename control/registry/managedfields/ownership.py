@@ -189,7 +189,7 @@ async def applied(kind: Kind, live: Document, config: Document, who: Who, *, for
     """Apply a configuration to an object.
 
     `live` is the object (of one that is to be made: its apiVersion, kind and empty metadata); `config` is checked
-    (`errors.check`) and in canonical spelling, without defaults.
+    (`check.errors`) and in canonical spelling, without defaults.
 
     Raises:
         ApiError: 409, fields are somebody else's and the configuration has other values for them; 400, a list's member

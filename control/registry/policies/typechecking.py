@@ -1,8 +1,8 @@
 """What is wrong with a ValidatingAdmissionPolicy on the kinds that it names.
 
 It is accepted all the same, for its expressions may be for others. An expression is compiled with the object's fields
-typed as the kind's schema has them (`object.spec.replicas > '1'` compares an integer with a string). What comes of it
-is told in the policy's status. Rules with wildcards name no kind and are left out. Source: KEP-3488.
+typed as the kind's schema has them (`object.spec.replicas > '1'` compares an integer with a string). The warnings are
+written into the policy's status. Rules with wildcards name no kind and are left out. Source: KEP-3488.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """VolumeRestrictions: what one pod (ReadWriteOncePod) or one node (ReadWriteOnce) may use is never in use at two places.
 
-Kubernetes leaves the second to those who attach volumes. Here the scheduler keeps it, so it holds for every source.
+Kubernetes enforces the second rule when volumes are attached. Here the scheduler enforces it, so it holds for every source.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """What drivers were asked for on this node: one small file for each volume, written before the call that it is about.
 
-So whatever an agent left half done is known to the next one: it asks again for what may not have come about, and has
-undone what nobody needs. After a boot nothing is mounted any more, though drivers may still hold something: done is
-then only begun.
+So whatever an agent left half done is known to the next one: it asks again for what may not have come about, and has the
+driver undo what nobody needs. After a boot nothing is mounted any more, though drivers may still hold something, so steps
+recorded as done count as only begun.
 """
 
 from __future__ import annotations

@@ -40,7 +40,8 @@ _FINER_MODES: Final = {  # of drivers that tell one writer from several on one n
 class Wanted:
     """A volume, and where a pod shall have it.
 
-    Attributes: name: as its folders are called: the PersistentVolume's, or the pod's own name for it.
+    Attributes:
+        name: as its folders are called: the PersistentVolume's, or the pod's own name for it.
     """
 
     use: Use

@@ -1,4 +1,4 @@
-"""`diff`, `history`: what changed between two moments, what manifests would change, and what became of one object."""
+"""`diff`, `history`: what changed between two points in time, what manifests would change, and what became of one object."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How failures are told: one message on standard error, in kubectl's words, and exit code 1.
+"""How failures are reported: one message on standard error, in kubectl's words, and exit code 1.
 
 Error from server (NotFound): pods "web" not found          what the server refused
 The Pod "web" is invalid: spec.containers: Required value   an object that cannot be, with a line for each of several causes

@@ -1,4 +1,4 @@
-"""How full claims are, as the cluster measures those that pods use."""
+"""How full volume claims are; the cluster measures only those that pods use."""
 
 from __future__ import annotations
 

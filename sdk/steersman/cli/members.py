@@ -1,4 +1,4 @@
-"""`cluster members|add|promote|remove|transfer-leader`: who keeps the cluster's memory."""
+"""`cluster members|add|promote|remove|transfer-leader`: the members of the control plane."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Forms of options and of their values that several commands have."""
+"""Options and types of values that several commands share."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What commands say: tables, one line of what was done, warnings."""
+"""What commands print: tables, one line of what was done, warnings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`report`: what happened lately, in one file for who looks for the cause of a mistake."""
+"""`report`: what happened lately, in one file for a bug report."""
 
 from __future__ import annotations
 

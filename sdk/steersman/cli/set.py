@@ -1,4 +1,4 @@
-"""`set`: one thing of stored objects, mostly of a workload's containers.
+"""`set`: change one setting of stored objects, mostly of a workload's containers.
 
 A command changes a copy of the object, and the difference is sent as a patch of the state that was read: when somebody
 else wrote meanwhile, the object is read and changed again.

@@ -1,4 +1,4 @@
-"""`cluster snapshot save|verify|restore` and `cluster recover`: the cluster's memory, kept, checked and brought back.
+"""`cluster snapshot save|verify|restore` and `cluster recover`: back up, verify and restore the cluster's state.
 
 Saving is done over the network. Restoring and recovering work on the folders of members that do not run, by
 `steer-control` on their own hosts; the commands here check what can be checked from afar and print exactly what is to

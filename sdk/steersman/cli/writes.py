@@ -1,4 +1,4 @@
-"""What all verbs that write have in common: their options, and how they tell what was done."""
+"""What all verbs that write have in common: their options, and how they report what was done."""
 
 from __future__ import annotations
 

@@ -201,7 +201,7 @@ def opened(source: Path | IO[bytes]) -> Iterator[Archive]:
 
 
 class ArchiveWriter:
-    """Writes images to a stream: `add_file` their contents, then `finish` with what they are."""
+    """Writes images to a stream: `add` their contents, `name` each image, then `finish`."""
 
     def __init__(self, out: IO[bytes]) -> None:
         self._tar = tarfile.open(fileobj=out, mode="w|", format=tarfile.PAX_FORMAT)  # noqa: SIM115 - closed by `finish`

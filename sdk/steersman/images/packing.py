@@ -1,4 +1,4 @@
-"""Packed files: recognised by how they begin, not by their names."""
+"""Compressed files: recognised by their first bytes, not by their names."""
 
 from __future__ import annotations
 

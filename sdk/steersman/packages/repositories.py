@@ -1,4 +1,4 @@
-"""The chart repositories that a user has added: in Helm's own file, so that both know them."""
+"""The chart repositories that a user has added: in Helm's own file, so that `helm` and `steer` both know them."""
 
 from __future__ import annotations
 

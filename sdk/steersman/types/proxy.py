@@ -1,4 +1,4 @@
-"""Typed views of what the proxies on the nodes are told: ports, hosts, routes and where requests go.
+"""Typed views of the configuration of the nodes' proxies: ports, hosts, routes and where requests go.
 
 The control plane makes these documents from Ingresses and from the Gateway API's objects (`control/ingress`), and each
 node's agent turns them into its proxy's configuration (`node/envoy`). They name Services and Secrets; what is behind

@@ -3,8 +3,9 @@
 One run of a bare Python instead of Ansible's facts and a module for each question: slow machines need seconds for every start.
 
 usage: look.py ADDRESS NOW ETC DATA HOME PORTS PACKAGES SERVICES READERS
-    NOW: seconds since 1970 by the clock of who asks; PORTS, PACKAGES, SERVICES: lists with commas; READERS: JSON, unit
-    -> files it reads
+    NOW: seconds since 1970 by the caller's clock
+    PORTS, PACKAGES, SERVICES: lists with commas
+    READERS: JSON, unit -> files it reads
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The messages that there are: which fields they have, and which message a kind's objects are."""
+"""The known protobuf messages: their fields, and which message belongs to which kind."""
 
 from __future__ import annotations
 

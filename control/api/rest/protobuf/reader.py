@@ -1,8 +1,8 @@
 """From protobuf to JSON.
 
-Protobuf of Go structs loses what JSON tells apart: a field that is no pointer is written even when it is empty. Then
-nothing was said, and it is left out, as Go's encoder of JSON would; behind a pointer zero was meant (`replicas: 0`).
-Which is which the registry knows.
+Protobuf of Go structs loses what JSON tells apart: a field that is no pointer is written even when it is empty. Such a
+value counts as unset and is left out, as Go's JSON encoder would; in a pointer field, zero was meant (`replicas: 0`). The
+registry knows which fields are pointers.
 """
 
 from __future__ import annotations

@@ -4,9 +4,9 @@ aiohttp hands the bytes after a request to whatever parser its connection is giv
 bounded amount and makes the kernel wait beyond.
 
 A client that is slow is waited for, for hours if need be (a terminal that someone stopped); one that vanished is
-noticed. Who closed is told by the kernel, over a connection whose reading is held back at the next ping of the layer
-above. Whose host is gone answers nothing: `keepalive` ends a connection whose repeated segments, or questions for room,
-stay unanswered. (TCP_USER_TIMEOUT does not serve: it ends connections to the slow as well.)
+noticed. The kernel reports a client that closed its connection; while reading is paused, that shows at the next ping of the
+layer above. A client whose host is gone sends nothing, so `keepalive` ends a connection whose retransmissions or window
+probes stay unanswered. (TCP_USER_TIMEOUT won't do: it also ends connections to slow clients.)
 """
 
 from __future__ import annotations

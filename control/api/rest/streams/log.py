@@ -1,8 +1,8 @@
 """pods/log: a container's output as the body of an answer.
 
-What cannot be told (no such container, not started, no instance before) is refused before the answer begins, with a
-Status. After that the body is the log, line by line; a follower's answer goes on until the container ends or the client
-leaves. Over a WebSocket the log comes in messages.
+A request that cannot be served (no such container, not started, no previous instance) is refused before the response
+begins, with a Status. After that the body is the log, line by line; a follower's answer goes on until the container ends or
+the client leaves. Over a WebSocket the log comes in messages.
 """
 
 from __future__ import annotations

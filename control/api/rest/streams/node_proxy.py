@@ -1,4 +1,4 @@
-"""nodes/proxy: what a node's agent tells of itself, over a stream that the agent opens. Nodes need no open port.
+"""nodes/proxy: the pages of a node's agent, over a stream that the agent opens. Nodes need no open port.
 
     /api/v1/nodes/[SCHEME:]NAME[:PORT]/proxy/PATH        scheme and port are passed over: an agent has neither
 

@@ -3,7 +3,7 @@
 Three ways lead here. SPDY, raw or inside a WebSocket (`SPDY/3.1+portforward.k8s.io`): the client opens for each
 connection an error and a data stream, which share a `requestid` and name the `port`. And plain WebSocket
 (`v4.channel.k8s.io`): the ports are named in the URL, and each has one connection, on the channels 2i (data) and 2i+1
-(errors); both begin with the port, two bytes, low one first. An error of one connection is told on its error stream and
+(errors); both begin with the port, two bytes, low one first. An error of one connection is reported on its error stream and
 touches no other.
 """
 

@@ -1,4 +1,4 @@
-"""SPDY streams over a byte transport: what `spdy` says, with waiting.
+"""SPDY streams over a byte transport: the asynchronous I/O around the framing in `spdy`.
 
 One task (`run`) reads the transport and hands out what came; `SpdyStream` waits for bytes and for room. What streams hold
 unread is bounded for the whole connection: beyond `BUFFERED` nothing is read, so that the client waits. Pings go out

@@ -1,5 +1,5 @@
 """A request that another server upgrades, to a WebSocket or SPDY: the client's connection and that server's are joined,
-and whatever is said on one is said on the other.
+and bytes are copied both ways.
 """
 
 from __future__ import annotations

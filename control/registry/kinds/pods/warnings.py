@@ -1,4 +1,4 @@
-"""What whoever writes a pod or a pod template is warned of: what is allowed but rarely meant, and fields of the past.
+"""Warnings about a pod or a pod template: what is allowed but rarely meant, and deprecated fields.
 
 The words are Kubernetes' (pkg/api/pod), because programs look for them.
 """

@@ -1,4 +1,4 @@
-"""Descriptions: an object told to a person, with what belongs to it and its events.
+"""Descriptions: an object for a person to read, with what belongs to it and its events.
 
 The layout follows `kubectl describe`. Kinds with something special to say have a page here; every other kind is shown
 field by field.
