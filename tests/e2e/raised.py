@@ -208,14 +208,13 @@ class Lab:
                 for element in entry.get(kind, {}).get("elem", ())
             ]
             chains = sum("chain" in entry for entry in table)
+            routes = json.loads(self.on(node, "ip -j route"))  # flagged "linkdown" while the bridge has no pod
             found[node] = {
                 "containers": sorted(self.containers(node)),
                 "links": sorted(links),
                 "nft elements": sorted(elements),
                 "nft chains": chains,
-                "routes": sorted(
-                    json.dumps(route, sort_keys=True) for route in json.loads(self.on(node, "ip -j route"))
-                ),
+                "routes": sorted(json.dumps(route | {"flags": []}, sort_keys=True) for route in routes),
             }
         return found
 
