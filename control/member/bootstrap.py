@@ -25,8 +25,11 @@ from control.api.writes import builtin_definitions
 from control.ingress.gateway.definitions import definitions, gateway_class
 from control.ingress.ingressclass import CLASS, CONTROLLER
 from control.raft.interface import RaftStatus
+from control.registry import REGISTRY
 from control.registry.kinds.scheduling import SYSTEM_CLASSES
 from control.registry.kinds.storage import DEFAULT_CLASS, is_default
+from control.store.encryption import DecryptionError
+from control.store.interface import Store
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.localvolumes import PROVISIONER
@@ -187,12 +190,14 @@ async def _make_missing(client: AsyncClient, wanted: Sequence[Document]) -> dict
     return problems
 
 
-async def keep_services(client: AsyncClient, service_cidr: str, dns_ip: str, every_s: float = LOOK_EVERY_S) -> None:
+async def keep_services(
+    client: AsyncClient, store: Store, service_cidr: str, dns_ip: str, every_s: float = LOOK_EVERY_S
+) -> None:
     """Make the Services of the API and of DNS again when somebody deletes them, until cancelled."""
     client = client.acting_as(ACTOR)
     wanted, reported = services(service_cidr, dns_ip), dict[str, str]()
     while True:
-        problems = await _make_missing(client, wanted)
+        problems = await _make_missing(client, [one for one in wanted if not _is_stored(store, one)])
         for what, error in problems.items() - reported.items():
             log.warning("cannot make %s: %s", what, error)
         reported = problems
@@ -226,7 +231,9 @@ async def _publish_service_cidr(client: AsyncClient) -> None:
     await client.patch("servicecidrs", SERVICE_RANGE, {"status": {"conditions": [ready]}}, subresource="status")
 
 
-async def keep_api_published(client: AsyncClient, members: Members, status: Callable[[], RaftStatus]) -> None:
+async def keep_api_published(
+    client: AsyncClient, store: Store, members: Members, status: Callable[[], RaftStatus]
+) -> None:
     """Keep the endpoints of default/kubernetes equal to the announced members that are reachable, until cancelled.
 
     Who is no member any more is forgotten, so that nobody dials it: on etcd a member goes without a word.
@@ -239,7 +246,7 @@ async def keep_api_published(client: AsyncClient, members: Members, status: Call
             await members.forget(name, ACTOR)
         present = sorted(addresses.rest for name, addresses in members.announced.items() if there.get(name))
         slices = api_endpoints(present)
-        if present != published or not all([await _exists(client, one) for one in slices]):
+        if present != published or not all(_is_stored(store, one) for one in slices):
             await publish_api(client, present)
             published = present
         with suppress(TimeoutError):
@@ -264,6 +271,15 @@ async def publish_api(client: AsyncClient, rest_addresses: Sequence[str]) -> Non
             await client.update(document)
     for name in present.keys() - wanted.keys():
         await client.delete("endpointslices", name, "default")
+
+
+def _is_stored(store: Store, document: Document) -> bool:
+    """Whether this member has an object. To ask the API would cost a round of heartbeats."""
+    resource, metadata = REGISTRY.find(kind=document["kind"]), document["metadata"]
+    try:
+        return store.peek(resource.key(metadata["namespace"], metadata["name"])) is not None
+    except DecryptionError:
+        return True
 
 
 async def _exists(client: AsyncClient, document: Document) -> bool:

@@ -378,8 +378,10 @@ class Member:
             "python policies": PolicyControllers(
                 self._policies, self.handlers, self.client, self.clock, self.entropy
             ).run,
-            "api endpoints": lambda: bootstrap.keep_api_published(self.client, self.members, self.store.raft.status),
-            "services": lambda: bootstrap.keep_services(self.client, config.service_cidr, config.dns_ip),
+            "api endpoints": lambda: bootstrap.keep_api_published(
+                self.client, self.store, self.members, self.store.raft.status
+            ),
+            "services": lambda: bootstrap.keep_services(self.client, self.store, config.service_cidr, config.dns_ip),
             "definitions": lambda: bootstrap.keep_definitions(self.client),
             "api services": lambda: self._aggregation.look(self.handlers, self.caller, lambda: self.members.announced),
             "flow control defaults": lambda: upkeep.keep(self.client),

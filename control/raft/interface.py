@@ -140,7 +140,7 @@ class RaftConfig:
     tls: TlsFiles | None = None  # None only with a transport of one's own (tests)
     cluster_id: str = ""  # empty: derived from the first membership
 
-    tick_s: float = 0.05  # granularity of all time-outs below; 20 wake-ups a second cost nothing measurable
+    tick_s: float = 0.05  # granularity of all time-outs below
     heartbeat_ticks: int = 2  # 100 ms: several may be lost before anyone doubts the leader
     # 500 ms, randomised up to 1 s: a lost leader is replaced in about a second, a 400 ms stall is forgiven.
     election_ticks: int = 10

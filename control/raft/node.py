@@ -104,6 +104,7 @@ class RaftNode:
         self._barriers = Barriers(entropy, self.metrics)
         self._members: Membership | None = None  # as last told to the transport
         self._applied = 0
+        self._progress = (0, 0, 0)  # as the metrics have it
         self._bytes_since_snapshot = 0
         self._snapshot_length = 0  # of the last: a large state is written more rarely, so that a write costs the same
         self._snapshotting: asyncio.Task[None] | None = None
@@ -432,9 +433,12 @@ class RaftNode:
             self._wake()
         self._note_leadership(core)
         self._note_room(core)
-        self.metrics.commit_index.set(core.log.commit)
-        self.metrics.applied_index.set(self._applied)
-        self.metrics.log_entries.set(core.log.last_index - core.log.offset)
+        progress = core.log.commit, self._applied, core.log.last_index - core.log.offset
+        if progress != self._progress:
+            self._progress = progress
+            self.metrics.commit_index.set(progress[0])
+            self.metrics.applied_index.set(progress[1])
+            self.metrics.log_entries.set(progress[2])
 
     def _pump(self) -> None:
         self._pumping = False

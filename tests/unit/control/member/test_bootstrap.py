@@ -51,8 +51,8 @@ async def test_services_that_every_pod_needs_come_back_by_themselves():
     status = lambda: SimpleNamespace(members=[SimpleNamespace(name="a", reachable=True)])  # noqa: E731
     tasks = [
         asyncio.create_task(members.follow()),
-        asyncio.create_task(bootstrap.keep_services(client, "10.96.0.0/16", "10.96.0.10", every_s=0.01)),
-        asyncio.create_task(bootstrap.keep_api_published(client, members, status)),  # type: ignore[arg-type]
+        asyncio.create_task(bootstrap.keep_services(client, store, "10.96.0.0/16", "10.96.0.10", every_s=0.01)),
+        asyncio.create_task(bootstrap.keep_api_published(client, store, members, status)),  # type: ignore[arg-type]
     ]
     await _appears(store, "/discovery.k8s.io/endpointslices/", 0)
     for plural, name, namespace, prefix in (
@@ -120,7 +120,7 @@ async def test_who_is_no_member_any_more_is_forgotten():
     there = [SimpleNamespace(name="a", reachable=True), SimpleNamespace(name="b", reachable=False)]
     status = lambda: SimpleNamespace(members=there)  # noqa: E731
     following = asyncio.create_task(members.follow())
-    keeping = asyncio.create_task(bootstrap.keep_api_published(client, members, status))  # type: ignore[arg-type]
+    keeping = asyncio.create_task(bootstrap.keep_api_published(client, store, members, status))  # type: ignore[arg-type]
     async for batch in store.watch("/discovery.k8s.io/endpointslices/", 0):
         if batch.events[-1].value is not None and b"10.0.0.1" in batch.events[-1].value:
             break
