@@ -216,6 +216,7 @@ class Agent:
             clock=clock,
             report=self.reporter.changed,
             starts=Slots(self._facts.cpus + SPARE_STARTS),
+            set_ups=Slots(self._facts.cpus + SPARE_STARTS),
             pulls=Slots(CONCURRENT_PULLS),
             sleep=sleep,
             tokens=ServiceAccountTokens(self._ask_token, config.data_dir / "pods", clock),

@@ -77,6 +77,8 @@ class PodHost:
 
     `report(uid, urgent)` tells that a pod's state changed; urgent changes are those that somebody waits for.
     `starts` bounds how many sandboxes and containers are being started at once, `pulls` how many images are fetched.
+    `set_ups` bounds how many of those who wait for a start are sandboxes. So of many pods the first run before the last
+    have their mounts, all of which runc copies and reads at each start.
     What waits for a disk goes through `in_thread`: one that hangs shall stop this pod alone.
     """
 
@@ -94,6 +96,7 @@ class PodHost:
     clock: Clock
     report: Callable[[str, bool], None]
     starts: AbstractAsyncContextManager[Any]
+    set_ups: AbstractAsyncContextManager[Any]
     pulls: AbstractAsyncContextManager[Any]
     sleep: Callable[[float], Awaitable[None]] = field(default=asyncio.sleep)
     tokens: ServiceAccountTokens | None = None  # None: pods get none

@@ -43,7 +43,7 @@ async def set_up(context: SandboxedPod) -> None:
         host.checkpoint.save(context.document, local)  # an address is on disk before it is used
     if host.tokens is not None:
         await context.unless_stopping(host.tokens.obtain(pod))
-    async with host.starts:
+    async with host.set_ups, host.starts:
         if context.stopping:
             raise Stopping
         began = clock()

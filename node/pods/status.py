@@ -178,7 +178,6 @@ def _resize_condition(kind: str, resize: ResizeLocal) -> Document:
     document: Document = {
         "type": kind,
         "status": "True",
-        "lastProbeTime": None,
         "lastTransitionTime": resize.since,
         "observedGeneration": resize.generation,
     }
@@ -196,7 +195,7 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
         known = local.conditions.get(kind)
         if known is None or known.status != status:
             known = local.conditions[kind] = ConditionLocal(status, now)
-        condition: Document = {"type": kind, "status": status, "lastProbeTime": None, "lastTransitionTime": known.since}
+        condition: Document = {"type": kind, "status": status, "lastTransitionTime": known.since}
         if reason:
             condition["reason"] = reason
         if message:

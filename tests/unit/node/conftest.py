@@ -149,6 +149,7 @@ class Node:
             clock=clock,
             report=lambda uid, urgent: self.reports.append((uid, urgent)),
             starts=asyncio.Semaphore(2),
+            set_ups=asyncio.Semaphore(2),
             pulls=asyncio.Semaphore(2),
             sleep=self.time.sleep,
             in_thread=at_once,

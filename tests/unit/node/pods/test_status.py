@@ -61,7 +61,7 @@ def test_a_condition_keeps_its_time_until_it_changes(pod: Any) -> None:
     assert ready["status"] == "False"
     assert ready["message"] == "containers with unready status: [c0 c1]"
     assert ready["lastTransitionTime"] == "t1"
-    assert ready["lastProbeTime"] is None
+    assert "lastProbeTime" not in ready  # a null would be dropped by the API, in a walk over the whole pod
     pod_status(two(pod), state, host_ip="h", now="t2")
     for container in state.containers.values():
         container.ready = True

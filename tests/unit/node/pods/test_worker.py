@@ -43,6 +43,28 @@ async def test_pod_without_probes_is_ready_as_soon_as_it_runs(node: Any, pod: An
     assert [event["reason"] for event in node.events] == ["Pulling", "Pulled", "Created", "Started"]
 
 
+async def test_of_many_pods_the_first_run_before_the_last_have_sandboxes(node: Any, pod: Any, monkeypatch) -> None:
+    steps: list[str] = []
+
+    def noted(name: str) -> None:
+        step = getattr(node.runtime, name)
+
+        async def slowly(spec: Any) -> Any:
+            steps.append(name)
+            await node.time.sleep(1)
+            return await step(spec)
+
+        monkeypatch.setattr(node.runtime, name, slowly)
+
+    noted("create_sandbox")
+    noted("start_container")
+    workers = [await node.start(pod(f"web-{number}")) for number in range(20)]
+    for _ in range(40):
+        await node.time.advance(1)
+    assert [worker.status()["phase"] for worker in workers] == ["Running"] * 20
+    assert steps[:20].count("start_container") >= 6
+
+
 async def test_a_failing_container_restarts_at_once_then_backs_off_and_says_why(node: Any, pod: Any) -> None:
     worker = await node.start(pod())
     await node.exit(code=3)
