@@ -272,11 +272,10 @@ class PodDocument(Document, frozen=True):
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
         raw = data.encode() if isinstance(data, str) else bytes(data)
-        pod = _pod.decode(raw)
-        if not pod.spec.node_name:
-            return cls(metadata=pod.metadata)  # no node needs it yet
+        if b'"nodeName"' not in raw or not (pod := _pod.decode(raw)).spec.node_name:
+            return cls(metadata=_metadata.decode(raw).metadata)  # no node needs it yet
         return cls(
-            metadata=pod.metadata,
+            metadata=msgspec.structs.replace(pod.metadata, owner_references=(), generate_name=""),  # half its memory
             raw=_without_managed_fields(raw),
             essence=_pod_essence(pod),
             node_name=pod.spec.node_name,
@@ -303,7 +302,8 @@ def _without_managed_fields(raw: bytes) -> bytes:
     metadata = _members.decode(document["metadata"])
     if metadata.pop("managedFields", None) is None:
         return raw
-    return msgspec.json.encode({**document, "metadata": metadata})
+    encoded = msgspec.json.encode({**document, "metadata": metadata})
+    return bytes(memoryview(encoded))  # a copy: the encoder's own has room for up to half as much again
 
 
 def _peer(pod: Pod) -> PodPeer:

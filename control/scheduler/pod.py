@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 import msgspec
@@ -157,9 +158,15 @@ def pod_info(pod: Pod) -> PodInfo:
         anti_affinity=_terms(far, pod.namespace),
         preferred_pods=preferred_pods,
         weighted_terms=(*preferred_pods, *((HARD_POD_AFFINITY_WEIGHT, term) for term in required_near)),
-        signature=signature,
+        signature=_shared(signature),
         claims=claims_of(pod),
     )
+
+
+@lru_cache(maxsize=256)
+def _shared(signature: bytes) -> bytes:
+    """One object for all the pods of a template."""
+    return signature
 
 
 def pod_requests(pod: Pod) -> dict[str, int]:
