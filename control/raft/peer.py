@@ -19,7 +19,7 @@ from control.raft import transport_pb2 as pb
 from control.raft import transport_pb2_grpc as rpc
 from control.raft.channels import open_channel, reason_of
 from control.raft.interface import RaftConfig, TlsFiles
-from control.raft.messages import Append, Message, size
+from control.raft.messages import Append, AppendResponse, Message, size
 from control.raft.metrics import RaftMetrics
 from control.raft.transport import Receiver
 from steersman.clock import Entropy
@@ -76,6 +76,7 @@ class Peer:
         self._retry = asyncio.Event()
         self._poked = True  # say hello: who we are, what is wrong
         self._last_error = ""
+        self._response: AppendResponse | None = None  # the last: one that says the same again waits for company
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     async def stop(self) -> None:
@@ -92,7 +93,16 @@ class Peer:
             return
         self._queue.append(message)
         self._queued_bytes += length
-        self._wake.set()
+        if not isinstance(message, AppendResponse) or message != self._response:
+            self._wake.set()
+        else:
+            asyncio.get_running_loop().call_later(WAITING_S, self._wake_for_queue)
+        if isinstance(message, AppendResponse):
+            self._response = message
+
+    def _wake_for_queue(self) -> None:
+        if self._queue:
+            self._wake.set()
 
     def poke(self) -> None:
         """Send a batch even if there is no message: it says whether something is wrong here."""

@@ -105,6 +105,10 @@ class ApiError(Exception):
     def __str__(self) -> str:
         return self.message
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """So that it can be raised in another process: an exception is made anew from its `args` otherwise."""
+        return type(self).__new__, (type(self), self.message), self.__dict__
+
     @property
     def grpc_code(self) -> grpc.StatusCode:
         """The gRPC status code that stands for this error."""

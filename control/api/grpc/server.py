@@ -64,6 +64,20 @@ class ListenError(Exception):
     """A port could not be opened; the message says which and why."""
 
 
+class _Services:
+    """A server, for the generated code that adds a service to it: by name, and not each method by itself as well.
+
+    gRPC waits for every method that was added by itself in a future of its own, and goes through all of these at each
+    call: with our fifty that takes longer than the call.
+    """
+
+    def __init__(self, server: grpc.aio.Server) -> None:
+        self.add_generic_rpc_handlers = server.add_generic_rpc_handlers
+
+    def add_registered_method_handlers(self, _service: str, _handlers: Any) -> None:
+        """They are found by their service's name."""
+
+
 class GrpcServer:
     """One gRPC port."""
 
@@ -72,14 +86,15 @@ class GrpcServer:
     ) -> None:
         self._address = address
         self._server = grpc.aio.server(options=OPTIONS if client_certificates else BOOTSTRAP_OPTIONS)
+        services: Any = _Services(self._server)
         for register in registrations:
-            register(self._server)
+            register(services)
         self.health: health_aio.HealthServicer | None = None
         if client_certificates:
             self.health = health_aio.HealthServicer()
-            health_pb2_grpc.add_HealthServicer_to_server(self.health, self._server)
+            health_pb2_grpc.add_HealthServicer_to_server(self.health, services)
             names = (*SERVICES, health_pb2.DESCRIPTOR.services_by_name["Health"].full_name, reflection.SERVICE_NAME)
-            reflection.enable_server_reflection(names, self._server)
+            reflection.enable_server_reflection(names, services)
         self.port = _listen(self._server, address, _credentials(pki, client_certificates=client_certificates))
 
     async def start(self) -> None:

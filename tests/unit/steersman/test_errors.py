@@ -1,3 +1,5 @@
+import pickle
+
 import grpc
 from google.rpc import status_pb2
 
@@ -42,3 +44,9 @@ def test_messages_are_worded_as_kubernetes_words_them() -> None:
     assert str(errors.already_exists("pods", "a")) == 'pods "a" already exists'
     two = errors.invalid("Service", "s", [Cause("FieldValueInvalid", "x", "a"), Cause("FieldValueInvalid", "y", "b")])
     assert str(two) == 'Service "s" is invalid: [a: x, b: y]'
+
+
+def test_an_error_survives_the_way_from_another_process() -> None:
+    error = ApiError("Conflict", "look again", kind="pods", name="web", retry_after=2)
+    arrived = pickle.loads(pickle.dumps(error))
+    assert (type(arrived), str(arrived), arrived.to_document()) == (ApiError, "look again", error.to_document())
