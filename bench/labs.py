@@ -57,13 +57,13 @@ def at_rest(topology: Topology) -> list[Figure]:
 
 
 def command(topology: Topology) -> Figure:
-    """`steer get pods` as a whole process, beside one that only loads what a gRPC client in Python needs."""
-    floor = [sys.executable, "-c", "import grpc.aio, google.protobuf.any_pb2"]
+    """`steer get pods` as a whole process, beside one that only loads the libraries that it is made with."""
+    floor = [sys.executable, "-c", "import click, google.protobuf.any_pb2, grpc.aio, msgspec, yaml"]
     ours, bare = (
         median(timed(partial(subprocess.run, argv, check=True, capture_output=True)) for _ in range(9))
         for argv in ([STEER, "--cluster", topology.name, "get", "pods"], floor)
     )
-    return Figure("steer get pods", ours, "s", "Python loads gRPC", bare, "≤ 0.15 s", ours <= 0.15)
+    return Figure("steer get pods", ours, "s", "Python loads its libraries", bare, "≤ 0.15 s", ours <= 0.15)
 
 
 def run() -> list[Figure]:

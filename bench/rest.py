@@ -16,7 +16,7 @@ from collections.abc import Callable
 
 import uvloop
 
-from bench.harness import CLOCK, Figure, mood
+from bench.harness import CLOCK, Figure, at_most, mood
 from bench.servers import Connection, Server, loaded, member_and_floor, request_of
 
 ROUNDS = 3
@@ -42,7 +42,15 @@ def _new(server: Server, count: int) -> Callable[[int], bytes]:
     return lambda number: request_of("POST", NAMESPACE, config_map(f"bench-{first + number}"))
 
 
-async def measure(server: Server) -> None:
+async def _added_bytes(member: Server) -> int:
+    """What a member adds to an object: uid, times, owners of fields. The floor's lists are padded by as much."""
+    connection, document = await Connection.open(member.port, member.tls), config_map("bench-size")
+    _, stored = await connection.ask(request_of("POST", NAMESPACE, document))
+    connection.close()
+    return len(stored) - len(document)
+
+
+async def measure(server: Server, pad: int = 0) -> None:
     """One round of everything."""
     used = server.cpu_s
     rate, times = await loaded(server, CREATES, _new(server, CREATES), 201)
@@ -60,7 +68,7 @@ async def measure(server: Server) -> None:
     times, used = [], server.cpu_s
     for _ in range(LISTS):
         begin = CLOCK.monotonic()
-        status, body = await one.ask(request_of("GET", f"{NAMESPACE}?limit={LISTED}"))
+        status, body = await one.ask(request_of("GET", f"{NAMESPACE}?limit={LISTED}&pad={pad}"))
         times.append((CLOCK.monotonic() - begin) * 1e3)
         assert status == 200, body[:300]
     server.note("list", statistics.median(times))
@@ -113,10 +121,10 @@ async def _events(server: Server) -> None:
 async def _run() -> list[Figure]:
     async with member_and_floor() as (member, bare):
         at_rest = member.memory
-        spins = []
+        spins, pad = [], await _added_bytes(member)
         for _ in range(ROUNDS):
             spins.append(mood().value)
-            await measure(bare)
+            await measure(bare, pad)
             await measure(member)
         return _figures(member, bare, at_rest, statistics.median(spins))
 
@@ -128,6 +136,10 @@ def _figures(member: Server, bare: Server, at_rest: float, spun: float) -> list[
         sign = "≥" if more else "≤"
         return Figure(f"rest: {what}", value, unit, "floor", bare.median(key), f"{sign} {reach:g} {unit}", good)
 
+    def cost(what: str, limit: float) -> Figure:
+        ours, floor = member.median(f"{what} cost"), bare.median(f"{what} cost")
+        return at_most(f"rest: processor time of a {what}", ours, "µs", limit, beside="floor", beside_value=floor)
+
     return [
         Figure("rest: gauge, a fixed spin of both cores", spun, "s"),
         row("ConfigMap creates, 16 connections", "creates/s", "/s", 4_000, more=True),
@@ -138,16 +150,9 @@ def _figures(member: Server, bare: Server, at_rest: float, spun: float) -> list[
         row("… p99", "one p99", "ms", 2.5),
         row("write to event at a watcher, p50", "event p50", "ms", 1.0),
         row("… p99", "event p99", "ms", 2.5),
-        *(
-            Figure(
-                f"rest: processor time of a {what}",
-                member.median(f"{what} cost"),
-                "µs",
-                "floor",
-                bare.median(f"{what} cost"),
-            )
-            for what in ("create", "get", "list")
-        ),
+        cost("create", 1.5),
+        cost("get", 1.0),
+        cost("list", 1.2),
         Figure("rest: memory of the control plane at rest", at_rest, "MiB", reach="≤ 150 MiB", good=at_rest <= 150),
         Figure("rest: … with what was measured", member.memory, "MiB"),
     ]

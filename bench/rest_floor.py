@@ -8,6 +8,7 @@ import ssl
 import sys
 from itertools import islice
 from pathlib import Path
+from urllib.parse import parse_qsl
 
 import uvloop
 from aiohttp import web
@@ -23,7 +24,7 @@ class Floor:
         self._watchers: set[asyncio.Queue[bytes]] = set()
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        """POST keeps, GET gives back, lists or follows."""
+        """POST keeps, GET gives back, lists or follows. A list has `pad` spaces between its items."""
         if request.method == "POST":
             body = await request.read()
             found = _NAME.search(body)
@@ -39,8 +40,9 @@ class Floor:
         if "watch" in query:
             return await self._watch(request)
         if name == "configmaps":
-            listed = islice(self._documents.values(), int(query.partition("=")[2]))
-            body = b'{"items":[' + b",".join(listed) + b"]}"
+            options = dict(parse_qsl(query))
+            listed = islice(self._documents.values(), int(options["limit"]))
+            body = b'{"items":[%b]}' % (b"," + b" " * int(options.get("pad", 0))).join(listed)
         else:
             body = self._documents[name]
         return web.Response(body=body, content_type="application/json")

@@ -63,14 +63,28 @@ async def _at_rest(leader: int) -> float:
     return (cpu_s(leader) - used) / REST_S
 
 
-async def _one_more_ms(client: AsyncClient, leader: int, pods: int) -> float:
-    """CPU from one more replica to its being ready, beyond what the same time costs at rest."""
-    rest, costs = await _at_rest(leader), []
+async def _revision(client: AsyncClient) -> int:
+    return (await client.list("namespaces")).revision
+
+
+async def _one_more(client: AsyncClient, leader: int, pods: int) -> list[Figure]:
+    """From one more replica to its being ready: writes, and CPU beyond what the same time costs at rest."""
+    rest, costs, writes, alone = await _at_rest(leader), [], [], []
     for more in range(1, SINGLE + 1):
-        used = cpu_s(leader)
+        revision, used = await _revision(client), cpu_s(leader)
         seconds = await scaled(client, pods + more, every_s=0.4)
         costs.append(cpu_s(leader) - used - rest * seconds)
-    return median(costs) * 1e3
+        writes.append(await _revision(client) - revision)
+        used = cpu_s(leader)
+        seconds = await _create(client, f"alone-{more}")
+        alone.append(cpu_s(leader) - used - rest * seconds)
+    cost_ms = median(costs) * 1e3
+    return [
+        Figure(
+            "one more replica: CPU", cost_ms, "ms", "one ConfigMap alone", median(alone) * 1e3, "≤ 5 ms", cost_ms <= 5
+        ),
+        Figure("one more replica: writes", min(writes), ""),
+    ]
 
 
 async def _bound_s(client: AsyncClient, name: str) -> float:
@@ -99,7 +113,8 @@ async def _growing(
     yield at_most("all pods ready", seconds, "s", max(20, size.pods / 500))
     yield at_most("CPU a pod", pod_ms, "ms", 1.5, beside="a ConfigMap", beside_value=create_ms)
     yield at_most("a stranger's writes meanwhile, p99", sorted(waits)[int(0.99 * len(waits))], "s", 1)
-    yield at_most("one more replica: CPU", await _one_more_ms(client, leader, size.pods), "ms", 5)
+    for figure in await _one_more(client, leader, size.pods):
+        yield figure
     yield at_most(
         "a new pod is bound, at worst", max([await _bound_s(client, f"new-{n}") for n in range(SINGLE)]), "s", 1
     )

@@ -1,6 +1,7 @@
 """Acknowledged writes through the gRPC API, beside etcd: three members each, mutual TLS, fsync on, the same client.
 
 The clients run in one process inside the lab's network and dial the members directly, as programs in a cluster do.
+Three gRPC servers in Python that keep nothing (`grpc_floor`) show how much of etcd's time a call alone takes.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from pathlib import Path
 import grpc
 import grpc.aio
 
-from bench.harness import CLOCK, Figure, raised
+from bench.harness import CLOCK, Figure, at_most, raised
 from control.ca import files
 from lab.balancer import enter_network
 from lab.topology import GRPC_PORT, Topology
@@ -28,6 +29,7 @@ from steersman.transport import GrpcTransport, credentials
 
 CLIENTS = (1, 16, 64)
 SECONDS = 5.0
+WARM_UP = 8  # clients of a first round that does not count: members that have just started are still busy
 VALUE = "x" * 1024
 Write = Callable[[int], Awaitable[None]]
 
@@ -61,7 +63,7 @@ def _ours(directory: str, namespace: str, members: list[str]) -> dict[int, tuple
             AsyncClient(GrpcTransport([member], credentials(pki / "ca.crt", pki / "admin.crt", pki / "admin.key")))
             for member in members
         ]
-        for count in CLIENTS:
+        for count in (WARM_UP, *CLIENTS):
 
             async def write(number: int, count: int = count) -> None:
                 document = {
@@ -105,7 +107,7 @@ def _etcd(pki: Path, ports: list[int]) -> dict[int, tuple[float, float]]:
             for channel in channels
         ]
         answers = {}
-        for count in CLIENTS:
+        for count in (WARM_UP, *CLIENTS):
 
             async def write(number: int, count: int = count) -> None:
                 key = f"/core/configmaps/default/w-{count}-{number}".encode()
@@ -160,7 +162,19 @@ def _wait_for_etcd(pki: Path, ports: list[int]) -> None:
             raise RuntimeError(f"etcd does not become healthy on port {port}")
 
 
-def _measure_etcd() -> dict[int, tuple[float, float]]:
+def _start_floors(_directory: Path, pki: Path) -> tuple[list[subprocess.Popen[bytes]], list[int]]:
+    ports = [23790 + number for number in range(3)]
+    argv = [sys.executable, "-m", "bench.grpc_floor"]
+    processes = [subprocess.Popen([*argv, str(port), str(pki)], stdout=subprocess.PIPE) for port in ports]
+    for process in processes:
+        assert process.stdout is not None
+        with process.stdout:
+            process.stdout.readline()
+    return processes, ports
+
+
+def _measure_puts(*, etcd: bool) -> dict[int, tuple[float, float]]:
+    """Of etcd, or of the floor."""
     if shutil.which("etcd") is None:
         raise RuntimeError("etcd is missing: scripts/setup --dev installs it")
     with tempfile.TemporaryDirectory(dir="/var/tmp") as name:
@@ -170,9 +184,10 @@ def _measure_etcd() -> dict[int, tuple[float, float]]:
         files.create_ca(ca, CLOCK)
         files.create_member(pki, ca, "etcd", ["127.0.0.1"], CLOCK)
         files.create_user(pki, ca, "admin", ["system:masters"], CLOCK)
-        processes, ports = _start_etcd(directory, pki)
+        processes, ports = (_start_etcd if etcd else _start_floors)(directory, pki)
         try:
-            _wait_for_etcd(pki, ports)
+            if etcd:
+                _wait_for_etcd(pki, ports)
             with ProcessPoolExecutor(1) as pool:
                 return pool.submit(_etcd, pki, ports).result()
         finally:
@@ -188,14 +203,20 @@ def measure(topology: Topology) -> dict[int, tuple[float, float]]:
 
 
 def run() -> list[Figure]:
-    etcd = _measure_etcd()
+    floor, etcd = _measure_puts(etcd=False), _measure_puts(etcd=True)
     with raised(3, 0, images=False) as topology:
         ours = measure(topology)
     figures = []
     for count in CLIENTS:
         label = f"writes/s acknowledged, 3 members, {count} client{'s' * (count > 1)}, 1 KB"
-        figures.append(Figure(label, ours[count][0], "1/s", "etcd", etcd[count][0]))
-        figures.append(Figure("  their 99th percentile", ours[count][1], "ms", "etcd", etcd[count][1]))
+        (rate, p99), (etcd_rate, etcd_p99), least = ours[count], etcd[count], 1.0 if count > 1 else 1 / 1.3
+        figures += [
+            Figure(label, rate, "1/s", "etcd", etcd_rate, f"≥ {least:.2g} ×", rate >= least * etcd_rate),
+            at_most(
+                "  their 99th percentile", p99, "ms", 1 if count > 1 else 1.3, beside="etcd", beside_value=etcd_p99
+            ),
+            Figure("  calls/s of gRPC servers that keep nothing", floor[count][0], "1/s", "etcd", etcd_rate),
+        ]
     return figures
 
 

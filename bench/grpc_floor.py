@@ -1,0 +1,36 @@
+"""The floor of `bench/writes.py`: a gRPC server in Python that answers a put at once, and keeps nothing.
+
+`python -m bench.grpc_floor PORT PKI`
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from pathlib import Path
+
+import grpc
+import grpc.aio
+
+from control.api.grpc.server import OPTIONS
+from steersman.eventloop import EventLoop
+
+
+async def _put(_request: bytes, _context: object) -> bytes:
+    return b""
+
+
+async def main(port: int, key: bytes, certificate: bytes, ca: bytes) -> None:
+    """Serve until ended; a line on the standard output says that it does."""
+    server, put = grpc.aio.server(options=OPTIONS), {"Put": grpc.unary_unary_rpc_method_handler(_put)}
+    server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler("etcdserverpb.KV", put)])
+    server.add_secure_port(f"127.0.0.1:{port}", grpc.ssl_server_credentials([(key, certificate)], ca, True))
+    await server.start()
+    print("serving", flush=True)
+    await server.wait_for_termination()
+
+
+if __name__ == "__main__":
+    files = (Path(sys.argv[2], name).read_bytes() for name in ("member.key", "member.crt", "ca.crt"))
+    with asyncio.Runner(loop_factory=EventLoop) as runner:
+        runner.run(main(int(sys.argv[1]), *files))
