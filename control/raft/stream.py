@@ -17,6 +17,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
@@ -32,8 +33,6 @@ HANDSHAKE_S: Final = 10.0  # for a client to get through greeting and handshake
 LINGER_S: Final = 2.0  # for a client to read why it is refused
 CHUNK_BYTES: Final = 256 << 10
 
-Reader, Writer = asyncio.StreamReader, asyncio.StreamWriter
-
 
 class NotGreetedError(ConnectionError):
     """The other end hung up on the greeting: it speaks gRPC only."""
@@ -42,7 +41,7 @@ class NotGreetedError(ConnectionError):
 class Stream:
     """One end of a connection. `close` it."""
 
-    def __init__(self, reader: Reader, writer: Writer) -> None:
+    def __init__(self, reader: StreamReader, writer: StreamWriter) -> None:
         self._reader = reader
         self._writer = writer
         self._silent_s = 0
@@ -118,7 +117,7 @@ async def connect(address: str, name: str, tls: TlsFiles) -> Stream:
     return Stream(reader, writer)
 
 
-async def _is_greeted(reader: Reader, begun: bytes = b"") -> bool:
+async def _is_greeted(reader: StreamReader, begun: bytes = b"") -> bool:
     try:
         return begun + await reader.readexactly(len(GREETING) - len(begun)) == GREETING
     except (asyncio.IncompleteReadError, ConnectionResetError):
@@ -156,13 +155,13 @@ class Listener:
             task.cancel()
         await asyncio.gather(*self._connections, return_exceptions=True)
 
-    def _accepted(self, reader: Reader, writer: Writer) -> None:
+    def _accepted(self, reader: StreamReader, writer: StreamWriter) -> None:
         task = asyncio.create_task(self._connection(reader, writer))
         self._connections.add(task)
         task.add_done_callback(self._connections.discard)
         task.add_done_callback(lambda _: _abort(writer))
 
-    async def _connection(self, reader: Reader, writer: Writer) -> None:
+    async def _connection(self, reader: StreamReader, writer: StreamWriter) -> None:
         try:
             async with asyncio.timeout(HANDSHAKE_S):
                 first = await reader.read(1)
@@ -175,7 +174,7 @@ class Listener:
         except Exception:
             logger.exception("a connection to the Raft port failed")
 
-    async def _greet(self, first: bytes, reader: Reader, writer: Writer) -> None:
+    async def _greet(self, first: bytes, reader: StreamReader, writer: StreamWriter) -> None:
         async with asyncio.timeout(HANDSHAKE_S):
             if not await _is_greeted(reader, first):
                 return
@@ -188,7 +187,7 @@ class Listener:
         finally:
             stream.close()
 
-    async def _pass_on(self, first: bytes, reader: Reader, writer: Writer) -> None:
+    async def _pass_on(self, first: bytes, reader: StreamReader, writer: StreamWriter) -> None:
         inner_reader, inner_writer = await asyncio.open_unix_connection(self._grpc_socket, limit=CHUNK_BYTES)
         inner_writer.write(first)
         try:
@@ -197,7 +196,7 @@ class Listener:
             _abort(inner_writer)
 
 
-async def _copy(reader: Reader, writer: Writer) -> None:
+async def _copy(reader: StreamReader, writer: StreamWriter) -> None:
     with suppress(OSError):
         while (data := await reader.read(CHUNK_BYTES)) and not writer.is_closing():
             writer.write(data)
@@ -205,7 +204,7 @@ async def _copy(reader: Reader, writer: Writer) -> None:
     writer.close()
 
 
-def _abort(writer: Writer) -> None:
+def _abort(writer: StreamWriter) -> None:
     with suppress(AttributeError):  # asyncio's, of a transport with TLS that is closed already
         writer.transport.abort()
 
