@@ -1,4 +1,4 @@
-"""The labs that modules share: raised when a test first needs one, gone when the last has ended.
+"""The labs that modules share: raised when a test first needs one, gone when its process needs another.
 
 A module runs in one process; several processes take one module after the other, each with labs of its own. So a module
 finds a lab that is well and holds nothing of others, in any order, and leaves it so. One that takes hosts down has a
@@ -11,15 +11,18 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from steersman.clock import SystemEntropy
-from tests.e2e.labs import STORE, assert_nothing_left, raised
+from tests.e2e.labs import STORE, Shared, assert_nothing_left, raised
 from tests.e2e.raised import Lab
 
-LONGEST = ("test_faults", "test_clients", "test_etcd_store", "test_replacement", "test_lab_command")  # these begin
+THREE_MEMBERS = ("test_clients", "test_history", "test_identity", "test_main_job", "test_metrics", "test_refusals")
+# These groups begin: the longest, and all that do not use the usual lab, which is then raised once.
+FIRST = ("three", "test_faults", "test_etcd_store", "quick", "test_replacement", "test_lab_command", "test_scale")
 HERE = Path(__file__).parent
 EMBEDDED_ONLY = (  # about the members' own disks and logs
     "test_secrets_are_on_no_disk_and_their_key_can_be_changed",
@@ -33,32 +36,37 @@ if os.geteuid() != 0:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     own = [item for item in items if item.path.parent == HERE]
-    own.sort(key=lambda item: LONGEST.index(item.path.stem) if item.path.stem in LONGEST else len(LONGEST))
     for item in own:
         if item.get_closest_marker("xdist_group") is None:
-            item.add_marker(pytest.mark.xdist_group(item.path.stem))
+            item.add_marker(pytest.mark.xdist_group("three" if item.path.stem in THREE_MEMBERS else item.path.stem))
         if STORE != "embedded" and item.name in EMBEDDED_ONLY:
             item.add_marker(pytest.mark.skip(reason="this is about the embedded store"))
-    ordered = iter(own)
+    groups = {item: item.get_closest_marker("xdist_group").args[0] for item in own}
+    ordered = iter(sorted(own, key=lambda item: FIRST.index(groups[item]) if groups[item] in FIRST else len(FIRST)))
     items[:] = [next(ordered) if item.path.parent == HERE else item for item in items]
 
 
-@pytest.fixture(scope="session")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    """Three members and three nodes."""
-    with raised("e", 3, 3, tmp_path_factory.mktemp("steersman")) as found:
-        yield found
-        assert_nothing_left(found)
+@pytest.fixture(scope="module")
+def lab(request: pytest.FixtureRequest, shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
+    """Three nodes; one member, or three for the modules of `THREE_MEMBERS`."""
+    kind, members = ("t", 3) if request.path.stem in THREE_MEMBERS else ("e", 1)
+
+    @contextmanager
+    def raising() -> Iterator[Lab]:
+        with raised(kind, members, 3, tmp_path_factory.mktemp("steersman")) as found:
+            yield found
+            assert_nothing_left(found)
+
+    return shared.lab(kind, raising)
 
 
-@pytest.fixture(scope="session")
-def quick(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+@pytest.fixture(scope="module")
+def quick(shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
     """A small one that looks every second at what is used, instead of every fifteen, with Prometheus.
 
     Modules that need it are in the group `quick`: then one process has it.
     """
-    with raised("q", 1, 1, tmp_path_factory.mktemp("quick"), *EVERY_SECOND, monitored=True) as found:
-        yield found
+    return shared.lab("q", lambda: raised("q", 1, 1, tmp_path_factory.mktemp("quick"), *EVERY_SECOND, monitored=True))
 
 
 @pytest.fixture

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 
 from lab import cgroups, network
@@ -28,6 +28,28 @@ def raised(
     assert network.namespaces(lab.topology.name) == []
     assert cgroups.processes(lab.topology.cgroup) == []
     assert not lab.topology.directory.exists()
+
+
+class Shared:
+    """The lab that one module after the other uses, in one process. There is one at a time: an idle one costs a tenth of
+    a core.
+    """
+
+    def __init__(self) -> None:
+        self._kind = ""
+        self._lab: Lab | None = None
+        self._raised = ExitStack()
+
+    def lab(self, kind: str, raising: Callable[[], AbstractContextManager[Lab]]) -> Lab:
+        """The lab of that kind, raised unless it is up."""
+        if self._lab is None or kind != self._kind:
+            self.close()
+            self._kind, self._lab = kind, self._raised.enter_context(raising())
+        return self._lab
+
+    def close(self) -> None:
+        self._lab = None
+        self._raised.close()
 
 
 def assert_nothing_left(lab: Lab) -> None:

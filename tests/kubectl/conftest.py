@@ -10,12 +10,11 @@ STEERSMAN_E2E_STORE=etcd the lab's control plane is on etcd (`tests/e2e/test_etc
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.labs import raised
+from tests.e2e.labs import Shared, raised
 from tests.e2e.raised import Lab
 from tests.kubectl.versions import chosen
 
@@ -38,9 +37,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         metafunc.parametrize(("kubectl", "scenario"), plays.values(), ids=plays)
 
 
-@pytest.fixture(scope="session")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+@pytest.fixture(scope="module")
+def lab(shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
     """One member, two nodes."""
     twice = "--node-flag=--metrics-interval=2s"  # `kubectl top` waits for two samples
-    with raised("k", 1, 2, tmp_path_factory.mktemp("steersman-kubectl"), twice) as found:
-        yield found
+    return shared.lab("k", lambda: raised("k", 1, 2, tmp_path_factory.mktemp("steersman-kubectl"), twice))
