@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 import ssl
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
@@ -188,7 +189,14 @@ class Listener:
             stream.close()
 
     async def _pass_on(self, first: bytes, reader: StreamReader, writer: StreamWriter) -> None:
-        inner_reader, inner_writer = await asyncio.open_unix_connection(self._grpc_socket, limit=CHUNK_BYTES)
+        inner = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        try:
+            inner.connect(self._grpc_socket)  # here, because uvloop connects to no abstract name
+        except OSError as error:
+            inner.close()
+            logger.warning("a connection to the Raft port cannot be passed on to gRPC: %s", error)
+            return
+        inner_reader, inner_writer = await asyncio.open_unix_connection(sock=inner, limit=CHUNK_BYTES)
         inner_writer.write(first)
         try:
             await asyncio.gather(_copy(reader, inner_writer), _copy(inner_reader, writer))

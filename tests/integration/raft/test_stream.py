@@ -12,6 +12,7 @@ import pytest
 from control.raft import stream
 from control.raft import transport_pb2 as pb
 from control.raft.channels import server_credentials
+from steersman.eventloop import EventLoop
 from tests.integration.raft.conftest import Authority, Lab
 from tests.integration.raft.test_cluster import start_all, write
 from tests.patience import PATIENCE_S
@@ -69,6 +70,32 @@ async def test_members_that_speak_grpc_only_agree_all_the_same(raft_lab: Lab, mo
     await write(raft_lab, b"by gRPC")
     await asyncio.gather(*(node.barrier(PATIENCE_S) for node in raft_lab.nodes.values()))
     assert all(b"by gRPC" in machine.history for machine in raft_lab.machines.values())
+
+
+async def test_other_connections_are_passed_on_by_the_event_loop_of_a_member(raft_lab: Lab) -> None:
+    address, sent = raft_lab.addresses["control-1"], b"\x16" + os.urandom(1 << 20)
+    listener = stream.Listener(raft_lab.authority.issue("system:member:a", "a"), None, f"\0inner-{address}")
+
+    async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(await reader.readexactly(len(sent)))
+        writer.close()
+
+    async def there_and_back() -> bytes:
+        await listener.start(address)
+        reader, writer = await asyncio.open_connection(*address.split(":"))
+        try:
+            writer.write(sent)
+            return await reader.read()
+        finally:
+            writer.close()
+            await listener.stop()
+
+    def run() -> bytes:
+        with asyncio.Runner(loop_factory=EventLoop) as runner:
+            return runner.run(there_and_back())
+
+    async with await asyncio.start_unix_server(echo, f"\0inner-{address}"):
+        assert await asyncio.to_thread(run) == sent
 
 
 async def test_a_connection_lasts_while_the_other_end_lives_and_no_longer(raft_lab: Lab, monkeypatch) -> None:
