@@ -33,6 +33,7 @@ from control.store.interface import Cause, Put, StoreError, Txn, TxnResult
 
 log = logging.getLogger("control.store.etcd")
 
+REWRITTEN_AT_ONCE = 10  # values: of more, a busy etcd lets the last ones wait past their time
 PAGE: Final = 200  # values in one read and in one commit: about 300 KB, and etcd's writers are not held up
 ACTOR: Final = "system:encryption"
 
@@ -107,9 +108,10 @@ class EtcdMaintenance:
             txns = [txn for kv in page if (txn := self._reencrypted(kv, cipher)) is not None]
             if txns and not self._leads():
                 return  # the leader does it; this member looks again
-            if txns:
-                await self._commit(txns)  # one that is refused was written meanwhile, with the present key
-                written += len(txns)
+            for first in range(0, len(txns), REWRITTEN_AT_ONCE):
+                # One that is refused was written meanwhile, with the present key.
+                await self._commit(txns[first : first + REWRITTEN_AT_ONCE])
+            written += len(txns)
         if not self._may_compact:
             log.info("%d values are encrypted with key %s now; etcd is compacted by others", written, cipher.primary)
             return
