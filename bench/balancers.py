@@ -86,10 +86,10 @@ def _carrier_dies(topology: Topology, policy: str) -> tuple[int, int, float]:
         asking = subprocess.Popen([*enter, f"{BEFORE_S + AFTER_S}"], stdout=subprocess.PIPE, text=True)
         time.sleep(BEFORE_S)
         hosts.kill(topology, topology.host(carrier))
-        told, _ = asking.communicate()
+        output, _ = asking.communicate()
         cluster.start(topology, topology.host(carrier))
         client.wait(Node, carrier, lambda node: node.ready, timeout=60)
-    found = json.loads(told)
+    found = json.loads(output)
     return found["requests"] - found["answered"], found["requests"], found["silence"]
 
 

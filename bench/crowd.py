@@ -101,7 +101,7 @@ async def scaled(client: AsyncClient, replicas: int, *, every_s: float = 0.25) -
         "metadata": {"name": "load"},
         "spec": {"replicas": replicas, "selector": {"matchLabels": {"app": "load"}}, "template": template},
     }
-    began = told = CLOCK.monotonic()
+    began = printed_at = CLOCK.monotonic()
     await client.apply([load], check=True)
     ready = 0
     async with asyncio.timeout(LIMIT_S) as limit:
@@ -112,8 +112,8 @@ async def scaled(client: AsyncClient, replicas: int, *, every_s: float = 0.25) -
                 ready = (await client.get(Deployment, "load", "default")).status.ready_replicas
             if ready > before:
                 limit.reschedule(asyncio.get_running_loop().time() + LIMIT_S)
-            if CLOCK.monotonic() - told > 30:
-                told = CLOCK.monotonic()
+            if CLOCK.monotonic() - printed_at > 30:
+                printed_at = CLOCK.monotonic()
                 print(f"  {ready:,} of {replicas:,} pods are ready", file=sys.stderr, flush=True)
     return CLOCK.monotonic() - began
 

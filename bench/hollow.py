@@ -220,8 +220,8 @@ async def serve(members: Sequence[str], pki: Path, count: int, at_once: int) -> 
     try:
         while await loop.run_in_executor(None, sys.stdin.readline):
             connected = sum(node.connected for node in nodes)
-            told = {name: getattr(record, name) for name in ("heartbeats", "worst_s", "late_s", "begun", "lost")}
-            print(json.dumps({"connected": connected, **told}), flush=True)
+            counts = {name: getattr(record, name) for name in ("heartbeats", "worst_s", "late_s", "begun", "lost")}
+            print(json.dumps({"connected": connected, **counts}), flush=True)
             record.reset()
     finally:
         for task in tasks:

@@ -40,9 +40,9 @@ async def _oldest(topology: Topology) -> float:
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=tls)) as session:
         for _ in range(round(2 * SCRAPE_S * 4)):
             async with session.get(url) as answer:
-                told = re.search(r"^steersman_usage_age_seconds\{.*\} (.*)$", await answer.text(), re.MULTILINE)
-            assert told is not None, "the leader has no sample"
-            oldest = max(oldest, float(told[1]))
+                age = re.search(r"^steersman_usage_age_seconds\{.*\} (.*)$", await answer.text(), re.MULTILINE)
+            assert age is not None, "the leader has no sample"
+            oldest = max(oldest, float(age[1]))
             await asyncio.sleep(0.25)
     return oldest
 

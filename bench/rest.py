@@ -105,10 +105,10 @@ async def _events(server: Server) -> None:
         name = f'"name":"bench-{server.made - SINGLE + number}"'.encode()
         begin = CLOCK.monotonic()
         answered = writer.ask(request)
-        told, seen = b"", begin
-        while name not in told:
+        received, seen = b"", begin
+        while name not in received:
             seen, data = await watcher.lines.get()
-            told += data
+            received += data
         times.append((seen - begin) * 1e3)
         await answered
     times.sort()

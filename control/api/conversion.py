@@ -1,7 +1,7 @@
 """Between stored bytes and the documents of a version.
 
 Most kinds have one version, whose bytes are stored and shown as they are: for them everything here answers its argument
-after one look at `Resource.as_stored`. Of the others (further versions of a built-in kind, custom resources) a request
+after one look at `Resource.served_as_stored`. Of the others (further versions of a built-in kind, custom resources) a request
 is carried out in the version it is made in: what is read is converted from what is stored right after it leaves the
 store, what is written right before it enters it. Selectors, tables, admission and validation in between never see
 another version.
@@ -28,7 +28,7 @@ Spliced = tuple[bytes, int]  # bytes, and where the revision is inserted
 async def document_of(resource: Resource, kv: KeyValue) -> Document:
     """The decoded document of a key's state, in the resource's version. Raises ApiError."""
     document = registry.decode_stored(kv.value)
-    if resource.conversion is None or resource.conversion.is_served_form(kv.value):
+    if resource.conversion is None or resource.conversion.is_stored_as_served(kv.value):
         return document
     (converted,) = await resource.conversion.from_storage([document])
     return converted
@@ -40,7 +40,7 @@ async def values(resource: Resource, stored: Sequence[bytes]) -> Sequence[bytes]
     if conversion is None:
         return stored
     shown = list(stored)
-    different = [index for index, value in enumerate(shown) if not conversion.is_served_form(value)]
+    different = [index for index, value in enumerate(shown) if not conversion.is_stored_as_served(value)]
     if different:
         converted = await conversion.from_storage([registry.decode_stored(shown[index]) for index in different])
         for index, document in zip(different, converted, strict=True):

@@ -72,9 +72,10 @@ class ControllerContext:
 class Controller(ABC, Generic[Key, View]):
     """Decides about the objects of one kind.
 
-    Attributes: name: the actor of its writes, as "deployment-controller". options: the type of its options. It is then
-        made with (context, options), and runs only where there are any. observes_concurrently: `observe` waits for
-        others than the API; the keys of a round are then observed side by side.
+    Attributes:
+        name: the actor of its writes, as "deployment-controller".
+        options: the type of its options. It is then made with (context, options), and runs only where there are any.
+        observes_concurrently: `observe` waits for others than the API; the keys of a round are then observed side by side.
     """
 
     name: ClassVar[str]

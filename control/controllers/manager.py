@@ -87,10 +87,13 @@ class ControllerManager:
 
     Make a new one for each term of leadership: the time since it was made is how long nodes have had to be heard of.
 
-    Args: client: over the member's own handlers, or any other transport. options: of the controllers that have any,
-        each of the type that its class names. One whose options are missing is off. profiles: the schedulers that pods
-        may name. kinds_changed: the event of the next change of the kinds that are served; None: they do not change.
-        without: names of controllers that do not run. extender: who else has a say in where pods go.
+    Args:
+        client: over the member's own handlers, or any other transport.
+        options: of the controllers that have any, each of the type that its class names. One whose options are missing is off.
+        profiles: the schedulers that pods may name.
+        kinds_changed: the event of the next change of the kinds that are served; None: they do not change.
+        without: names of controllers that do not run.
+        extender: who else has a say in where pods go.
     """
 
     def __init__(

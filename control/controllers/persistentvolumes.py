@@ -34,7 +34,7 @@ from control.controllers.provisioning import claim_reference, directory_is_gone,
 from control.events import reference
 from control.scheduler.nodeselector import selects
 from control.scheduler.pod import claims_of
-from control.scheduler.volumes import asked, size, unfit, waits
+from control.scheduler.volumes import requested_size, size, unfit, waits
 from control.views import PersistentVolume, PersistentVolumeClaim, Pod, StorageClass
 from steersman import ApiError
 from steersman.clock import rfc3339
@@ -134,13 +134,13 @@ def _sync_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None, p
 
 def _grow(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:
     """Give a claim the size that it asks for by now. Of a volume that was made here it is a number."""
-    if asked(claim) > size(volume) and is_local(volume):
+    if requested_size(claim) > size(volume) and is_local(volume):
         capacity = {"storage": claim.spec.resources.requests["storage"]}
         plan.add(
             Patch(PersistentVolume, volume.name, {"spec": {"capacity": capacity}}, uid=volume.uid), f"{claim.key} grows"
         )
     elif volume.spec.csi is not None:  # its driver's resizer makes it larger, and its nodes say when they know
-        if asked(claim) > size(volume):
+        if requested_size(claim) > size(volume):
             text = "waiting for an external controller to expand this PVC"
             plan.add(RecordEvent(reference(claim), NORMAL, "ExternalExpanding", text))
     elif claim.status.capacity != volume.spec.capacity:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from control.controllers.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
 from control.events import reference
-from control.scheduler.volumes import NO_PROVISIONER, asked, size
+from control.scheduler.volumes import NO_PROVISIONER, requested_size, size
 from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman.localvolumes import (
     COPY_OF,
@@ -115,7 +115,7 @@ def _no_copy(claim: PersistentVolumeClaim, original: PersistentVolume | None) ->
         return f'persistentvolumeclaim "{source.name}" can\'t be copied: its volume was not made by {PROVISIONER}'
     if original.spec.volume_mode != claim.spec.volume_mode:
         return f"it is to copy a volume of mode {original.spec.volume_mode}, and asks for {claim.spec.volume_mode}"
-    if asked(claim) < size(original):
+    if requested_size(claim) < size(original):
         return f"it is to copy {original.spec.capacity['storage']}, and asks for {claim.spec.resources.requests['storage']}"
     return ""
 

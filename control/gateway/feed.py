@@ -138,8 +138,8 @@ class Feeds:
         self._feeds: dict[str, set[Feed]] = {}
         self.shared = SharedState(RANK)
         self._gathered: dict[Mark, None] = {}  # changes that all nodes will be told of together
-        self._told_at = 0.0  # by the event loop's clock
-        self._telling = EarliestTimer(self._tell_all)
+        self._broadcast_at = 0.0  # by the event loop's clock
+        self._broadcast_timer = EarliestTimer(self._broadcast)
         for name, cache in self._caches.items():
             if name not in OF_POLICIES:
                 cache.subscribe(self._subscriber(name))
@@ -204,13 +204,13 @@ class Feeds:
         """Call `changed(kind, key)` when a Service, Namespace, ConfigMap or Secret did; None: perhaps any of the kind."""
         self._listeners.append(changed)
 
-        def tell(old: Document | None, new: Document | None) -> None:
+        def notify(old: Document | None, new: Document | None) -> None:
             obj = new or old
             assert obj is not None
             changed(obj.KIND, obj.key)
 
         for kind in ("Namespace", "Service"):
-            self._caches[kind].subscribe(tell)
+            self._caches[kind].subscribe(notify)
 
     def need_everywhere(self, named: Iterable[Mark]) -> None:
         """These ConfigMaps and Secrets, and no others, are needed by all nodes, whatever their pods name."""
@@ -267,18 +267,20 @@ class Feeds:
                 return
             self._gathered[kind, (new or old).key] = None  # type: ignore[union-attr]
             if len(self._feeds) <= FEW_NODES:
-                self._tell_all()
+                self._broadcast()
             else:
-                self._tell_soon(NODES_PAUSE_S if kind == "Node" else PAUSE_S)
+                self._broadcast_soon(NODES_PAUSE_S if kind == "Node" else PAUSE_S)
 
         return shared
 
-    def _tell_soon(self, pause_s: float) -> None:
+    def _broadcast_soon(self, pause_s: float) -> None:
         """Tell all nodes of what gathered when the last telling is so long ago, for each of them; at once after a quiet time."""
-        self._telling.at(max(self._told_at + len(self._feeds) * pause_s, asyncio.get_running_loop().time()))
+        self._broadcast_timer.at(
+            max(self._broadcast_at + len(self._feeds) * pause_s, asyncio.get_running_loop().time())
+        )
 
-    def _tell_all(self) -> None:
-        self._telling.cancel()
+    def _broadcast(self) -> None:
+        self._broadcast_timer.cancel()
         marks, self._gathered = self._gathered, {}
         before = self.shared.end
         for mark in marks:
@@ -291,7 +293,7 @@ class Feeds:
         feeds = [feed for held in self._feeds.values() for feed in held]
         if self.shared.remembers_many_deletions:
             self.shared.forget_deletions(min((feed.place for feed in feeds), default=self.shared.end))
-        self._told_at = asyncio.get_running_loop().time()
+        self._broadcast_at = asyncio.get_running_loop().time()
         self._wake(feeds)
 
     def _wake(self, feeds: list[Feed]) -> None:

@@ -373,17 +373,19 @@ class _Streams(streams_pb2_grpc.StreamsServicer):
             if not gateway.leading:
                 raise unavailable(NOT_LEADING)  # carried here by a member that erred: it must not go round
         kind = start.WhichOneof("frame") or ""
-        asked: Any = getattr(start, kind)
+        target: Any = getattr(start, kind)
         verb, subresource = ACCESS[kind]
-        if kind == "dial" and asked.pod_address:
+        if kind == "dial" and target.pod_address:
             subresource = "proxy"
         if kind == "page":
-            gateway.authorize_page(caller, asked.node)
+            gateway.authorize_page(caller, target.node)
         else:
-            gateway.authorize(caller, verb, asked.namespace, asked.pod, subresource)
+            gateway.authorize(caller, verb, target.namespace, target.pod, subresource)
         if gateway.admit is not None and kind != "logs":
-            about = ("nodes", "", asked.node) if kind == "page" else ("pods", asked.namespace or "default", asked.pod)
-            await gateway.admit(caller, *about, subresource, asked)
+            about = (
+                ("nodes", "", target.node) if kind == "page" else ("pods", target.namespace or "default", target.pod)
+            )
+            await gateway.admit(caller, *about, subresource, target)
         duplex = await gateway.connect(start)
         try:
             await serve(duplex, context)

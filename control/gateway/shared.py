@@ -114,10 +114,10 @@ class SharedState:
 
     def forget_deletions(self, place: int) -> None:
         """Every session is at this place, or further."""
-        told = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= place]
-        for mark in told:
+        sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= place]
+        for mark in sent:
             del self._entries[mark]
-        self._gone -= len(told)
+        self._gone -= len(sent)
 
 
 def _event(mark: Mark, uid: str, current: Document | None, *, known: bool) -> bytes:

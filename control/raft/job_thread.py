@@ -62,10 +62,10 @@ class JobThread:
             except Exception as error:
                 settle, outcome = future.set_exception, error
             with suppress(RuntimeError):  # the loop is closed: nobody waits, and the other jobs are done all the same
-                future.get_loop().call_soon_threadsafe(_tell, future, settle, outcome)
+                future.get_loop().call_soon_threadsafe(_resolve, future, settle, outcome)
             del job, future, function, args, settle, outcome  # nothing is held while there is nothing to do
 
 
-def _tell(future: asyncio.Future[Any], settle: Callable[[Any], None], outcome: object) -> None:
+def _resolve(future: asyncio.Future[Any], settle: Callable[[Any], None], outcome: object) -> None:
     if not future.done():  # else whoever waited was cancelled
         settle(outcome)

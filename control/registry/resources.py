@@ -76,7 +76,7 @@ class Conversion(Protocol):
     asynchronous; what comes in is the callee's to change.
     """
 
-    def is_served_form(self, value: bytes) -> bool:
+    def is_stored_as_served(self, value: bytes) -> bool:
         """Whether stored bytes are already what is shown, so that they can be handed on."""
         ...
 

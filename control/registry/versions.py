@@ -30,7 +30,7 @@ class PureConversion:
         self._to_hub = to_hub
         self._from_hub = from_hub
 
-    def is_served_form(self, value: bytes) -> bool:  # noqa: ARG002 - of no document of a second version
+    def is_stored_as_served(self, value: bytes) -> bool:  # noqa: ARG002 - of no document of a second version
         """Never: the stored version's name stands in every document."""
         return False
 

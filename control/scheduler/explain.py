@@ -19,12 +19,12 @@ def explain(decision: Decision) -> str:
         return NO_NODES
     if own := [one.reason for one in decision.refused if one.of_pod]:
         return f"0/{decision.nodes} nodes are available: {own[0]}."
-    told: OrderedDict[str, tuple[int, str]] = OrderedDict()
+    by_reason: OrderedDict[str, tuple[int, str]] = OrderedDict()
     for one in decision.refused:
-        count, detail = told.get(one.reason, (0, ""))
-        told[one.reason] = (count + one.count, detail or one.detail)
+        count, detail = by_reason.get(one.reason, (0, ""))
+        by_reason[one.reason] = (count + one.count, detail or one.detail)
     parts = [
         f"{count} {reason} ({detail})" if detail else f"{count} {reason}"
-        for reason, (count, detail) in sorted(told.items())
+        for reason, (count, detail) in sorted(by_reason.items())
     ]
     return f"0/{decision.nodes} nodes are available: {', '.join(parts)}."

@@ -75,8 +75,8 @@ class Offers:
         info = pod_info(pod)
         left, found = passing(self._nodes, info, self._profile, self._filter_cache)
         names = self._nodes.named(left)
-        told = explain(Decision(info, nodes=self._nodes.count, refused=explained(found)))
-        return Waiting(pod, names, "" if len(names) == self._nodes.count else told)
+        explanation = explain(Decision(info, nodes=self._nodes.count, refused=explained(found)))
+        return Waiting(pod, names, "" if len(names) == self._nodes.count else explanation)
 
     def free(self) -> Iterable[tuple[str, dict[str, str], dict[str, str], bool]]:
         """Each node with what is free there, its labels, and whether it is cordoned."""

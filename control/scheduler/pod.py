@@ -226,9 +226,9 @@ def _together(pod: Pod, amounts: Callable[[Container], Mapping[str, int]]) -> di
 
 
 def _amounts(container: Container) -> dict[str, int]:
-    asked = dict(container.resources.limits)  # a limit without a request is the request
-    asked.update(container.resources.requests)
-    return _parsed(asked)
+    requests = dict(container.resources.limits)  # a limit without a request is the request
+    requests.update(container.resources.requests)
+    return _parsed(requests)
 
 
 def _parsed(amounts: Mapping[str, IntOrString]) -> dict[str, int]:

@@ -268,8 +268,10 @@ class Scheduler:
                 decision, preemption = self._schedule(one.pod)
             except Exception as error:
                 log.exception("the decision about pod %s failed", one.pod.key)
-                told = f"the scheduler failed about this pod, and will try again: {error!r}"
-                self._recorder.record(_reference(one.pod), "Warning", "FailedScheduling", told, cause=one.pod.revision)
+                message = f"the scheduler failed about this pod, and will try again: {error!r}"
+                self._recorder.record(
+                    _reference(one.pod), "Warning", "FailedScheduling", message, cause=one.pod.revision
+                )
                 self.nodes.remove(one.pod.uid)
                 self.queue.failed(one)
                 continue
@@ -320,7 +322,7 @@ class Scheduler:
         if waiting:
             uids = {one.pod.uid for one, _ in waiting}
             decided = [(one, decision) for one, decision in decided if one.pod.uid not in uids]
-            await self._tell_claims(waiting)
+            await self._select_node_for_claims(waiting)
         for one, decision in decided:
             ATTEMPTS.labels(one.pod.scheduler, "scheduled" if decision.node else "unschedulable").inc()
             if decision.node:
@@ -354,16 +356,16 @@ class Scheduler:
         if waits:
             self._claimants[pod.uid] = pod
 
-    async def _tell_claims(self, waiting: Sequence[tuple[QueuedPod, Decision]]) -> None:
+    async def _select_node_for_claims(self, waiting: Sequence[tuple[QueuedPod, Decision]]) -> None:
         """Tell the claims of pods that have a place which node it is on, so that they get their volumes there."""
         requests: list[tuple[QueuedPod, Any]] = []
         for one, decision in waiting:
             self.queue.refused(one, frozenset((volume_binding.NAME,)))
-            told = {"metadata": {"annotations": {SELECTED_NODE: decision.node}}}
+            annotation = {"metadata": {"annotations": {SELECTED_NODE: decision.node}}}
             for claim in self.nodes.volumes.unbound(one.pod):
                 if claim.metadata.annotations.get(SELECTED_NODE) != decision.node:
                     request = self._client.patch_request(
-                        PersistentVolumeClaim, claim.name, told, claim.namespace, cause=one.pod.revision
+                        PersistentVolumeClaim, claim.name, annotation, claim.namespace, cause=one.pod.revision
                     )
                     requests.append((one, request))
         if not requests:
@@ -459,11 +461,11 @@ class Scheduler:
             message = f"{message} Pods of lower priority leave {place} for it."
         self._recorder.record(_reference(pod), "Warning", "FailedScheduling", message, cause=pod.revision)
         current = self._pod_cache.get(pod.namespace, pod.name)
-        told = current.condition("PodScheduled") if current is not None else None
+        present = current.condition("PodScheduled") if current is not None else None
         nominated = current.status.nominated_node_name if current is not None else ""
-        if told is not None and (told.status, told.message, nominated) == ("False", message, place):
+        if present is not None and (present.status, present.message, nominated) == ("False", message, place):
             return None
-        since = told.last_transition_time if told is not None and told.status == "False" else ""
+        since = present.last_transition_time if present is not None and present.status == "False" else ""
         condition = Condition(
             type="PodScheduled",
             status="False",

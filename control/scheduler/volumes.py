@@ -88,7 +88,7 @@ def unfit(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
     missing = set(wanted.access_modes) - set(spec.access_modes)
     if missing:
         return f"it can't be mounted as {', '.join(sorted(missing))}"
-    if size(volume) < asked(claim):
+    if size(volume) < requested_size(claim):
         return f"it holds {spec.capacity.get('storage', '0')}, not {wanted.resources.requests.get('storage')}"
     if wanted.selector is not None and not from_label_selector(wanted.selector).matches(volume.metadata.labels):
         return "its labels are others than the claim selects"
@@ -100,6 +100,6 @@ def size(volume: PersistentVolume) -> Any:
     return quantity.parse(str(volume.spec.capacity.get("storage", "0")))
 
 
-def asked(claim: PersistentVolumeClaim) -> Any:
+def requested_size(claim: PersistentVolumeClaim) -> Any:
     """What a claim asks for."""
     return quantity.parse(str(claim.spec.resources.requests.get("storage", "0")))

@@ -23,7 +23,7 @@ from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
 from control import registry
-from control.api.audit.messages import asked_by
+from control.api.audit.messages import attributes_of
 from control.api.local import LocalTransport
 from control.api.pythonpolicies.definition import definition
 from control.api.simulations import OUT_OF_MEMORY, Start
@@ -135,7 +135,9 @@ class Simulation:
     def _note(self, method: str, request: Any, errors: list[ApiError | None]) -> None:
         """Remember what was refused, until it is not any more."""
         kinds = self._cluster.context.registry
-        for (attributes, _), error in zip(asked_by(method, request, self._start.caller, kinds), errors, strict=False):
+        for (attributes, _), error in zip(
+            attributes_of(method, request, self._start.caller, kinds), errors, strict=False
+        ):
             key = attributes.group, attributes.resource, attributes.namespace, attributes.name
             self._refused.pop(key, None)
             if error is not None:

@@ -25,7 +25,7 @@ from typing import IO, Any, Final, cast
 import msgspec
 
 from control import registry
-from control.api.audit.messages import asked_by
+from control.api.audit.messages import attributes_of
 from control.api.local import LocalTransport
 from control.api.reports import FORMAT, Header
 from control.controllers import nodelifecycle
@@ -173,7 +173,7 @@ class Replay:
     def _note(self, method: str, request: Any) -> None:
         """Note a decision."""
         kinds = self._cluster.context.registry
-        for attributes, body in asked_by(method, request, self._cluster.caller, kinds):
+        for attributes, body in attributes_of(method, request, self._cluster.caller, kinds):
             if attributes.resource == "events":
                 continue
             name, document, verb = attributes.name, body.decode(), attributes.verb

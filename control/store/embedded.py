@@ -81,7 +81,7 @@ class StoreMachine:
     """The applied state as Raft sees it: what comes in is opened, what goes out is encrypted.
 
     Attributes:
-        unopened: the versions whose values could not be opened, until `reopen` can.
+        undecrypted: the versions whose values could not be decrypted, until `decrypt_waiting` can.
     """
 
     def __init__(

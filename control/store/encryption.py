@@ -242,7 +242,7 @@ def key_ids_on_disk(folder: Path, identities: Sequence[str]) -> set[str]:
 
 
 def require_decrypted(kvs: Iterable[KeyValue | None], decrypted: Callable[[str, bytes], object]) -> None:
-    """Raise what `opened` (`ValueCipher.open`) says of the first value that is still encrypted."""
+    """Raise what `decrypted` (`ValueCipher.decrypt`) says of the first value that is still encrypted."""
     for kv in kvs:
         if kv is not None and is_encrypted(kv.value):
             decrypted(kv.key, kv.value)

@@ -18,8 +18,8 @@ class Outcomes:
     def __init__(self, path: Path) -> None:
         self._file = path.open("a")
 
-    def _write(self, **told: Any) -> None:
-        print(json.dumps(told), file=self._file, flush=True)
+    def _write(self, **fields: Any) -> None:
+        print(json.dumps(fields), file=self._file, flush=True)
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         if session.items:
@@ -34,8 +34,8 @@ class Outcomes:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
-            told = "\n".join([str(report.longreprtext), *(f"--- {name}\n{text}" for name, text in report.sections)])
-            self._write(failed=_without_group(report.nodeid), when=report.when, log=told)
+            log = "\n".join([str(report.longreprtext), *(f"--- {name}\n{text}" for name, text in report.sections)])
+            self._write(failed=_without_group(report.nodeid), when=report.when, log=log)
 
     def pytest_runtest_logfinish(self, nodeid: str) -> None:
         self._write(ended=nodeid)

@@ -49,7 +49,7 @@ def main(words: list[str]) -> int:
     lanes = [[planned({name: wanted[name] for name in group if name in wanted}) for group in lane] for lane in LANES]
     together(*lanes)
     done = [run for lane in lanes for group in lane for run in group]
-    return told(done, again(done), time.monotonic() - began)
+    return summarize(done, again(done), time.monotonic() - began)
 
 
 def planned(wanted: dict[str, list[str]]) -> list[Run]:
@@ -81,7 +81,7 @@ def again(runs: list[Run]) -> dict[str, Run]:
     return found
 
 
-def told(runs: list[Run], repeated: dict[str, Run], took_s: float) -> int:
+def summarize(runs: list[Run], repeated: dict[str, Run], took_s: float) -> int:
     """Print the end of it all; answer the exit code."""
     unsteady: list[Failure] = []
     failed: list[str] = []

@@ -102,8 +102,8 @@ class Run:
             self.took_s = time.monotonic() - self._began
         return self.code is None
 
-    def _take(self, told: dict[str, str | int]) -> None:
-        match told:
+    def _take(self, outcome: dict[str, str | int]) -> None:
+        match outcome:
             case {"total": int(total)}:
                 self.total = total
             case {"begun": str(test)}:
@@ -116,10 +116,10 @@ class Run:
 
     def progress(self) -> str:
         """One phrase."""
-        told = f"{self.name} {self.ended}/{self.total}" if self.total else self.name
+        phrase = f"{self.name} {self.ended}/{self.total}" if self.total else self.name
         if self.failures:
-            told += f", {len(self.failures)} failed"
-        return told
+            phrase += f", {len(self.failures)} failed"
+        return phrase
 
     def output(self) -> str:
         return self.log.read_text(errors="replace")
@@ -157,7 +157,7 @@ def pytest(*arguments: str) -> tuple[str, ...]:
 
 def together(*lanes: Sequence[Sequence[Run]]) -> None:
     """Run lanes side by side, in each one group of runs after the other, and tell how far they are until the last has ended."""
-    began = told = time.monotonic()
+    began = printed_at = time.monotonic()
     waiting = [deque(lane) for lane in lanes]
     going: list[list[Run]] = [[] for _ in lanes]
     try:
@@ -172,9 +172,11 @@ def together(*lanes: Sequence[Sequence[Run]]) -> None:
                 for run in [run for run in runs if not run.look()]:
                     runs.remove(run)
                     report(run)
-            if any(going) and time.monotonic() - told > TELL_EVERY_S:
-                told = time.monotonic()
-                print(f"    {told - began:4.0f} s  {'; '.join(run.progress() for run in chain(*going))}", flush=True)
+            if any(going) and time.monotonic() - printed_at > TELL_EVERY_S:
+                printed_at = time.monotonic()
+                print(
+                    f"    {printed_at - began:4.0f} s  {'; '.join(run.progress() for run in chain(*going))}", flush=True
+                )
     finally:
         for run in chain(*going):
             run.stop()

@@ -13,7 +13,7 @@ from contextlib import aclosing
 from typing import Any, Final
 from urllib.parse import unquote
 
-from control.api.audit.messages import asked_by
+from control.api.audit.messages import attributes_of
 from control.api.audit.policy import Attributes
 from control.api.audit.trail import Auditor, Entry
 from control.identity import Caller
@@ -94,7 +94,7 @@ class CallLog:
             return []
         identity = self._entropy.uid()
         entries = []
-        for attributes, body in asked_by(method, request, caller, self._registry, **_common(context)):
+        for attributes, body in attributes_of(method, request, caller, self._registry, **_common(context)):
             entry = self._auditor.begin(attributes, identity)
             if entry is not None:
                 entry.request = body

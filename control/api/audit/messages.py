@@ -64,7 +64,7 @@ class _Document(msgspec.Struct, rename="camel"):
 _document = msgspec.json.Decoder(_Document)
 
 
-def asked_by(
+def attributes_of(
     method: str, request: Any, caller: Caller, registry: Registry, **common: Any
 ) -> Iterator[tuple[Attributes, bytes]]:
     """The entries of a call, each with the document that was sent. `common`: user_agent and sources."""
@@ -72,7 +72,7 @@ def asked_by(
         for write in request.writes:
             which = write.WhichOneof("write")
             if which:
-                yield from asked_by(_METHOD_OF[which], getattr(write, which), caller, registry, **common)
+                yield from attributes_of(_METHOD_OF[which], getattr(write, which), caller, registry, **common)
         return
     if method in SERVICES:
         verb, resource = SERVICES[method]

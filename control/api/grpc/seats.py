@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from control.api.audit.messages import asked_by
+from control.api.audit.messages import attributes_of
 from control.api.flowcontrol import Flow, FlowControl
 from control.api.requestinfo import RequestInfo
 from control.identity import MASTERS, Caller
@@ -38,10 +38,17 @@ def seated(method: str, handler: Handler, flows: FlowControl, registry: Registry
 
 def _flow(method: str, request: Any, caller: Caller, flows: FlowControl, registry: Registry) -> Flow | None:
     """The flow of a call; a batch has that of its first write."""
-    asked = next((one for one, _ in asked_by(method, request, caller, registry)), None)
-    if asked is None:
+    attributes = next((one for one, _ in attributes_of(method, request, caller, registry)), None)
+    if attributes is None:
         return None
-    if not asked.resource:
-        return flows.of_path(caller, asked.verb, asked.path)
-    place = RequestInfo(asked.group, asked.version, asked.resource, asked.namespace, asked.name, asked.subresource)
-    return flows.of_place(caller, asked.verb, place)
+    if not attributes.resource:
+        return flows.of_path(caller, attributes.verb, attributes.path)
+    place = RequestInfo(
+        attributes.group,
+        attributes.version,
+        attributes.resource,
+        attributes.namespace,
+        attributes.name,
+        attributes.subresource,
+    )
+    return flows.of_place(caller, attributes.verb, place)

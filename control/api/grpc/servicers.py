@@ -156,20 +156,20 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
     async def Undo(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Planned here, written by the leader."""
 
-        async def undo(asked: Any, caller: Caller) -> Any:
+        async def undo(message: Any, caller: Caller) -> Any:
             async def write(batch: Any) -> Any:
                 handler = self._handlers.batch
                 return await self._link.call("Objects", "Batch", batch, caller, handler, context.time_remaining())
 
-            return await self._handlers.undo(asked, caller, write)
+            return await self._handlers.undo(message, caller, write)
 
         return await self._unary("Undo", context, undo, request)
 
     async def _write(
         self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
     ) -> Any:
-        async def by_leader(asked: Message, caller: Caller) -> Any:
-            return await self._link.call("Objects", method, asked, caller, local, context.time_remaining())
+        async def by_leader(message: Message, caller: Caller) -> Any:
+            return await self._link.call("Objects", method, message, caller, local, context.time_remaining())
 
         return await self._unary(method, context, by_leader, request)
 
@@ -232,8 +232,8 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
     async def _by_leader(
         self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
     ) -> Any:
-        async def by_leader(asked: Message, caller: Caller) -> Any:
-            return await self._link.call("Cluster", method, asked, caller, local, context.time_remaining())
+        async def by_leader(message: Message, caller: Caller) -> Any:
+            return await self._link.call("Cluster", method, message, caller, local, context.time_remaining())
 
         return await self._unary(method, context, by_leader, request)
 
@@ -255,8 +255,8 @@ class SchedulingServicer(_Servicer, scheduling_pb2_grpc.SchedulingServicer):
     async def _by_leader(
         self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
     ) -> Any:
-        async def by_leader(asked: Message, caller: Caller) -> Any:
-            return await self._link.call("Scheduling", method, asked, caller, local, context.time_remaining())
+        async def by_leader(message: Message, caller: Caller) -> Any:
+            return await self._link.call("Scheduling", method, message, caller, local, context.time_remaining())
 
         return await self._unary(method, context, by_leader, request)
 
@@ -281,7 +281,7 @@ class EncryptionServicer(_Servicer, encryption_pb2_grpc.EncryptionServicer):
     async def _by_leader(
         self, method: str, context: Any, local: Callable[[Any, Caller], Awaitable[Any]], request: Message
     ) -> Any:
-        async def by_leader(asked: Message, caller: Caller) -> Any:
-            return await self._link.call("Encryption", method, asked, caller, local, context.time_remaining())
+        async def by_leader(message: Message, caller: Caller) -> Any:
+            return await self._link.call("Encryption", method, message, caller, local, context.time_remaining())
 
         return await self._unary(method, context, by_leader, request)

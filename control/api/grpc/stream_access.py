@@ -47,9 +47,9 @@ class StreamAccess:
             refused = error
         if self._calls is not None:
             path = f"/steersman.v1.Streams/{METHODS[subresource]}"
-            asked = Attributes(
+            attributes = Attributes(
                 caller, verb, path, found.group, found.version, found.plural, subresource, namespace, name
             )
-            self._calls.opened(asked, refused)
+            self._calls.opened(attributes, refused)
         if refused is not None:
             raise refused

@@ -49,7 +49,7 @@ class RequestAudit:
         request.audited = True
         transport = request.connection.transport
         peer = transport.get_extra_info("peername") if transport is not None else None
-        asked = Attributes(
+        attributes = Attributes(
             caller,
             verb,
             request.target,
@@ -62,7 +62,7 @@ class RequestAudit:
             request.headers.get("User-Agent", ""),
             (str(peer[0]),) if peer else (),
         )
-        entry = self._auditor.begin(asked, request.audit_id)
+        entry = self._auditor.begin(attributes, request.audit_id)
         if entry is not None:
             request.entry = entry
 

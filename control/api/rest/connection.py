@@ -122,7 +122,7 @@ class Connection(asyncio.Protocol):
         self._slow: asyncio.TimerHandle | None = None  # set while it comes in pieces
         self._waiting = b""  # what came while a request was under way
         self.under_way = False
-        self._asked: asyncio.Future[Request] = loop.create_future()
+        self._next_request: asyncio.Future[Request] = loop.create_future()
         self.serving: asyncio.Task[None] | None = None
         self._finishing = False
         self._drained: asyncio.Future[None] | None = None  # while the client takes nothing
@@ -177,7 +177,7 @@ class Connection(asyncio.Protocol):
                 self._slow = None
             method, target = message.parser.get_method().decode(), message.target.decode("utf-8", "surrogateescape")
             self.under_way = True
-            self._asked.set_result(Request(method, target, message.headers, self, message.body))
+            self._next_request.set_result(Request(method, target, message.headers, self, message.body))
 
     def finish(self) -> None:
         """Close it, once the request under way is answered."""
@@ -192,8 +192,8 @@ class Connection(asyncio.Protocol):
     async def _serve(self) -> None:
         """Answer one request after the other."""
         while True:
-            request = await self._asked
-            self._asked = self._loop.create_future()
+            request = await self._next_request
+            self._next_request = self._loop.create_future()
             try:
                 await self._answer(request)
             except LongRunningError:

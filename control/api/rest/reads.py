@@ -54,13 +54,13 @@ class ReadHandlers:
             document = await self._reads.virtual_get(resource, target.namespace, target.name, target.caller)
             value = msgspec.json.encode(document)
         elif subresource == "scale":
-            asked = pb.GetRequest(
+            message = pb.GetRequest(
                 type=pb.Type(api_version=resource.api_version, kind=resource.kind),
                 namespace=target.namespace,
                 name=target.name,
                 subresource=subresource,
             )
-            found = await self._reads.get(asked, target.caller)
+            found = await self._reads.get(message, target.caller)
             resource, value = registry.SCALES, found.object.json
         else:
             stale_ok = query.get("resourceVersion") == "0"

@@ -141,9 +141,9 @@ def _fitting(request: Request, body: bytes, headers: CIMultiDict[str], status: i
 
 def is_pretty(request: Request, query: Mapping[str, str]) -> bool:
     """Whether a person will read the answer."""
-    asked = query.get("pretty")
-    if asked is not None:
-        return asked not in ("0", "false", "False")
+    pretty = query.get("pretty")
+    if pretty is not None:
+        return pretty not in ("0", "false", "False")
     return request.headers.get("User-Agent", "").startswith(PERSONAL_AGENTS)
 
 

@@ -135,7 +135,7 @@ class Router:
         started = self._clock.monotonic()
         verb = METHODS.get(request.method, "other")
         problem: ApiError | None = None
-        asked: Query = {}
+        parameters: Query = {}
         self._audit.came(request)
         response: web.StreamResponse | Response
         try:
@@ -143,21 +143,21 @@ class Router:
             if not path.startswith("/"):
                 raise bad_request("the request's target must be a path")
             found = request_info(path)
-            asked = query.parse(text)
+            parameters = query.parse(text)
             remote = self._aggregation.remote(path) if self._aggregation is not None else None
             if remote is not None and self._aggregation is not None:
-                response = await self._remote(request, path, found, remote, asked)
+                response = await self._remote(request, path, found, remote, parameters)
             elif self._image_routes is not None and images.is_image_path(path):
                 response = await self._image(request, path, self._image_routes)
             elif is_reason_path(path):
-                response = await self._reason(request, path, asked)
+                response = await self._reason(request, path, parameters)
             elif found is None:
-                query.timeout(asked)
-                response = await self._path(request, path, asked)
+                query.timeout(parameters)
+                response = await self._path(request, path, parameters)
             elif self._custom_metrics is not None and self._custom_metrics.serves(found):
-                response = await self._custom_metric(request, found, asked, self._custom_metrics)
+                response = await self._custom_metric(request, found, parameters, self._custom_metrics)
             else:
-                response = await self._resource(request, found, asked)
+                response = await self._resource(request, found, parameters)
         except ApiError as error:
             problem = error
             self._audit.refused(request, verb)
@@ -179,7 +179,7 @@ class Router:
             self._metrics.end(request, problem.code, self._clock.monotonic() - started)
             raise ConnectionError(problem.message)
         if problem is not None:
-            response = responses.of_error(problem, request, asked)
+            response = responses.of_error(problem, request, parameters)
             if isinstance(problem, NotAllowedError):
                 response.headers["Allow"] = ", ".join(problem.allowed)
             self._audit.finish(request, response, problem.reason, problem.message)
@@ -199,7 +199,7 @@ class Router:
 
     # --- objects ---
 
-    async def _resource(self, request: Request, found: RequestInfo, asked: Query) -> web.StreamResponse | Response:
+    async def _resource(self, request: Request, found: RequestInfo, parameters: Query) -> web.StreamResponse | Response:
         caller = await self._caller(request)
         resource = self._find(found)
         if resource is None:
@@ -214,20 +214,20 @@ class Router:
             self._audit.begin(request, caller, verb, found)
             self._metrics.begin(request, counting.of_place(verb, found))
             return await stream(http, target)
-        verb, handler = self._verb(request, found, target, asked)
+        verb, handler = self._verb(request, found, target, parameters)
         if verb == "watch":
             request.stream()
         else:
-            query.timeout(asked)  # also who is answered at once is told that it is no duration
+            query.timeout(parameters)  # also who is answered at once is told that it is no duration
         self._audit.begin(request, caller, verb, found)
         representation = representation_of(
             request.headers.get("Accept", ""),
             stream=verb == "watch",
             protobuf=found.subresource == "scale" or protobuf.knows(resource.api_version, resource.kind),
         )
-        self._metrics.begin(request, counting.of_place(verb, found, dry_run="dryRun" in asked))
+        self._metrics.begin(request, counting.of_place(verb, found, dry_run="dryRun" in parameters))
         await self._take_seat(request, self._flows.of_place(caller, verb, found))
-        response: web.StreamResponse | Response = await handler(request, target, asked, representation)
+        response: web.StreamResponse | Response = await handler(request, target, parameters, representation)
         if resource.deprecation and isinstance(response, Response):  # a watch has told it already
             responses.add_warnings(response.headers, [resource.deprecation])
         return response
@@ -239,13 +239,13 @@ class Router:
             self._generation = registry.generation
         return self._resources.get((found.group, found.version, found.plural))
 
-    def _verb(self, request: Request, found: RequestInfo, target: Target, asked: Query) -> tuple[str, Any]:
+    def _verb(self, request: Request, found: RequestInfo, target: Target, parameters: Query) -> tuple[str, Any]:
         """The verb's name and what carries it out. Raises ApiError 404, 405."""
         method, resource = request.method, target.resource
         if found.subresource and found.subresource not in resource.subresources:
             raise unknown_subresource(resource, found.name, found.subresource)
         if not found.name:
-            verbs = self._followed if found.watch or query.flag(asked, "watch") else self._many
+            verbs = self._followed if found.watch or query.flag(parameters, "watch") else self._many
         elif found.watch:
             verbs = self._watched
         else:
@@ -277,13 +277,13 @@ class Router:
         return impersonation.impersonated(self._context.authorizer, caller, request.headers.items())
 
     async def _remote(
-        self, request: Request, path: str, found: RequestInfo | None, spec: Mapping[str, Any], asked: Query
+        self, request: Request, path: str, found: RequestInfo | None, spec: Mapping[str, Any], parameters: Query
     ) -> web.StreamResponse:
         """Hand a request to the server that its group's APIService names, if the caller may. Raises ApiError."""
         request.stream()
         assert self._aggregation is not None
         caller = await self._caller(request)
-        verb = remote_verb(request.method, found, watch=bool(query.flag(asked, "watch")))
+        verb = remote_verb(request.method, found, watch=bool(query.flag(parameters, "watch")))
         self._audit.begin(request, caller, verb, found)
         if not is_plain(path) or (found is None and path.removeprefix("/openapi/v3").rstrip("/").count("/") > 3):
             raise unknown_path()  # the other server might understand another place by it than the one that is authorised
@@ -300,11 +300,11 @@ class Router:
         return await self._aggregation.forward_request(request, spec, caller)
 
     async def _custom_metric(
-        self, request: Request, found: RequestInfo, asked: Query, custom_metrics: CustomMetrics
+        self, request: Request, found: RequestInfo, parameters: Query, custom_metrics: CustomMetrics
     ) -> Response:
         """Custom and external metrics. Raises ApiError."""
         caller = await self._caller(request)
-        verb = remote_verb(request.method, found, watch=bool(query.flag(asked, "watch")))
+        verb = remote_verb(request.method, found, watch=bool(query.flag(parameters, "watch")))
         self._audit.begin(request, caller, verb, found)
         access = Access(verb, found.group, found.plural, found.namespace, found.name, found.subresource)
         require(self._context.authorizer, caller, access)
@@ -313,9 +313,9 @@ class Router:
         custom_metrics.rule(found)  # only what is there is counted by its name
         self._metrics.begin(request, counting.of_place(verb, found))
         await self._take_seat(request, self._flows.of_place(caller, verb, found))
-        body = msgspec.json.encode(await custom_metrics.answer(found, asked))
+        body = msgspec.json.encode(await custom_metrics.answer(found, parameters))
         representation = representation_of(request.headers.get("Accept", ""), protobuf=True)
-        return responses.of_bytes(request, asked, body, representation)
+        return responses.of_bytes(request, parameters, body, representation)
 
     async def _image(self, request: Request, path: str, routes: images.ImageRoutes) -> web.StreamResponse:
         """The image registry, whose clients read refusals in their own form."""
@@ -331,7 +331,7 @@ class Router:
             return images.refused(error)
         return await routes.answer(http, path, caller)
 
-    async def _reason(self, request: Request, path: str, asked: Query) -> Response:
+    async def _reason(self, request: Request, path: str, parameters: Query) -> Response:
         """Why, changes, trace and undo: whoever is known may ask, and sees and does there what he may elsewhere."""
         caller = await self._caller(request)
         verb = request.method.lower()
@@ -341,11 +341,11 @@ class Router:
         if request.method != allowed and not (allowed == "GET" and request.method == "HEAD"):
             raise NotAllowedError([allowed])
         await self._take_seat(request, self._flows.of_path(caller, verb, path))
-        return await self._reasons.answer(path, asked, caller)
+        return await self._reasons.answer(path, parameters, caller)
 
     # --- everything else ---
 
-    async def _path(self, request: Request, path: str, asked: Query) -> Response:
+    async def _path(self, request: Request, path: str, parameters: Query) -> Response:
         name = path.split("/", 2)[1]
         anyone = f"/{name}" in ANYONE
         caller = await self._caller(request, anyone=anyone)
@@ -360,7 +360,7 @@ class Router:
         if path in ("/version", "/version/"):
             return responses.document(self._version, indent=True)
         if name == "ui":
-            return await self._page.answer(request, path, asked, caller)
+            return await self._page.answer(request, path, parameters, caller)
         if path in self._documents:
             page = self._documents[path]()
             content_type, body = await page if isinstance(page, Awaitable) else page
@@ -373,14 +373,14 @@ class Router:
         if path == "/metrics/slis":
             return Response(await self._health_metrics.page(), CIMultiDict({"Content-Type": metrics.CONTENT_TYPE}))
         if name == "openapi":
-            return await self._openapi_document(request, path, asked)
+            return await self._openapi_document(request, path, parameters)
         if name in ("api", "apis"):
             accept = request.headers.get("Accept", "")
             aggregated = aggregated_version(accept) if path.count("/") == 1 else None
             body_or_none = self._discovery.document(path, aggregated, self._address)
             if body_or_none is not None:
                 representation = PLAIN if aggregated else representation_of(accept, protobuf=True)
-                answer = responses.of_bytes(request, asked, body_or_none, representation)
+                answer = responses.of_bytes(request, parameters, body_or_none, representation)
                 if aggregated:
                     answer.headers["Content-Type"] = (
                         f"{JSON_TYPE};g=apidiscovery.k8s.io;v={aggregated};as=APIGroupDiscoveryList"
@@ -388,7 +388,7 @@ class Router:
                 return answer
         raise unknown_path()
 
-    async def _openapi_document(self, request: Request, path: str, asked: Query) -> Response:
+    async def _openapi_document(self, request: Request, path: str, parameters: Query) -> Response:
         accept = request.headers.get("Accept", "")
         built = await self._openapi.built(v2=path == "/openapi/v2")
         if path == "/openapi/v2":
@@ -402,7 +402,7 @@ class Router:
         if found is None:
             raise unknown_path()
         body, digest = found
-        wanted = asked.get("hash")
+        wanted = parameters.get("hash")
         if wanted and wanted != digest:
             return Response(b"", CIMultiDict({"Location": f"{path}?hash={digest}"}), 301)
         openapi.media_v3(accept)

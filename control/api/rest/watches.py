@@ -89,8 +89,8 @@ class WatchHandlers:
                 resource, connection = target.resource, request.stream()
                 chunked = connection.transport is not None and connection.version >= HttpVersion11
                 if chunked and resource.served_as_stored and representation.kind is not negotiation.TABLE:
-                    asked = resource.prefix, target.namespace, selection.labels, selection.fields, representation
-                    shared = self._shared.setdefault(asked, SharedChunks(selection, encoder))
+                    key = resource.prefix, target.namespace, selection.labels, selection.fields, representation
+                    shared = self._shared.setdefault(key, SharedChunks(selection, encoder))
                     stream.forward(bound(shared.send, connection.transport))
                 return await self._send(connection, options, stream, encoder, resource.deprecation)
         finally:
@@ -108,7 +108,7 @@ class WatchHandlers:
         # A client knows by the headers that its watch is there, though nothing may happen for hours.
         await response.prepare(request)
         try:
-            await self._tell(options, stream, encoder, bound(_write, request, response))
+            await self._send_events(options, stream, encoder, bound(_write, request, response))
         except StalledError:
             response.force_close()
             if request.transport is not None:
@@ -126,11 +126,11 @@ class WatchHandlers:
             for line in data.splitlines():
                 await websocket.send_str(line.decode())
 
-        await while_open(websocket, self._tell(options, stream, encoder, write))
+        await while_open(websocket, self._send_events(options, stream, encoder, write))
         await websocket.close()
         return websocket
 
-    async def _tell(
+    async def _send_events(
         self,
         options: ListOptions,
         stream: WatchStream,

@@ -62,7 +62,7 @@ class WriteHandlers:
         data = await bodies.read_object(request)
         resource, handlers = target.resource, self._handlers
 
-        def asked() -> pb.CreateRequest:
+        def message() -> pb.CreateRequest:
             return pb.CreateRequest(
                 object=pb.Object(json=data),
                 options=options,
@@ -77,11 +77,11 @@ class WriteHandlers:
             def create(_request: Any, caller: Caller) -> Awaitable[pb.WriteResponse]:
                 return handlers.create_stored(data, resource, target.namespace, options, caller)
 
-            response = await self._lead("Create", asked, target, query, create)
+            response = await self._lead("Create", message, target, query, create)
         elif resource.virtual and resource is not BINDINGS:
-            response = await handlers.create(asked(), target.caller)
+            response = await handlers.create(message(), target.caller)
         else:
-            response = await self._lead("Create", asked(), target, query, handlers.create)
+            response = await self._lead("Create", message(), target, query, handlers.create)
         self._note(request, target, query, response)
         if target.subresource in STATUS_ANSWERED or target.resource is BINDINGS:
             return _with_warnings(
@@ -91,7 +91,7 @@ class WriteHandlers:
 
     async def update(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
         """Replace an object, or a subresource of it."""
-        asked = pb.UpdateRequest(
+        message = pb.UpdateRequest(
             object=pb.Object(
                 json=await bodies.read_object(request),
                 api_version=target.resource.api_version,
@@ -103,7 +103,7 @@ class WriteHandlers:
             namespace=target.namespace,
             name=target.name,
         )
-        response = await self._lead("Update", asked, target, query, self._handlers.update)
+        response = await self._lead("Update", message, target, query, self._handlers.update)
         self._note(request, target, query, response)
         return self._answer(request, target, query, representation, response, _status(response))
 
@@ -111,7 +111,7 @@ class WriteHandlers:
         """Change parts of an object, or apply a manifest."""
         options = self._options(request, target, query, "PatchOptions")
         strict = options.field_validation == pb.WriteOptions.STRICT
-        asked = pb.PatchRequest(
+        message = pb.PatchRequest(
             type=type_of(target),
             namespace=target.namespace,
             name=target.name,
@@ -121,20 +121,20 @@ class WriteHandlers:
             options=options,
             force=bool(flag(query, "force")),
         )
-        response = await self._lead("Patch", asked, target, query, self._handlers.patch)
+        response = await self._lead("Patch", message, target, query, self._handlers.patch)
         self._note(request, target, query, response)
         return self._answer(request, target, query, representation, response, _status(response))
 
     async def delete(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
         """Delete an object, or begin to."""
         delete_options = await self._delete_options(request, query)
-        asked = self._delete_request(request, target, query, delete_options)
-        asked.type.CopyFrom(type_of(target))
-        asked.namespace, asked.name = target.namespace, target.name
+        message = self._delete_request(request, target, query, delete_options)
+        message.type.CopyFrom(type_of(target))
+        message.namespace, message.name = target.namespace, target.name
         if target.subresource:
             raise ApiError("MethodNotAllowed", "the server does not allow this method on the requested resource")
-        response = await self._lead("Delete", asked, target, query, self._handlers.delete)
-        if not asked.options.dry_run:
+        response = await self._lead("Delete", message, target, query, self._handlers.delete)
+        if not message.options.dry_run:
             self._note(request, target, query, response)
         if response.outcome == pb.WriteResponse.DELETED and target.resource.plural not in RETURNED:
             details: dict[str, Any] = {"name": target.name, "kind": target.resource.plural}
@@ -153,7 +153,7 @@ class WriteHandlers:
         """Delete what a list finds."""
         options = list_options(query)
         selection_of(target, options)  # refuses what cannot be parsed
-        asked = pb.DeleteCollectionRequest(
+        message = pb.DeleteCollectionRequest(
             list=pb.ListRequest(
                 type=type_of(target),
                 namespace=target.namespace,
@@ -164,7 +164,7 @@ class WriteHandlers:
             ),
             delete=self._delete_request(request, target, query, await self._delete_options(request, query)),
         )
-        found = await self._lead("DeleteCollection", asked, target, query, self._handlers.delete_collection)
+        found = await self._lead("DeleteCollection", message, target, query, self._handlers.delete_collection)
         listing = Listing((), found.revision, found.continue_token, found.remaining)
         resource = target.resource
         documents = found.items[1:-1]  # without the array's brackets
@@ -174,12 +174,12 @@ class WriteHandlers:
     def _lead(
         self,
         method: str,
-        asked: Message | Callable[[], Message],
+        message: Message | Callable[[], Message],
         target: Target,
         query: Query,
         local: Callable[[Any, Caller], Awaitable[Any]],
     ) -> Awaitable[Any]:
-        return self._link.call("Objects", method, asked, target.caller, local, timeout(query))
+        return self._link.call("Objects", method, message, target.caller, local, timeout(query))
 
     def _note(self, request: Request, target: Target, query: Query, response: pb.WriteResponse) -> None:
         self._sessions.note(request.headers, target.caller, response, dry_run="dryRun" in query)
@@ -218,21 +218,21 @@ class WriteHandlers:
     def _delete_request(
         self, request: Request, target: Target, query: Query, delete_options: _DeleteOptions
     ) -> pb.DeleteRequest:
-        asked = pb.DeleteRequest(
+        message = pb.DeleteRequest(
             propagation=propagation(delete_options.propagationPolicy or "", delete_options.orphanDependents),
             options=self._options(request, target, query, "DeleteOptions"),
         )
         if delete_options.dryRun:
-            asked.options.dry_run = write_options({"dryRun": delete_options.dryRun[0]}, "", "DeleteOptions").dry_run
+            message.options.dry_run = write_options({"dryRun": delete_options.dryRun[0]}, "", "DeleteOptions").dry_run
         if delete_options.gracePeriodSeconds is not None:
             if delete_options.gracePeriodSeconds > MAX_INT64:
                 raise bad_request(f"gracePeriodSeconds is too large: {delete_options.gracePeriodSeconds}")
-            asked.grace_period_seconds = delete_options.gracePeriodSeconds
+            message.grace_period_seconds = delete_options.gracePeriodSeconds
         if delete_options.preconditions is not None:
-            asked.preconditions.uid = delete_options.preconditions.uid or ""
+            message.preconditions.uid = delete_options.preconditions.uid or ""
             revision = delete_options.preconditions.resourceVersion or "0"
-            asked.preconditions.revision = revision_of(revision, "preconditions.resourceVersion")
-        return asked
+            message.preconditions.revision = revision_of(revision, "preconditions.resourceVersion")
+        return message
 
 
 class _Preconditions(msgspec.Struct):

@@ -1,4 +1,4 @@
-"""Who owns what after a write: the registry's rules (`registry.managed`) with what they are given from outside.
+"""Who owns what after a write: the registry's rules (`registry.managedfields`) with what they are given from outside.
 
 That is the manager's name, which the request says or its client's name gives; the time; and, for the few objects that
 were written at several versions of their kind, the conversions between these.

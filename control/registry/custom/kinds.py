@@ -134,7 +134,7 @@ class CustomConversion:
         self._convert = convert
         self._as_shown: set[bytes] = set()
 
-    def is_served_form(self, value: bytes) -> bool:
+    def is_stored_as_served(self, value: bytes) -> bool:
         """Whether stored bytes are already what is shown."""
         if value in self._as_shown:
             return True

@@ -14,7 +14,7 @@ from control.scheduler.filters.node_affinity import matching
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import ClaimName, PodInfo
-from control.scheduler.volumes import NO_PROVISIONER, asked, unfit
+from control.scheduler.volumes import NO_PROVISIONER, requested_size, unfit
 from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman import quantity
 from steersman.types.core import NodeSelectorRequirement, NodeSelectorTerm
@@ -105,7 +105,7 @@ def _has_room(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
     driver = lookup.driver(storage_class.provisioner) if storage_class is not None else None
     if driver is None or not driver.spec.storage_capacity:
         return np.ones(nodes.size, np.bool_)
-    found, wanted = np.zeros(nodes.size, np.bool_), asked(claim)
+    found, wanted = np.zeros(nodes.size, np.bool_), requested_size(claim)
     for one in lookup.capacities():
         room = one.maximum_volume_size or one.capacity
         if one.storage_class_name == claim.spec.storage_class_name and room and quantity.parse(str(room)) >= wanted:

@@ -115,7 +115,7 @@ class Election:
             last = self._state
             yield last
 
-    def _tell(self, state: LeaderState) -> None:
+    def _publish(self, state: LeaderState) -> None:
         if state != self._state:
             self._state = state
             changed, self._changed = self._changed, asyncio.Event()
@@ -147,14 +147,14 @@ class Election:
 
     def _step_down(self) -> None:
         self.fence = 0
-        self._tell(LeaderState("", self._state.term, is_self=False))
+        self._publish(LeaderState("", self._state.term, is_self=False))
 
     async def _session(self) -> None:
         """One lease's life. Raises StoreError when it ends."""
-        asked = self._clock.monotonic()
+        sent_at = self._clock.monotonic()
         grant = await self._client.grant(LEASE_S)
         self._lease = grant.ID
-        self._alive_until = asked + grant.TTL
+        self._alive_until = sent_at + grant.TTL
         parts = [asyncio.ensure_future(self._keep(grant.ID)), asyncio.ensure_future(self._take_part())]
         try:
             await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
@@ -171,8 +171,8 @@ class Election:
         pause = RENEW_S
         while True:
             await asyncio.sleep(pause)
-            asked = self._clock.monotonic()
-            left = self._alive_until - asked
+            sent_at = self._clock.monotonic()
+            left = self._alive_until - sent_at
             if left <= 0:
                 raise EtcdUnsureError("the lease ended: no member of etcd renewed it in time")
             try:
@@ -185,7 +185,7 @@ class Election:
             pause = RENEW_S
             if ttl <= 0:
                 raise EtcdUnsureError("the lease ended in etcd: this member was silent for too long")
-            self._alive_until = asked + ttl
+            self._alive_until = sent_at + ttl
             self.problem = ""
 
     async def _take_part(self) -> None:
@@ -242,13 +242,13 @@ class Election:
                 await self._campaign(revision)
                 return
             self.fence = 0
-            self._tell(LeaderState(leader.name, leader.since or revision, is_self=False))
+            self._publish(LeaderState(leader.name, leader.since or revision, is_self=False))
         elif self._state.is_self:
             self.fence = max(self.fence, revision)
         else:
             await self._caught_up()
             self.fence = max(self.fence, revision)
-            self._tell(LeaderState(self._name, leader.since or revision, is_self=True))
+            self._publish(LeaderState(self._name, leader.since or revision, is_self=True))
         self.problem = ""
 
     async def _campaign(self, over: int) -> None:

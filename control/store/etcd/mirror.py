@@ -11,7 +11,7 @@ revision's events together and in order, so the mirror moves from revision to re
 
 Failure. A broken watch goes on from where it was, on the next etcd member. When etcd was compacted beyond that, the
 state is loaded anew, and watchers learn from the history that is left whether they missed something. A watch that is
-alive but stuck is given up by whoever waits for a revision in vain (`nudge`).
+alive but stuck is given up by whoever waits for a revision in vain (`restart_watch`).
 """
 
 from __future__ import annotations
@@ -297,9 +297,9 @@ class Follower:
             if done.record is not None:
                 self._on_record(done.record, done.number)
         self._metrics.apply_seconds.observe(self._clock.monotonic() - started)
-        self._tell()
+        self._wake_waiters()
 
-    def _tell(self) -> None:
+    def _wake_waiters(self) -> None:
         while self._waiting and self._waiting[0][0] <= self._mirror.revision:
             future = heapq.heappop(self._waiting)[2]
             if not future.done():
@@ -328,7 +328,7 @@ class Follower:
         log.info(
             "loaded %d keys from etcd at revision %d, history from %d", len(fresh), fresh.revision, fresh.compacted + 1
         )
-        self._tell()
+        self._wake_waiters()
 
     async def _loaded(self) -> tuple[Mirror, int]:
         """A mirror that has reached what is newest now, and the revision of etcd up to which it is complete."""

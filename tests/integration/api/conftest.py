@@ -93,12 +93,12 @@ class ControlPlane:
         )
 
 
-def until(condition, told=lambda: "", seconds: float = PATIENCE_S) -> None:
+def until(condition, details=lambda: "", seconds: float = PATIENCE_S) -> None:
     """Wait for a condition of another process, which can only be polled."""
     end = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > end:
-            raise AssertionError(f"not within {seconds:g} s: {told()}")
+            raise AssertionError(f"not within {seconds:g} s: {details()}")
         time.sleep(0.02)
 
 

@@ -31,12 +31,14 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 class Node:
     """An agent's knowledge and its proxy.
 
-    Attributes: ports: where the ports 80 and 443 of an Ingress are reached here. told: reasons and messages of the node's events.
+    Attributes:
+        ports: where the ports 80 and 443 of an Ingress are reached here.
+        events: reasons and messages of the node's events.
     """
 
     def __init__(self, folder: Path) -> None:
         self.ports = dict(zip((80, 443), free_ports(2), strict=True))
-        self.told: list[tuple[str, str]] = []
+        self.events: list[tuple[str, str]] = []
         self.assignments = Assignments()
         self._folder = folder
         self._runners: list[web.AppRunner] = []
@@ -44,7 +46,7 @@ class Node:
 
     def start(self) -> None:
         """Begin as a new agent does, which knows what the one before was told."""
-        tell = lambda reason, message: self.told.append((reason, message))  # noqa: E731
+        tell = lambda reason, message: self.events.append((reason, message))  # noqa: E731
         self.proxy = Proxy(self._folder, "node-1", self.assignments, SystemClock(), tell)
         self._task = asyncio.create_task(self.proxy.run())
 

@@ -65,7 +65,7 @@ async def test_requests_arrive_as_their_ingress_says(node: Node, session: aiohtt
         assert answer.status == 413
     metrics = (await node.proxy.process.ask("/stats/prometheus?usedonly")).decode()
     assert 'envoy_vhost_route_upstream_rq{envoy_response_code="200",envoy_virtual_host="rewritten_example",' in metrics
-    assert not node.told
+    assert not node.events
 
 
 async def test_each_client_has_so_many_requests_under_way(node: Node, session: aiohttp.ClientSession) -> None:
@@ -153,7 +153,7 @@ async def test_no_request_is_lost_while_everything_changes(node: Node, session: 
         stop.set()
     assert {status for status, _ in seen} == {200}
     assert {text for _, text in seen} == {"one", "two"}
-    assert not node.told
+    assert not node.events
 
 
 async def test_clients_get_the_certificate_of_the_name_that_they_ask_for(
@@ -233,4 +233,4 @@ async def test_a_host_that_envoy_refuses_harms_no_other(node: Node, session: aio
     node.proxy.outdated()
     await node.until(session, lambda status, _: status == 200, headers={"host": "more.example"})
     await node.until(session, lambda status, _: status == 200, headers={"host": "h3.example"})
-    assert any("http-80/h3.example" in message for _, message in node.told)
+    assert any("http-80/h3.example" in message for _, message in node.events)

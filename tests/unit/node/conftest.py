@@ -207,7 +207,7 @@ class Node:
             while not condition():
                 await self.time.advance(1)
 
-    def told(self, reason: str) -> list[str]:
+    def messages(self, reason: str) -> list[str]:
         return [event["message"] for event in self.events if event["reason"] == reason]
 
 

@@ -69,7 +69,7 @@ async def test_a_pods_token_is_there_before_its_containers_and_renewed_at_four_f
 async def test_a_leader_that_is_away_delays_a_new_pod_and_says_why(node, pod, leader):
     leader.away = "there is no session"
     await node.start(pod(volumes=VOLUMES, containers=[USER]))
-    assert node.told("FailedMount")[0] == (
+    assert node.messages("FailedMount")[0] == (
         'MountVolume.SetUp failed for volume "access" : failed to fetch token: there is no session'
     )
     leader.away = ""

@@ -35,18 +35,18 @@ class TurningLoop(asyncio.SelectorEventLoop):
         return self._turns.now
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
-        told = self.create_future()
+        future = self.create_future()
 
         def tell(settle: Callable[[Any], None], outcome: Any) -> None:
-            if not told.done():
+            if not future.done():
                 settle(outcome)
 
         try:
-            settle, outcome = told.set_result, func(*args)
+            settle, outcome = future.set_result, func(*args)
         except Exception as error:
-            settle, outcome = told.set_exception, error
+            settle, outcome = future.set_exception, error
         self.call_later(JOB_S, tell, settle, outcome)
-        return told
+        return future
 
 
 class LoopClock:

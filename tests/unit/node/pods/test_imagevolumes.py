@@ -13,7 +13,7 @@ async def test_an_images_files_are_a_volume_once_the_image_is_there(node: Any, p
     )
     waiting = worker.status()["containerStatuses"][0]["state"]["waiting"]
     assert waiting["reason"] == "ErrImagePull"
-    assert any('Failed to pull image "models:1"' in message for message in node.told("Failed"))
+    assert any('Failed to pull image "models:1"' in message for message in node.messages("Failed"))
     node.runtime.add_image("models:1")
     await node.time.advance(15)
     started = node.runtime.specs[(await node.running()).id]

@@ -57,7 +57,7 @@ async def test_a_container_is_restarted_for_what_it_names_only(
     await node.update(worker, resized(document, cpu, memory))
     (main,) = worker.status()["containerStatuses"]
     assert (main["restartCount"], main["resources"]["limits"]) == (restarts, {"cpu": cpu, "memory": memory})
-    assert node.told("Killing") == ["Container main resize requires restart"] * restarts
+    assert node.messages("Killing") == ["Container main resize requires restart"] * restarts
     assert condition(worker.status(), "PodResizeInProgress") is None
 
 

@@ -88,7 +88,7 @@ async def test_a_failing_container_restarts_at_once_then_backs_off_and_says_why(
     assert main(worker.status())["restartCount"] == 2
     await node.exit(code=3)
     assert "back-off 20s" in main(worker.status())["state"]["waiting"]["message"]
-    assert node.told("BackOff")
+    assert node.messages("BackOff")
 
 
 async def test_a_long_run_clears_the_back_off(node: Any, pod: Any) -> None:
@@ -153,14 +153,14 @@ async def test_an_image_that_cannot_be_pulled_is_told_in_the_registrys_words_and
     node.runtime.add_image("nosuch:1")
     await node.time.advance(10)
     assert worker.status()["phase"] == "Running"
-    assert "Error: ErrImagePull" in node.told("Failed")
-    assert node.told("BackOff") == ['Back-off pulling image "nosuch:1"']
+    assert "Error: ErrImagePull" in node.messages("Failed")
+    assert node.messages("BackOff") == ['Back-off pulling image "nosuch:1"']
 
 
 async def test_pull_policy_never_uses_only_what_is_there(node: Any, pod: Any) -> None:
     worker = await node.start(pod(containers=[{"name": "main", "image": "busybox", "imagePullPolicy": "Never"}]))
     assert main(worker.status())["state"]["waiting"]["reason"] == "ErrImageNeverPull"
-    assert node.told("ErrImageNeverPull") == ['Container image "busybox" is not present with pull policy of Never']
+    assert node.messages("ErrImageNeverPull") == ['Container image "busybox" is not present with pull policy of Never']
     assert node.runtime.pulls == []
 
 
@@ -199,7 +199,7 @@ async def test_deletion_stops_within_the_grace_and_reports_that_nothing_is_left(
     assert main(worker.status())["state"]["terminated"]["exitCode"] == 143
     assert await node.runtime.containers() == []
     assert node.network.attached == {}
-    assert node.told("Killing") == ["Stopping container main"]
+    assert node.messages("Killing") == ["Stopping container main"]
 
 
 async def test_the_pre_stop_hook_runs_before_the_signal_and_only_within_the_grace(node: Any, pod: Any) -> None:
@@ -318,7 +318,7 @@ async def test_a_setup_that_fails_is_retried_and_told(node: Any, pod: Any) -> No
     node.network.problem = OSError("no such bridge")
     worker = await node.start(pod())
     assert worker.status()["phase"] == "Pending"
-    assert "no such bridge" in node.told("FailedCreatePodSandBox")[0]
+    assert "no such bridge" in node.messages("FailedCreatePodSandBox")[0]
     node.network.problem = None
     await node.time.advance(1)
     assert worker.status()["phase"] == "Running"
@@ -349,8 +349,8 @@ async def test_liveness_failures_restart_and_readiness_failures_only_unready(nod
     healthy.update(ready=True, live=False)
     await node.time.advance(11)
     assert main(worker.status())["restartCount"] == 1
-    assert "Container main failed liveness probe, will be restarted" in node.told("Killing")
-    assert any(text.startswith("Liveness probe failed: sick") for text in node.told("Unhealthy"))
+    assert "Container main failed liveness probe, will be restarted" in node.messages("Killing")
+    assert any(text.startswith("Liveness probe failed: sick") for text in node.messages("Unhealthy"))
 
 
 async def test_a_pod_that_passed_the_scheduler_is_refused_a_port_that_another_has(node: Any, pod: Any) -> None:
@@ -395,7 +395,7 @@ async def test_a_volume_that_no_container_mounts_holds_nothing_up(node: Any, pod
     assert worker.status()["phase"] == "Running"
     waiting = await node.start(pod("other", volumes=[volume], containers=[{**idle, "volumeMounts": mounting}]))
     assert waiting.status()["phase"] == "Pending"
-    assert 'configmap "missing" not found' in node.told("FailedMount")[0]
+    assert 'configmap "missing" not found' in node.messages("FailedMount")[0]
 
 
 async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Any, pod: Any) -> None:
@@ -409,7 +409,7 @@ async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Any, pod: 
     status = worker.status()
     assert (status["phase"], status["reason"]) == ("Failed", "Evicted")
     assert status["message"] == 'Usage of EmptyDir volume "cache" exceeds the limit "64Ki".'
-    assert node.told("Evicted") == [status["message"]]
+    assert node.messages("Evicted") == [status["message"]]
 
 
 @pytest.mark.parametrize("why", ["liveness", "startup", "postStart", "image"])
@@ -444,7 +444,7 @@ async def test_a_probe_that_could_not_run_says_nothing_of_its_container(node: An
     node.runtime.fail("exec", RuntimeFailure("ExecError", "exec: no such file"), times=30)
     await node.time.advance(5)
     assert main(worker.status())["restartCount"] == 0
-    assert node.told("Unhealthy")[0] == "Liveness probe errored and resulted in unknown state: exec: no such file"
+    assert node.messages("Unhealthy")[0] == "Liveness probe errored and resulted in unknown state: exec: no such file"
 
 
 async def test_a_deadline_may_be_set_and_lowered_while_a_pod_runs(node: Any, pod: Any) -> None:
@@ -514,7 +514,7 @@ async def test_an_unforeseen_error_is_the_containers_alone_and_tried_again(node:
 async def test_a_pods_runtime_and_isolation_are_its_specs(node: Any, pod: Any) -> None:
     isolated = {"runtimeClassName": "sandboxed", "shareProcessNamespace": True, "hostUsers": False}
     worker = await node.start(pod(**isolated))
-    assert 'RuntimeClass "sandboxed" not found' in node.told("FailedCreatePodSandBox")[0]
+    assert 'RuntimeClass "sandboxed" not found' in node.messages("FailedCreatePodSandBox")[0]
     node.assignments.objects["RuntimeClass"]["sandboxed"] = RuntimeClass(handler="runsc")
     await node.time.advance(1)
     assert worker.status()["phase"] == "Running"

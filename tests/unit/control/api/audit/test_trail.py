@@ -10,7 +10,7 @@ import msgspec
 
 from control.api.audit import Attributes, Auditor, annotate, note_request, read_policy
 from control.api.audit.calls import CallLog
-from control.api.audit.messages import asked_by
+from control.api.audit.messages import attributes_of
 from control.identity import Caller
 from control.registry import REGISTRY
 from steersman.clock import ManualClock, SeededEntropy
@@ -116,13 +116,13 @@ def test_calls_over_grpc_are_told_as_rest_would_tell_them() -> None:
     )
     audited = [
         (one.verb, one.group, one.combined, one.namespace, one.name)
-        for one, _ in asked_by("Batch", batch, ANN, REGISTRY)
+        for one, _ in attributes_of("Batch", batch, ANN, REGISTRY)
     ]
     assert audited == [("create", "apps", "deployments", "a", "d"), ("delete", "", "pods", "a", "p")]
     patch = pb.PatchRequest(type=pb.Type(kind="Pod", api_version="v1"), namespace="a", name="p", subresource="status")
-    ((attributes, _),) = asked_by("Patch", patch, ANN, REGISTRY)
+    ((attributes, _),) = attributes_of("Patch", patch, ANN, REGISTRY)
     assert (attributes.verb, attributes.combined) == ("patch", "pods/status")
-    ((attributes, _),) = asked_by("AddMember", None, ANN, REGISTRY)
+    ((attributes, _),) = attributes_of("AddMember", None, ANN, REGISTRY)
     assert (attributes.verb, attributes.group, attributes.resource) == ("create", "cluster", "members")
 
 
