@@ -161,7 +161,8 @@ class Core:
         self._heartbeat_elapsed = 0
         # The first wait is shorter: a leader, if there is one, is heard within two heartbeats, and a question to those
         # who have heard one lately does no harm.
-        self._timeout = 2 * config.heartbeat_ticks + int(entropy.jitter() * config.election_ticks)
+        self._jitter = entropy.jitter()  # the random part of this wait
+        self._first_wait = True
 
     # --- what the owner may ask -------------------------------------------------------------------------------------
 
@@ -611,7 +612,13 @@ class Core:
     def _reset_timer(self) -> None:
         self._elapsed = 0
         self._heartbeat_elapsed = 0
-        self._timeout = self.config.election_ticks + int(self._entropy.jitter() * self.config.election_ticks)
+        self._jitter, self._first_wait = self._entropy.jitter(), False
+
+    @property
+    def _timeout(self) -> int:
+        """Ticks of silence until an election, by the config as it is now: that may be stretched while one leader lasts."""
+        least = 2 * self.config.heartbeat_ticks if self._first_wait else self.config.election_ticks
+        return least + int(self._jitter * self.config.election_ticks)
 
     # --- leading ------------------------------------------------------------------------------------------------------
 

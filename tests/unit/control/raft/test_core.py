@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from control.raft import membership as changes
@@ -49,6 +51,18 @@ def test_5_2_one_leader_comes_from_silence_and_stays() -> None:
     net.tick(200)
     assert net.leaders() == [first]
     assert net[first].term == term
+
+
+def test_5_2_a_stretched_time_out_holds_from_the_first_silence_on() -> None:
+    net = Fabric()
+    net.elect("a")
+    follower = net["b"]
+    follower.config = replace(follower.config, election_ticks=100)
+    net.isolate("b")
+    net.tick(90, "b")
+    assert (follower.role, follower.leader) == (Role.FOLLOWER, "a")
+    net.tick(110, "b")
+    assert follower.leader == ""
 
 
 def test_5_2_a_vote_is_given_once_in_a_term() -> None:
