@@ -7,10 +7,11 @@ also those that no view knows.
 
 from __future__ import annotations
 
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 import msgspec
 from msgspec import field
+from msgspec.structs import force_setattr
 
 from steersman.types import KubeObject, View, apps, batch, core
 from steersman.types.core import (
@@ -110,6 +111,16 @@ class Pod(core.Pod, frozen=True):
     spec: PodSpec = field(default_factory=PodSpec)  # type: ignore[assignment]
     status: PodStatus = field(default_factory=PodStatus)  # type: ignore[assignment]
 
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        """Pods of one template come one after the other: what equals that of the one before is kept once, for both."""
+        pod = super().decode(data)
+        if _last_pod:
+            _share(pod.metadata, _last_pod[0].metadata, ("labels", "annotations", "owner_references", "generate_name"))
+            _share(pod.spec, _last_pod[0].spec, ALIKE_IN_SPECS)
+        _last_pod[:] = (pod,)
+        return pod
+
     @property
     def ready_since(self) -> str:
         """When the pod became ready, as written; "" when it is not ready."""
@@ -131,6 +142,18 @@ class Pod(core.Pod, frozen=True):
     def active(self) -> bool:
         """Whether the pod counts towards what its controller keeps: not finished, not being deleted."""
         return not self.finished and not self.deleting
+
+
+ALIKE_IN_SPECS = ("containers", "init_containers", "tolerations", "node_selector", "affinity", "resources", "overhead")
+_last_pod: list[Pod] = []
+
+
+def _share(fresh: View, other: View, fields: tuple[str, ...]) -> None:
+    """Give a view that nobody has yet the very objects of another, where they are equal to its own."""
+    for name in fields:
+        value = getattr(other, name)
+        if getattr(fresh, name) == value:
+            force_setattr(fresh, name, value)
 
 
 # Of what makes pods from templates: the SDK's views, with the template undecoded.

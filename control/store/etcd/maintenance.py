@@ -34,7 +34,7 @@ from control.store.interface import Cause, Put, StoreError, Txn, TxnResult
 log = logging.getLogger("control.store.etcd")
 
 REWRITTEN_AT_ONCE = 10  # values: of more, a busy etcd lets the last ones wait past their time
-PAGE: Final = 200  # values in one read and in one commit: about 300 KB, and etcd's writers are not held up
+PAGE: Final = 200  # values in one read: about 300 KB
 ACTOR: Final = "system:encryption"
 
 

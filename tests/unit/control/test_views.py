@@ -1,0 +1,22 @@
+"""What controllers see of pods."""
+
+import json
+
+from control.views import Pod
+
+
+def pod(name: str, image: str, **labels: str) -> Pod:
+    spec = {"containers": [{"name": "c", "image": image}], "tolerations": [{"key": "k", "operator": "Exists"}]}
+    return Pod.decode(json.dumps({"metadata": {"name": name, "labels": labels}, "spec": spec}))
+
+
+def test_pods_share_what_is_alike_and_keep_what_is_not() -> None:
+    first, second, third = pod("a", "web:1", app="web"), pod("b", "web:1", app="web"), pod("c", "web:2", app="db")
+    assert second.spec.containers is first.spec.containers
+    assert second.metadata.labels is first.metadata.labels
+    assert third.spec.tolerations is first.spec.tolerations
+    assert [(one.name, one.spec.containers[0].image, one.metadata.labels["app"]) for one in (first, second, third)] == [
+        ("a", "web:1", "web"),
+        ("b", "web:1", "web"),
+        ("c", "web:2", "db"),
+    ]
