@@ -183,7 +183,7 @@ async def test_a_deposed_leader_writes_nothing_whatever_it_believes(store: EtcdS
     await until(lambda: other.is_leader)
     store._election.fence = fence  # and believes that it leads
     store._election._alive_until = SystemClock().monotonic() + 60
-    store._election._tell(election.LeaderState("m0", 1, is_self=True))
+    store._election._publish(election.LeaderState("m0", 1, is_self=True))
     assert store.is_leader
     with pytest.raises(NoLeaderError) as refused:
         await commit(store, Put(WEB, b"2"))
