@@ -14,6 +14,7 @@ import math
 
 WRITES_IN_TURN = 3  # candidate's vote, voter's vote, first entry
 FORGET = 0.9  # per sync: after some twenty quick ones a slow one is forgotten
+FORGET_LATE = 0.98  # per tick: the pause of a member that starts is forgotten in seconds, also when nothing is written
 LONGEST = 10  # times the configured time-out: beyond, a disk is down rather than slow, and must not hold the others up
 # A large state counts as a slow disk: its leader has longer pauses, and a new one takes a minute to read it. From 85 MiB on this
 # stretches time-outs, by a second for each 170 MiB.
@@ -21,16 +22,23 @@ STATE_BYTES_PER_S = 512 << 20
 
 
 class DiskLatency:
-    """The slowest sync of late."""
+    """The slowest sync and the latest tick of late."""
 
     def __init__(self) -> None:
         self.slowest_s = 0.0
+        self._late_s = 0.0
 
     def observe(self, seconds: float) -> None:
         """A sync took so long."""
         self.slowest_s = max(seconds, self.slowest_s * FORGET)
 
+    def ticked(self, late_s: float, tick_s: float) -> bool:
+        """A tick came so much too late; answers whether that may change the time-out."""
+        before, late_s = self._late_s, max(late_s, self._late_s * FORGET_LATE)
+        self._late_s = late_s if late_s > tick_s else 0.0
+        return self._late_s != before
+
     def election_ticks(self, configured: int, tick_s: float) -> int:
         """The least election time-out to use instead of the configured one; never less than that."""
-        needed = math.ceil(WRITES_IN_TURN * self.slowest_s / tick_s)
+        needed = math.ceil(WRITES_IN_TURN * max(self.slowest_s, self._late_s) / tick_s)
         return min(max(configured, needed), LONGEST * configured)

@@ -425,8 +425,8 @@ class RaftNode:
         if core is None:
             return
         late = now - before - self.config.tick_s
-        if late > max(self.config.tick_s, self._disk_latency.slowest_s):
-            self._adapt(core, late)  # who gets its turns late answers late, as one with a slow disk does
+        if self._disk_latency.ticked(late, self.config.tick_s):
+            self._adapt(core)  # who gets its turns late answers late, as one with a slow disk does
         core.tick()
         self._barriers.tick()
         if core.has_ready or self._barriers.due:
@@ -503,7 +503,8 @@ class RaftNode:
         if isinstance(error, Exception):
             self._halt(error)
             return
-        self._adapt(core, self._clock.monotonic() - started)
+        self._disk_latency.observe(max(self._clock.monotonic() - started, self._snapshot_length / STATE_BYTES_PER_S))
+        self._adapt(core)
         if self._wal.low and not self._room_problem:
             self._note_room(core)
         try:
@@ -520,9 +521,8 @@ class RaftNode:
         if not self._pumping:
             self._pump()  # at once: somebody waits for what is committed now
 
-    def _adapt(self, core: Core, save_seconds: float) -> None:
+    def _adapt(self, core: Core) -> None:
         """Let elections wait for a slow disk, or processor; see `disk_latency`."""
-        self._disk_latency.observe(max(save_seconds, self._snapshot_length / STATE_BYTES_PER_S))
         ticks = self._disk_latency.election_ticks(self.config.election_ticks, self.config.tick_s)
         if ticks != core.config.election_ticks:
             core.config = replace(core.config, election_ticks=ticks)

@@ -29,3 +29,13 @@ def test_one_slow_sync_is_forgotten() -> None:
     for _ in range(20):
         pace.observe(0.002)
     assert pace.election_ticks(10, 0.05) == 10
+
+
+def test_a_late_tick_stretches_the_time_out_for_some_seconds_without_any_sync() -> None:
+    pace = DiskLatency()
+    assert not pace.ticked(0.01, 0.05)
+    assert pace.ticked(0.5, 0.05)
+    assert pace.election_ticks(10, 0.05) == 30
+    for _ in range(60):
+        pace.ticked(0.0, 0.05)
+    assert pace.election_ticks(10, 0.05) == 10
