@@ -275,7 +275,7 @@ class PodDocument(Document, frozen=True):
         if b'"nodeName"' not in raw or not (pod := _pod.decode(raw)).spec.node_name:
             return cls(metadata=_metadata.decode(raw).metadata)  # no node needs it yet
         return cls(
-            metadata=msgspec.structs.replace(pod.metadata, owner_references=(), generate_name=""),  # half its memory
+            metadata=msgspec.structs.replace(pod.metadata, owner_references=(), generate_name=""),  # not read here
             raw=_without_managed_fields(raw),
             essence=_pod_essence(pod),
             node_name=pod.spec.node_name,

@@ -1,7 +1,7 @@
 """Messages between two members on a TLS connection of their own, each behind its length.
 
-A message on a gRPC stream costs each end a tenth of a millisecond and more, most of it for passing it between threads,
-and a write is six such messages. Here one costs a system call (ADR 020).
+A message on a gRPC stream passes between threads at each end, and a write is six such messages. Here the event loop
+reads and writes them itself (ADR 020).
 
     client: GREETING    server: GREETING    both: TLS handshake    client: messages …    server: why it refuses, if it does
 

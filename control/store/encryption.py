@@ -208,7 +208,7 @@ def is_encrypted(value: bytes | None) -> bool:
 
 def has_encrypted(txn: Txn) -> bool:
     """Whether a transaction writes an envelope."""
-    for op in txn.ops:  # noqa: SIM110 - every transaction passes here, on every member: a generator costs three times as much
+    for op in txn.ops:  # noqa: SIM110 - every transaction passes here, on every member: a generator costs more
         if not isinstance(op, Check) and is_encrypted(op.value):
             return True
     return False

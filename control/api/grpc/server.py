@@ -38,7 +38,7 @@ OPTIONS: Final = (
     ("grpc.keepalive_time_ms", 12_000),  # and the server notices clients that are gone; longer than a heartbeat of 10 s
     ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.max_connection_idle_ms", 30 * 60_000),
-    ("grpc.enable_channelz", 0),  # nobody reads its counts of calls, which cost each of them a twentieth
+    ("grpc.enable_channelz", 0),  # nobody reads its counts of calls
     *FIXED_WINDOW,
 )
 SERVICES: Final = tuple(
@@ -68,7 +68,7 @@ class _Services:
     """A server, for the generated code that adds a service to it: by name, and not each method by itself as well.
 
     gRPC waits for every method that was added by itself in a future of its own, and goes through all of these at each
-    call: with our fifty that takes longer than the call.
+    call; we have fifty.
     """
 
     def __init__(self, server: grpc.aio.Server) -> None:

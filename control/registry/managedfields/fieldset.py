@@ -44,7 +44,7 @@ def union(left: Fields, right: Fields) -> Fields:
 
 def ordered(fields: Fields) -> Fields:
     """The same set, its elements in order."""
-    return _decode(_encode_sorted(fields)) if fields else fields  # a tenth of what a walk costs
+    return _decode(_encode_sorted(fields)) if fields else fields  # a walk, but in C
 
 
 def _union(left: Fields, right: Fields) -> Fields:
