@@ -203,11 +203,8 @@ class Scheduler:
             row, counted = known
             if old.spec.node_name and not _placing_differs(old, new) and counted.requests == pod_requests(new):
                 return  # requests change with the status while a pod is resized
-            assumed = not old.spec.node_name and (self.nodes.names[row], counted.revision) == (
-                node,
-                old.metadata.revision,
-            )
-            if assumed and not _placing_differs(replace(old, spec=replace(old.spec, node_name=node)), new):
+            assumed_there = not old.spec.node_name and self.nodes.names[row] == node
+            if assumed_there and counted.revision == old.metadata.revision and _is_only_bound(old, new):
                 self._requeue(ClusterEvent.POD_PLACED)
                 return
         self.nodes.place(pod_info(new), node)
@@ -505,6 +502,11 @@ def _same_labels(old: Pod, new: Pod) -> bool:
 
 def _placing_differs(old: Pod, new: Pod) -> bool:
     return old.spec != new.spec or old.deleting != new.deleting or not _same_labels(old, new)
+
+
+def _is_only_bound(old: Pod, new: Pod) -> bool:
+    """Whether nothing but its node tells a pod from what it was."""
+    return not _placing_differs(replace(old, spec=replace(old.spec, node_name=new.spec.node_name)), new)
 
 
 def _node_event(old: Node | None, new: Node) -> ClusterEvent:
