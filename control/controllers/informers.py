@@ -170,7 +170,7 @@ class Informers:
         kept = self._kept.setdefault(kind, [])
 
         def skip(obj: pb.Object) -> bool:
-            return _collectable(obj.json) is None and not (kept and any(keep(obj) for keep in kept))
+            return _collectable(obj.json) is None and not any(keep(obj) for keep in kept)
 
         cache: Cache[Any] = Cache(
             self._client,

@@ -25,8 +25,8 @@ class PodState(NamedTuple):
 
 
 def state_of(pod: Pod) -> PodState:
-    labels, deleting, finished = tuple(sorted(pod.metadata.labels.items())), pod.deleting, pod.finished
-    return PodState(labels, not (deleting or finished), deleting and not finished, pod.ready, pod.ready_since)
+    labels = tuple(sorted(pod.metadata.labels.items()))
+    return PodState(labels, pod.active, pod.deleting and not pod.finished, pod.ready, pod.ready_since)
 
 
 def count(pods: Iterable[Pod]) -> Mapping[PodState, int]:
