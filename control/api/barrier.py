@@ -1,7 +1,7 @@
 """Linearizable reads at the price of one round among the members for many readers.
 
-A reader must not share a barrier that began before it came: a write acknowledged in between might be missed. So those
-who come while one is under way wait for the next one, together.
+A reader must not share a barrier that began before it came: a write acknowledged in between might be missed. So readers
+that arrive while one is under way wait for the next one, together.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class Barrier:
         self._next: asyncio.Task[int] | None = None
 
     async def wait(self) -> int:
-        """Wait until this member has applied every write acknowledged before the call; answer its revision.
+        """Wait until this member has applied every write acknowledged before the call; return its revision.
 
         Raises NoLeaderError as the store does. A cancelled reader does not disturb the others.
         """
@@ -41,6 +41,6 @@ class Barrier:
 
 
 def _quiet(task: asyncio.Task[int]) -> asyncio.Task[int]:
-    """A barrier may fail after every reader has gone: nobody is left to be told."""
+    """A barrier may fail after every reader has gone, with nobody left to receive the error."""
     task.add_done_callback(lambda done: done.cancelled() or done.exception())
     return task

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from control.api.virtual import SubresourceAction, Virtual
 
 GRANTING: Final = frozenset((certificates.GROUP, rbac.GROUP))  # groups with kinds that hand out rights
-PLACES: Final = 10_000  # namespaces remembered at once; beyond, all are forgotten, those that are gone among them
+PLACES: Final = 10_000  # namespaces in the cache; above this it is cleared, which also drops deleted ones
 
 INDEXED_AT_ONCE = 200  # objects: about 2 ms
 
@@ -36,7 +36,7 @@ class DynamicAdmission(Protocol):
     """The webhooks and policies that users put before writes (`control.api.webhooks.admission`)."""
 
     def concerns(self, resource: Resource) -> bool:
-        """Whether any of them may be about this resource."""
+        """Whether any of them may apply to this resource."""
         ...
 
     async def mutate(self, request: admission.Request, view: View, answers: dict[bytes, Any]) -> None:
@@ -69,7 +69,7 @@ class ApiContext:
     given_authorizer: Authorizer | None = None  # None: what the store's roles say
     admission: admission.Config = field(default_factory=admission.Config)
     network: ClusterNetwork = field(default_factory=ClusterNetwork)
-    root_ca: str = ""  # PEM, told in every namespace; empty: namespaces are made without it and without an account
+    root_ca: str = ""  # PEM, published in every namespace; empty: namespaces are made without it and without an account
     dynamic_admission: list[DynamicAdmission] = field(default_factory=list)  # one in a member, none in most tests
     virtuals: dict[str, Virtual] = field(default_factory=dict)  # by `Resource.prefix`; see `virtual`
     actions: dict[tuple[str, str], SubresourceAction] = field(
@@ -92,7 +92,7 @@ class ApiContext:
         return getattr(self.store, "index", None)
 
     async def indexed(self, resource: Resource) -> Index | None:
-        """The same, once a lookup of a resource has little left to read: that is done here, in slices."""
+        """Like `index`, but first brings a resource's index nearly up to date, in slices, so that a lookup is quick."""
         index, turn = self.index, TimeSlice(self.clock)
         while index is not None and index.catch_up(resource.prefix, INDEXED_AT_ONCE):
             await turn.over()
@@ -100,7 +100,7 @@ class ApiContext:
 
     @cached_property
     def _places(self) -> dict[str, tuple[KeyValue, Document]]:
-        """Namespaces as they were decoded last: each write of their objects looks at them."""
+        """The most recently decoded namespaces, cached because every write of a namespaced object reads one."""
         return {}
 
     def namespace(self, name: str) -> tuple[KeyValue, Mapping[str, Any]] | None:
@@ -121,8 +121,8 @@ class ApiContext:
         return Context(self.clock.now())
 
     def now(self, uid: str = "", *, named: bool = False) -> Context:
-        """The time and the identities of one creation; `uid` when the request settled it, `named` when no name needs
-        to be made up.
+        """The time and the generated identifiers for one creation. `uid`: set if the request fixed it. `named`: no name
+        has to be generated.
         """
         return Context(self.clock.now(), uid or self.entropy.uid(), "" if named else self.entropy.suffix())
 
@@ -206,8 +206,8 @@ class ApiContext:
 
 
 def cause_of(options: pb.WriteOptions, caller: Caller) -> Cause:
-    """What is stored as the cause of a write. Only the control plane itself may act under any name: others' names
-    are told.
+    """What is stored as the cause of a write. Only the control plane itself may act under any name: any other caller's
+    actor is prefixed with its user name.
     """
     cause = options.cause
     actor = cause.actor

@@ -1,13 +1,13 @@
 """Between stored bytes and the documents of a version.
 
-Most kinds have one version, whose bytes are stored and shown as they are: for them everything here answers its argument
-after one look at `Resource.served_as_stored`. Of the others (further versions of a built-in kind, custom resources) a request
-is carried out in the version it is made in: what is read is converted from what is stored right after it leaves the
-store, what is written right before it enters it. Selectors, tables, admission and validation in between never see
+Most kinds have one version, whose bytes are stored and shown as they are: for them everything here returns its argument
+after checking `Resource.served_as_stored`. For the others (further versions of a built-in kind, custom resources) a
+request is carried out in the version it is made in: what is read is converted from what is stored right after it leaves
+the store, what is written right before it enters it. Selectors, tables, admission and validation in between never see
 another version.
 
 Many documents are converted by one call of a webhook. One that fails refuses the whole read: a list without some of its
-objects would be taken for the truth.
+objects would be taken as complete.
 """
 
 from __future__ import annotations
@@ -109,7 +109,7 @@ async def between(document: Document, source: Resource, target: Resource) -> Doc
 
 async def is_stored(resource: Resource, document: Document, current: KeyValue) -> bool:
     """Whether storing a document that equals what is shown would change nothing: it may be stored in an older version,
-    and is then written anew.
+    and is then rewritten.
     """
     if resource.conversion is None:
         return True

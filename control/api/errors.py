@@ -1,4 +1,4 @@
-"""The store's refusals in the API's words."""
+"""Translates the store's errors into API errors."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ from steersman.errors import ApiError, Cause, expired, unavailable
 
 
 def from_store(error: StoreError) -> ApiError:
-    """What a client is told when the store refuses.
+    """The API error for a store error.
 
-    A write that may still be applied is a Timeout, never ServiceUnavailable: clients repeat the latter without asking.
+    A write that may still be applied is a Timeout, never ServiceUnavailable: clients retry the latter automatically.
     """
     match error:
         case NoLeaderError(uncertain=True):
@@ -39,7 +39,7 @@ def from_store(error: StoreError) -> ApiError:
                 f"available): list again"
             )
         case FutureRevisionError():
-            # Clients' caches know it by its cause, and list again without a revision.
+            # Clients' caches recognize it by its cause, and list again without a revision.
             cause = Cause("ResourceVersionTooLarge", "Too large resource version")
             return ApiError("Timeout", f"Too large resource version: {error}", causes=(cause,), retry_after=1)
         case StoreFullError(leaderless=True):
@@ -63,7 +63,7 @@ def since(error: CompactedError) -> str:
 
 
 def expired_before(moment: str, oldest: int, when: dt.datetime | None) -> ApiError:
-    """The state at a moment is not kept."""
+    """The error for a point in time whose state is no longer kept."""
     time = f" of {rfc3339(when)}" if when is not None else ""
     return expired(f"the state at {moment} is not kept any more: revisions {oldest}{time} and newer are available")
 

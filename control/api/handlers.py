@@ -95,7 +95,7 @@ class Handlers:
         return await self.reads.history.history(request, caller)
 
     async def moment(self, request: pb.MomentRequest, caller: Caller) -> pb.MomentResponse:
-        """Which revision was the newest at a moment."""
+        """Which revision was the newest at a point in time."""
         return await self.reads.history.moment(request, caller)
 
     async def why(self, request: pb.WhyRequest, caller: Caller) -> pb.WhyResponse:
@@ -155,7 +155,7 @@ class Handlers:
         return await self._engine.execute(Deletion(self.context, self._allocator, request, caller))
 
     async def delete_collection(self, request: pb.DeleteCollectionRequest, caller: Caller) -> pb.ListResponse:
-        """Delete the objects that a list finds; answers them. Objects that vanish meanwhile are passed over."""
+        """Delete the objects that a list finds; return them. Objects that vanish meanwhile are skipped."""
         listing = request.list
         resource = self.context.resource(listing.type)
         self.context.require(caller, "deletecollection", resource, listing.namespace)
@@ -170,7 +170,8 @@ class Handlers:
                 one.type.CopyFrom(listing.type)
                 one.namespace, _, one.name = kv.key.removeprefix(resource.prefix).rpartition("/")
                 if not one.preconditions.uid:
-                    one.preconditions.uid = uid_of(kv.value)  # never what was made anew under the name since
+                    # never delete an object that was recreated under the same name
+                    one.preconditions.uid = uid_of(kv.value)
                 deletions.append(Deletion(self.context, self._allocator, one, caller, verb="deletecollection"))
             for outcome in await self._engine.execute_all(deletions):
                 if isinstance(outcome, ApiError) and outcome.reason not in ("NotFound", "Conflict"):
@@ -259,7 +260,7 @@ class Handlers:
         return apply(self.context, self._allocator, request, caller)
 
     def _named(self, request: pb.CreateRequest) -> Resource | None:
-        """The resource that a request names beside its document; None: the document tells. Raises ApiError NotFound."""
+        """The resource that a request names beside its document; None: the document names it. Raises ApiError NotFound."""
         return self.context.resource(request.type) if request.HasField("type") else None
 
     def _create(self, request: pb.CreateRequest, caller: Caller, resource: Resource | None) -> Write:
@@ -277,7 +278,7 @@ class Handlers:
         raise unknown_subresource(pods, request.name, request.subresource)
 
     def _binds(self, request: pb.CreateRequest) -> bool:
-        """Whether a document of which only itself says what it is is a Binding."""
+        """Whether a document that was sent without a resource name is a Binding."""
         return (
             b'"Binding"' in request.object.json
             and _virtual_kind(self.context.registry, request.object.json) is BINDINGS
@@ -314,14 +315,14 @@ class Handlers:
 
 
 def _virtual_kind(kinds: Registry, data: bytes) -> Resource | None:
-    """The virtual kind that a document says it is of; None: it is no virtual one's, or says nothing of use."""
+    """The virtual kind that a document declares; None: the kind is not virtual, or cannot be read."""
     if not kinds.has_virtual:
         return None
     try:
         type_meta = _kind.decode(data)
         resource: Resource = kinds.find(api_version=type_meta.apiVersion, kind=type_meta.kind)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ApiError):
-        return None  # planning refuses in its own words
+        return None  # planning reports its own error
     return resource if resource.virtual else None
 
 

@@ -39,15 +39,13 @@ class Leadership:
         self._changed: asyncio.Event = asyncio.Event()
 
     def update(self, view: LeaderView) -> None:
-        """Take over an observation and wake everyone who waits."""
+        """Record an observation and wake all waiters."""
         self.leader, self.term, self.is_self = view.leader, view.term, view.is_self
         changed, self._changed = self._changed, asyncio.Event()
         changed.set()
 
     async def while_leading(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Have `work` done in each term that this member leads, begun with the term and cancelled at its end; until
-        cancelled.
-        """
+        """Run `work` during each term that this member leads, cancelling it when the term ends. Runs until cancelled."""
         term, leading = 0, None
         try:
             while True:
@@ -74,5 +72,5 @@ class Leadership:
 
     @property
     def changed(self) -> asyncio.Event:
-        """Set at the next observation: take it, look at the present one, then wait, and nothing is missed."""
+        """An event that is set at the next observation. Get it, read the current state, then wait: no change is missed."""
         return self._changed

@@ -1,8 +1,8 @@
 """The SDK's transport without a wire: straight to the handlers of the same member.
 
 Controllers, scheduler and gateway use the ordinary client over this, so they could run in another process with no
-change. Writes fail with ServiceUnavailable when this member does not lead: they are never forwarded, because who
-decides on the leader's behalf must be the leader.
+change. Writes fail with ServiceUnavailable when this member does not lead: they are never forwarded, because only the
+leader may make these decisions.
 """
 
 from __future__ import annotations
@@ -71,11 +71,11 @@ class LocalTransport:
         return self._watch(request, self._caller)
 
     def duplex(self, service: str, method: str) -> Duplex:
-        """No method of the object service is one."""
+        """Not supported: the object service has no bidirectional method."""
         _not_here(service, method)
 
     async def close(self) -> None:
-        """Nothing is held."""
+        """Do nothing: there are no resources to release."""
 
 
 def _not_here(service: str, method: str) -> NoReturn:

@@ -43,7 +43,7 @@ def uid_of(value: bytes) -> str:
 
 
 def restamped(value: bytes, revision: int) -> bytes:
-    """Stored bytes as if written at `revision`: how a watch tells of an object that its selector no longer matches."""
+    """Stored bytes as if written at `revision`: how a watch reports an object that its selector no longer matches."""
     if not value.startswith(_START):
         return value
     return b"%b%d%b" % (value[: codec.SPLICE], revision, value[value.index(b'"', codec.SPLICE) :])
@@ -55,7 +55,7 @@ def without_revision(value: bytes) -> bytes:
 
 
 def object_of(resource: Resource, key: str, value: bytes, revision: int, cause: Cause | None = None) -> pb.Object:
-    """The wire form of stored bytes."""
+    """The wire representation of stored bytes."""
     message = pb.Object()
     describe(message, resource, key, value, revision, cause)
     return message
@@ -64,7 +64,7 @@ def object_of(resource: Resource, key: str, value: bytes, revision: int, cause: 
 def describe(
     message: pb.Object, resource: Resource, key: str, value: bytes, revision: int, cause: Cause | None = None
 ) -> None:
-    """Fill in the wire form of stored bytes; where it is part of another message, nothing is copied twice."""
+    """Fill in the wire representation of stored bytes; where it is part of another message, nothing is copied twice."""
     message.api_version = resource.api_version
     message.kind = resource.kind
     message.namespace, _, message.name = key[len(resource.prefix) :].rpartition("/")
@@ -78,7 +78,7 @@ def describe(
 
 
 def object_of_kv(resource: Resource, kv: KeyValue) -> pb.Object:
-    """The wire form of a key's state."""
+    """The wire representation of a key's state."""
     return object_of(resource, kv.key, kv.value, kv.mod_revision)
 
 

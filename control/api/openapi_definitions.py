@@ -1,4 +1,4 @@
-"""The schemas of kinds in OpenAPI's words, as far as they refer to each other: what clients validate and explain by.
+"""The schemas of kinds in OpenAPI format, with all that they refer to. Clients use them to validate and explain.
 
 Made of the published schemas, and of custom kinds' own.
 """
@@ -17,7 +17,8 @@ Document = dict[str, Any]
 META: Final = schemas.META
 GVK: Final = "x-kubernetes-group-version-kind"
 QUANTITY: Final = "io.k8s.apimachinery.pkg.api.resource.Quantity"
-ANY_KIND: Final = "io.k8s.api.core.v1.ConfigMap"  # one that says of apiVersion, kind and metadata what all say
+# a definition with the standard descriptions of apiVersion, kind and metadata
+ANY_KIND: Final = "io.k8s.api.core.v1.ConfigMap"
 PRESERVES: Final = "x-kubernetes-preserve-unknown-fields"
 NOT_IN_V2: Final = ("oneOf", "anyOf", "allOf", "not", "nullable", "default")
 BELOW: Final = ("properties", "items")
@@ -123,7 +124,7 @@ class Definitions:
         return {"allOf": [reference], "default": {}} if self._v3 else reference
 
     def _clean(self, schema: Mapping[str, Any]) -> Document:
-        """A published schema in OpenAPI's words: no null types, no lists of types, references to here."""
+        """A published schema in OpenAPI format: no null types, no lists of types, local references."""
         reference = schema.get("$ref")
         if reference:
             name = reference.rpartition("/")[2]
@@ -150,7 +151,7 @@ class Definitions:
                     if isinstance(value, dict):
                         cleaned[key] = self._clean(value)
                 case "enum" | "$schema" | "oneOf" | "anyOf" | "allOf" | "not":
-                    pass  # of apiVersion and kind, told by GVK; of what the special definitions above are
+                    pass  # on apiVersion and kind the GVK covers these; elsewhere the special definitions above do
                 case _:
                     cleaned[key] = value
         return cleaned
@@ -158,7 +159,7 @@ class Definitions:
     def _custom(self, schema: Mapping[str, Any]) -> Document:
         """A custom kind's schema, with what every object has beside it."""
         if not self._v3 and schema.get(PRESERVES):
-            return {"type": "object"}  # kubectl would take any properties for all that there are
+            return {"type": "object"}  # kubectl would treat any listed properties as the complete list
         converted = self._place(schema)
         if converted.get("type", "object") != "object":
             return converted
@@ -166,14 +167,14 @@ class Definitions:
         return self._with_envelope(converted)
 
     def _with_envelope(self, place: Document) -> Document:
-        """What an object's schema says of the fields that every object has, in the words of all kinds."""
+        """An object's schema with the standard definitions of the fields that every object has."""
         said = self._published.raw(ANY_KIND)["properties"]
         envelope = {name: self._clean(said[name]) for name in ("apiVersion", "kind", "metadata")}
         place["properties"] = {**place.get("properties", {}), **envelope}
         return place
 
     def _place(self, schema: Mapping[str, Any]) -> Document:
-        """One place of a custom kind's schema and all below; in OpenAPI v2 without what that cannot say."""
+        """One node of a custom kind's schema and all below it; for OpenAPI v2, without what v2 cannot express."""
         converted: Document = {}
         for key, value in (schema if self._v3 else _in_v2(schema)).items():
             if key == "properties":
@@ -187,7 +188,8 @@ class Definitions:
 
 
 def _in_v2(schema: Mapping[str, Any]) -> Document:
-    """One place without what OpenAPI v2 cannot say, and without what would make kubectl refuse an object that is right.
+    """One schema node without what OpenAPI v2 cannot express, and without what would make kubectl refuse a valid
+    object.
 
     Source: apiextensions-apiserver's ToStructuralOpenAPIV2.
     """
@@ -206,7 +208,7 @@ def _in_v2(schema: Mapping[str, Any]) -> Document:
 
 
 def _is_open(schema: Mapping[str, Any]) -> bool:
-    """Whether kubectl, going by OpenAPI v2, would refuse what a place allows if it knew the place's fields."""
+    """Whether listing a schema node's fields in OpenAPI v2 would make kubectl refuse values that the node allows."""
     return bool(schema.get(PRESERVES) or schema.get("nullable"))
 
 

@@ -1,13 +1,12 @@
-"""Bug reports: what happened lately, as one file that decisions can be repeated from (`control.simulation.replay`).
+"""Bug reports: what happened lately, as one file that decisions can be replayed from (`control.simulation.replay`).
 
-The file holds the state at a moment and every write since, with who made it and why, just as the log has them. Values
-of Secrets are taken out:
-in their place stands a mark that is the same for the same value, so that a change can be seen, and says nothing to who has
-only the file. What is no object (join tokens, addresses that are taken) is left out altogether. ConfigMaps and the environment
-of containers are told as they are.
+The file holds the state at a point in time and every write since, with who made it and why, just as the log has them.
+Values of Secrets are replaced by a marker that is the same for the same value, so that a change can be seen, but
+reveals nothing to someone who has only the file. Keys that are not objects (join tokens, allocated addresses) are left
+out altogether. ConfigMaps and the environment of containers are included as they are.
 
-It is packed by its reader, and consists of frames (`control.api.simulations`): `Header` as JSON, then the chunks of a
-snapshot, then an empty frame.
+The client compresses the file. It consists of frames (`control.api.simulations`): `Header` as JSON, then the chunks of
+a snapshot, then an empty frame.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ class Header(msgspec.Struct, frozen=True):
 
 
 class Reports:
-    """Those of one member."""
+    """A member's bug reports."""
 
     def __init__(self, context: ApiContext, settings: Settings, *, version: str) -> None:
         self._context = context
@@ -57,7 +56,9 @@ class Reports:
         self._version = version
 
     async def parts(self, since: str, caller: Caller) -> AsyncIterator[bytes]:
-        """The file, part by part, from a moment on ("": 10 minutes ago, or as long as history is kept). Raises ApiError."""
+        """The file, part by part, starting at a point in time ("": 10 minutes ago, or as long as history is kept).
+        Raises ApiError.
+        """
         context = self._context
         require(context.authorizer, caller, Access("get", "cluster", "reports"))
         kept: History | None = getattr(context.store, "history", None)
@@ -81,7 +82,7 @@ class Reports:
 
 
 def shown_as(salt: bytes, objects: frozenset[str]) -> Callable[[str, bytes], bytes]:
-    """What is told of the values of keys; `objects` are the prefixes of objects' keys, and nobody keeps the salt."""
+    """How the values of keys appear in a report. `objects` are the key prefixes of objects; the salt is not kept."""
 
     def shown(key: str, value: bytes) -> bytes:
         if "/".join(key.split("/", 3)[:3]) + "/" not in objects:

@@ -1,4 +1,4 @@
-"""Paths: what a URL addresses, after Kubernetes' rules for request info. No I/O.
+"""Paths: what a URL addresses, following Kubernetes' rules for request info. No I/O.
 
     /api/v1/…                             the core group
     /apis/GROUP/VERSION/…                 all others
@@ -7,7 +7,7 @@
         namespaces/NS[/status|/finalize]                        the Namespace itself
         watch/…                                                 the old way to ask for a watch
 
-Everything else (health, version, discovery) is a path that means itself.
+Everything else (health, version, discovery) is a non-resource path.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ METHODS: Final = {  # the verb by which a stream or a remote path is authorised
     "PATCH": "patch",
     "DELETE": "delete",
 }
-KEPT_LENGTH: Final = 256  # characters of a path that is worth remembering; strangers' longer ones would fill the memory
+KEPT_LENGTH: Final = 256  # longer paths are not cached: untrusted clients could fill the memory with them
 NAMESPACE_SUBRESOURCES: Final = ("status", "finalize")
 
 
@@ -60,9 +60,10 @@ class RequestInfo(NamedTuple):
 
 
 def request_info(path: str) -> RequestInfo | None:
-    """The place that a path (as sent, percent-encoded, without the query) addresses; None: it is not one of resources.
+    """The resource location that a path (as sent, percent-encoded, without the query) addresses; None: it is a
+    non-resource path.
 
-    Raises ApiError 400 for a name with a slash in it, which would address another place in the store.
+    Raises ApiError 400 for a name with a slash in it, which would address another key in the store.
 
     >>> request_info("/api/v1/namespaces/a/pods/b/log")
     RequestInfo(group='', version='v1', plural='pods', namespace='a', name='b', subresource='log', path='', watch=False)
@@ -128,7 +129,7 @@ def _checked(found: RequestInfo, parts: list[str]) -> RequestInfo | None:
 
 
 def is_plain(path: str) -> bool:
-    """Whether everybody reads a path alike: it has no `..`, no empty part, no slash or dot in disguise.
+    """Whether a path is unambiguous: it has no `..`, no empty part, no percent-encoded slash or dot.
 
     >>> is_plain("/apis/example.com/v1/namespaces/a/things/b/")
     True
@@ -140,5 +141,5 @@ def is_plain(path: str) -> bool:
 
 
 def unknown_path() -> ApiError:
-    """The refusal of a path that means nothing here."""
+    """The error for an unknown path."""
     return ApiError("NotFound", "the server could not find the requested resource")

@@ -79,7 +79,7 @@ class SchedulingHandlers:
         return scheduling_pb2.BindResponse(refused=refused)
 
     async def _write(self, bindings: list[objects_pb2.CreateRequest], caller: Caller, *, together: bool) -> list[str]:
-        """Why each was refused; empty: it was not."""
+        """Write the bindings; return the reason why each was refused, or an empty one."""
         if not bindings:
             return []
         if together:

@@ -2,8 +2,8 @@
 meanwhile, however long one computes, and lives on when one fails.
 
 A caller gets a copy of the state that this member has applied, read in slices, and then asks the process question by
-question. Time, memory and how many there are at once are bounded; a process that is over a bound is ended, and its caller
-told why.
+question. Time, memory and how many there are at once are bounded; a process that exceeds a limit is ended, and its
+caller gets the reason.
 
 What goes to the process, and comes back, are frames (`steersman.frames`). First `Start`, as JSON; then
 the chunks of a snapshot (`control.store.snapshot`) and an empty frame; then requests, each of which is answered by a response.
@@ -32,9 +32,9 @@ from steersman.errors import ApiError
 from steersman.frames import read_frame, write_frame
 from steersman.v1 import simulation_pb2 as pb
 
-AT_ONCE: Final = 2  # simulations of one member; who comes later is told to come again
+AT_ONCE: Final = 2  # concurrent simulations per member; further callers are asked to retry
 ANSWER_S: Final = 60.0  # for one answer
-LIFETIME_S: Final = 300.0  # for all of them, the caller's own pauses among it
+LIFETIME_S: Final = 300.0  # for all answers together, including the caller's own pauses
 PROCESSOR_S: Final = 120  # that a process may compute
 MEMORY: Final = 1 << 30  # bytes that it may take, and
 MEMORY_PER_BYTE: Final = 12  # so many times what is stored: views, indexes and a second state beside the copy
@@ -42,7 +42,7 @@ PAGE: Final = 1_000  # objects read in one turn of the event loop: about a milli
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """What a member's flags say that decisions depend on."""
+    """The member's flags that affect decisions."""
 
     admission: admission.Config = msgspec.field(default_factory=admission.Config)
     network: ClusterNetwork = msgspec.field(default_factory=ClusterNetwork)
@@ -65,7 +65,7 @@ class Start(msgspec.Struct, frozen=True):
 
 
 class Simulations:
-    """Those of one member."""
+    """A member's simulations."""
 
     def __init__(self, context: ApiContext, settings: Settings) -> None:
         self._context = context
@@ -76,7 +76,7 @@ class Simulations:
     async def serve(
         self, caller: Caller, receive: Callable[[], Any], send: Callable[[pb.SimulationResponse], Any]
     ) -> None:
-        """Answer a caller's requests until `receive` answers None. Raises ApiError."""
+        """Answer a caller's requests until `receive` returns None. Raises ApiError."""
         if caller.is_anonymous:
             raise ApiError("Unauthorized", "Unauthorized")
         if self._running >= AT_ONCE:
@@ -148,7 +148,7 @@ class Simulations:
 
 
 class _Process:
-    """A simulation's process. All methods but `kill` wait, and are for threads."""
+    """A simulation's process. All methods but `kill` block, and must be called from threads."""
 
     def __init__(self) -> None:
         self._process = subprocess.Popen(
@@ -203,7 +203,7 @@ OUT_OF_MEMORY: Final = 77  # exit code
 
 
 def chunks_of(state: list[KeyValue], revision: int, now: dt.datetime) -> Iterator[bytes]:
-    """Keys as a snapshot without a past."""
+    """Keys as a snapshot without history."""
     time = int(now.timestamp() * 1000)
     records = ((kv.key, kv.value, kv.create_revision, kv.mod_revision, False, "", 0, time) for kv in state)
     return snapshot.write(snapshot.Header(revision, revision, time, len(state), 0), records)

@@ -27,7 +27,7 @@ SERVICE_NAME: Final = "kubernetes.io/service-name"  # label of an EndpointSlice
 class Pump:
     """Carries bytes between a socket and a stream.
 
-    `head_only`: of an answer to HEAD, which some servers send a body with; whoever reads it would stumble.
+    `head_only`: for a response to HEAD, where some servers send a body that would confuse the reader.
     """
 
     def __init__(self, duplex: Duplex, *, head_only: bool = False) -> None:
@@ -73,7 +73,7 @@ class Pump:
 
 
 class Connector(aiohttp.BaseConnector):
-    """Gives the one connection that there is."""
+    """A connector that always returns the same single connection."""
 
     def __init__(self, sock: socket.socket, tls: ssl.SSLContext | None, host: str = "pod") -> None:
         """`host`: the name that the other side's certificate must have, where it is checked."""

@@ -4,8 +4,8 @@ A virtual resource (a review, a component's status, a metric) has no keys: each 
 which the member registers in `ApiContext.virtuals` under the resource's prefix. A subresource that does more than
 reading or writing its parent (a token for a ServiceAccount) is a `SubresourceAction` in `ApiContext.actions` under the
 parent's `Resource.qualified` ("serviceaccounts", "jobs.batch") and the subresource's name. Both are asked after the
-request was authenticated and authorized, its body parsed and, for a virtual resource of a known schema, brought into
-its form; what they answer is the response's document. A refusal is an ApiError.
+request was authenticated and authorized, its body parsed and, for a virtual resource of a known schema, normalized;
+what they return is the response's document. A refusal is an ApiError.
 """
 
 # ruff: noqa: ARG002 - the default of each method takes what its overrides use

@@ -1,13 +1,13 @@
 """The audit log: who asked for what, and what became of it, as audit.k8s.io/v1 Events, one JSON object a line.
 
     policy.py     which requests are logged, how much of them, at which stages (pure)
-    trail.py      one request's way through the stages; what REST and gRPC call
+    trail.py      one request's progress through the stages; what REST and gRPC call
     messages.py   what a gRPC message asks for, in the terms of REST
     sink.py       the file: written by a thread of its own, rotated; what it cannot take in time is counted as lost
 
-A request is logged by the member that it came to, not by the leader that carried it out; what the leader notes about it
-comes back with the answer (`forwarding_server`). What the control plane asks of itself (controllers, scheduler,
-gateway) is not logged.
+A request is logged by the member that it came to, not by the leader that carried it out; the leader's annotations come
+back with the response (`forwarding_server`). The control plane's own requests (controllers, scheduler, gateway) are not
+logged.
 """
 
 from __future__ import annotations

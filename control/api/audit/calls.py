@@ -1,7 +1,7 @@
 """gRPC's side of the audit log: the calls of clients, described in REST's terms.
 
-Calls that another member forwarded here were logged there; what members ask for themselves is not logged. A batch has one
-entry for each write in it, all of one identity.
+Calls that another member forwarded here were logged there; members' own calls are not logged. A batch has one
+entry for each write in it, all with the same audit ID.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 
 _PEER = re.compile(r"ipv[46]:(.*):\d+")
-SWITCHING: Final = 101  # the code of a stream that began, as a WebSocket's
+SWITCHING: Final = 101  # the status code of a stream that has started, as for a WebSocket
 
 
 class CallLog:
@@ -37,7 +37,7 @@ class CallLog:
     async def unary(
         self, method: str, context: Any, request: Any, caller: Caller, answer: Callable[[], Awaitable[Any]]
     ) -> Any:
-        """Log a call with one answer."""
+        """Log a unary call."""
         entries = self._entries(method, context, request, caller)
         if not entries:
             return await answer()
@@ -61,7 +61,7 @@ class CallLog:
     async def stream(
         self, method: str, context: Any, request: Any, caller: Caller, answers: AsyncGenerator[Any, None]
     ) -> AsyncGenerator[Any, None]:
-        """Log a call that is answered by many messages."""
+        """Log a server-streaming call."""
         entries = self._entries(method, context, request, caller)
         code, reason, message = 200, "", ""
         try:

@@ -46,7 +46,7 @@ _VERBS: Final = {
     "Delete": "delete",
     "DeleteCollection": "deletecollection",
 }
-ON_PODS: Final = ("binding", "eviction")  # what is posted to these is of a kind of its own, and about a pod
+ON_PODS: Final = ("binding", "eviction")  # a document posted to these has its own kind, and refers to a pod
 _METHOD_OF: Final = {"create": "Create", "update": "Update", "apply": "Apply", "patch": "Patch", "delete": "Delete"}
 
 
@@ -104,7 +104,7 @@ def attributes_of(
 
 
 def _addressed(request: Any, registry: Registry) -> tuple[Any, str, str] | None:
-    """The resource, namespace and name that a request is about; None: it cannot be told, or it is about none."""
+    """The resource, namespace and name that a request is about; None: they cannot be determined, or it names no resource."""
     listing = request.list if isinstance(request, pb.DeleteCollectionRequest) else request
     kind: pb.Type | None = getattr(listing, "type", None)
     namespace, name = getattr(listing, "namespace", ""), getattr(listing, "name", "")

@@ -1,11 +1,12 @@
 """Which requests are logged: an audit.k8s.io/v1 Policy, as Kubernetes reads it.
 
 The first rule that a request matches decides its level; without one it is not logged. A rule's empty list matches
-everything; a rule names either resources or paths, and one that names neither matches both. Levels, from nothing on:
+everything; a rule names either resources or paths, and one that names neither matches both. Levels, from least to most:
 None, Metadata, Request, RequestResponse.
 
-One thing is stricter than in Kubernetes: what holds secrets (Secrets, TokenReviews, token requests) is logged above
-Metadata only by a rule that names the resource, so that nobody fills a log with passwords by a rule for everything.
+One thing is stricter than in Kubernetes: a resource that holds secrets (Secrets, TokenReviews, token requests) is
+logged above Metadata only by a rule that names the resource, so that nobody fills a log with passwords through a
+catch-all rule.
 """
 
 from __future__ import annotations
@@ -29,10 +30,10 @@ SENSITIVE: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Attributes:
-    """What a request is, as far as it decides about logging and tells of itself in the log.
+    """The attributes of a request that the policy matches on and that the log records.
 
-    `caller` is whom the request acts as. `path` is the URI that was asked for; `resource` is empty when it is of no
-    resource.
+    `caller` is the user that the request acts as. `path` is the URI that was asked for; `resource` is empty for a
+    non-resource request.
     """
 
     caller: Caller
@@ -49,7 +50,7 @@ class Attributes:
 
     @property
     def user(self) -> Caller:
-        """Who really calls."""
+        """The user who actually made the request, before impersonation."""
         return self.caller.behind or self.caller
 
     @property
@@ -80,7 +81,7 @@ class Rule:
     omit_managed_fields: bool = False
 
     def matches(self, attributes: Attributes) -> bool:
-        """Whether the rule is about a request."""
+        """Whether the rule applies to a request."""
         caller = attributes.user
         if self.users and caller.user not in self.users:
             return False
@@ -100,7 +101,7 @@ class Rule:
         return not self.resources or any(_of_group(one, attributes) for one in self.resources)
 
     def names(self, attributes: Attributes) -> bool:
-        """Whether the rule speaks of the request's very resource, not of everything."""
+        """Whether the rule names the request's resource explicitly, not through a wildcard."""
         return any(one.group == attributes.group and attributes.combined in one.resources for one in self.resources)
 
 
@@ -159,14 +160,14 @@ class Policy:
 
 EVERYTHING_BRIEFLY: Final = Policy(
     (Rule(METADATA),), frozenset((RECEIVED,))
-)  # where a log is wanted and no policy is given
+)  # used when logging is enabled without a policy
 
 
 def read_policy(text: str) -> Policy:
     """A policy from YAML.
 
     Raises:
-        ValueError: it is none; the message says where and what.
+        ValueError: it is not a valid policy; the message says where and what.
     """
     try:
         document = goyaml.load(text)

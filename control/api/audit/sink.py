@@ -2,11 +2,11 @@
 
 A thread encodes and writes, so that no request waits for a disk. The buffer between is bounded: when the disk cannot
 keep up, events are dropped and counted (`steersman_audit_lost`), because an API that stops with its log would be worse;
-whoever must lose none alerts on that. What is written is the kernel's at once, and the disk's when the file is rotated
+alert on that metric if no event may be lost. Events reach the kernel at once, and the disk when the file is rotated
 or closed.
 
 Rotation: a file that would exceed its size is renamed with the time (audit-2026-01-02T03-04-05.678.log) and a new one
-is begun; old ones go by number and by age. `-` writes to standard output and rotates nothing.
+is started; old ones are removed by count and by age. `-` writes to standard output and rotates nothing.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ LOST = Counter("steersman_audit_lost", "Audit events that were lost", ["why"])
 
 @dataclass(frozen=True, slots=True)
 class Rotation:
-    """When a file is ended and old ones go. 0: never."""
+    """When a file is rotated and old ones are removed. 0: never."""
 
     max_megabytes: int = 100
     max_backups: int = 0
@@ -65,7 +65,7 @@ class AuditLog:
         self._thread.start()
 
     def put(self, event: dict[str, Any]) -> None:
-        """Take an event."""
+        """Queue an event."""
         with self._ready:
             if len(self._waiting) >= self._limit:
                 LOST.labels("buffer full").inc()
@@ -75,7 +75,7 @@ class AuditLog:
                 self._ready.notify()
 
     def close(self) -> None:
-        """Write what is left, and end."""
+        """Write the remaining events and stop."""
         with self._ready:
             self._closed = True
             self._ready.notify()
@@ -171,7 +171,7 @@ class AuditLog:
             rf"{re.escape(self._path.stem)}-(\d{{4}}-\d\d-\d\dT\d\d-\d\d-\d\d\.\d{{3}})(_\d+)?{re.escape(self._path.suffix)}"
         )
         found = [(match[1], one) for one in self._path.parent.iterdir() if (match := pattern.fullmatch(one.name))]
-        # Within one stamp the file that was written to last is the newest.
+        # Among files with the same timestamp, the one modified last is the newest.
         backups = sorted(found, key=lambda one: (one[0], one[1].stat().st_mtime_ns), reverse=True)
         oldest = (
             f"{now - dt.timedelta(days=self._rotation.max_days):%Y-%m-%dT%H-%M-%S}" if self._rotation.max_days else ""

@@ -1,13 +1,13 @@
-"""One request's way into the audit log. What the interfaces call:
+"""Records one request in the audit log. What the interfaces call:
 
     entry = auditor.begin(attributes, audit_id)       # RequestReceived; None when the policy says None
     note_request(body)                                # the document that was sent, wherever it is read
-    annotate("key", "value")                          # anywhere under way
+    annotate("key", "value")                          # at any point during the request
     entry.started(200)                                # a watch or a stream answers: ResponseStarted
-    entry.complete(201, body)                         # ResponseComplete; `entry.panic()` for a failure of ours
+    entry.complete(201, body)                         # ResponseComplete; `entry.panic()` for an internal error
 
-The entry of the request under way is known to the task that serves it (a context variable), so that those who have
-something to note need not be handed it. An entry's stages are written once each.
+The current request's entry is kept in a context variable, so code that annotates it does not need it as an argument. An
+entry's stages are written once each.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _elsewhere: ContextVar[dict[str, str] | None] = ContextVar("annotations of anoth
 
 
 def annotate(key: str, value: str) -> None:
-    """Note something about the request under way; the first value of a key stays."""
+    """Annotate the current request; the first value for a key wins."""
     entry = _current.get()
     annotations = entry.annotations if entry is not None else _elsewhere.get()
     if annotations is not None:
@@ -51,7 +51,7 @@ def annotate(key: str, value: str) -> None:
 
 
 def append(key: str, value: str) -> None:
-    """Note one of several things under one key, each once, as Kubernetes does of policies' annotations."""
+    """Add a value to the list under one key, without duplicates, as Kubernetes does for policies' annotations."""
     entry = _current.get()
     annotations = entry.annotations if entry is not None else _elsewhere.get()
     if annotations is not None and value not in (noted := annotations.get(key, "")).split(", "):
@@ -59,9 +59,7 @@ def append(key: str, value: str) -> None:
 
 
 def gather() -> dict[str, str]:
-    """Gather what this task notes about a request whose entry another member has: it came from there, and its answer
-    goes there.
-    """
+    """Collect this task's annotations for a forwarded request; they go back with the response to the member that logs it."""
     annotations: dict[str, str] = {}
     _current.set(None)
     _elsewhere.set(annotations)
@@ -69,14 +67,14 @@ def gather() -> dict[str, str]:
 
 
 def answering(code: int) -> None:
-    """Note that the answer of the request under way begins: a watch or another stream."""
+    """Record that the current request's response has started: a watch or another stream."""
     entry = _current.get()
     if entry is not None:
         entry.started(code)
 
 
 def note_request(body: bytes) -> None:
-    """Note the document that the request under way has sent."""
+    """Record the document that the current request sent."""
     entry = _current.get()
     if entry is not None and not entry.request:
         entry.request = body
@@ -92,7 +90,7 @@ class Auditor:
         self._entropy = entropy
 
     def begin(self, attributes: Attributes, audit_id: str = "") -> Entry | None:
-        """A request came; the task that calls this is the one that serves it."""
+        """Start the entry for a request. Call it from the task that serves the request."""
         verdict = self._policy.verdict(attributes)
         if verdict.level == NONE:
             _current.set(None)
@@ -123,15 +121,15 @@ class Entry:
 
     @property
     def wants_response(self) -> bool:
-        """Whether the answer's document is logged."""
+        """Whether the response document is logged."""
         return self._verdict.level == REQUEST_RESPONSE
 
     def started(self, code: int) -> None:
-        """The answer of a long-running request begins."""
+        """Record that the response of a long-running request has started."""
         self.log(STARTED, {"metadata": {}, "code": code})
 
     def complete(self, code: int, response: bytes = b"", *, reason: str = "", message: str = "") -> None:
-        """The answer is out; `response` is its document, `reason` and `message` those of a refusal."""
+        """Record that the response was sent; `response` is its document, `reason` and `message` describe an error."""
         status: dict[str, Any] = {"metadata": {}}
         if reason:
             status |= {"status": "Failure", "message": message, "reason": reason}
@@ -140,7 +138,7 @@ class Entry:
         self.log(COMPLETE, {**status, "code": code}, response)
 
     def panic(self) -> None:
-        """We failed."""
+        """Record an internal error."""
         status = {"metadata": {}, "status": "Failure", "reason": "InternalError", "code": 500}
         self.log(PANIC, {**status, "message": "the request failed inside this member: its log has the details"})
 
@@ -194,7 +192,7 @@ class Entry:
         return {key: value for key, value in found.items() if value}
 
     def _shown(self, body: bytes) -> Any:
-        """A document as it is logged: as it is, or without managedFields; what is no JSON is not repeated."""
+        """A document as it is logged: as it is, or without managedFields; a body that is not JSON is left out."""
         try:
             if not self._verdict.omit_managed_fields and b"\n" not in body:  # an event is one line
                 msgspec.json.decode(body, type=msgspec.Raw)
@@ -225,7 +223,7 @@ def _name_in(body: bytes) -> str:
     try:
         return _named.decode(body).metadata.name if body else ""
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-        return ""  # what is refused as such is logged all the same
+        return ""  # a request that is refused for this is still logged
 
 
 def _user(caller: Caller) -> dict[str, Any]:

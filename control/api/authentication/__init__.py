@@ -1,9 +1,9 @@
-"""Authentication: from what a request shows to who calls.
+"""Authentication: from a request's credentials to its caller.
 
     caller = await authenticator.authenticate(certificate, headers)
 
-A client certificate counts first, then a bearer token; a request with neither is from `system:anonymous`, and one with
-invalid credentials is refused with 401.
+A client certificate is checked first, then a bearer token; a request with neither is from `system:anonymous`, and one
+with invalid credentials is refused with 401.
 """
 
 from __future__ import annotations

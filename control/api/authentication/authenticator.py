@@ -1,8 +1,9 @@
 """The authenticator: certificate, then token, else anonymous.
 
-Certificates were verified by TLS against the cluster's CA; here they are only read, once each. A token is shown to each
-method until one knows it: join tokens, the static file, service accounts, OIDC. Invalid credentials are refused; the
-request is never treated as if it had none. The reason is logged and not sent, because it would help whoever guesses.
+Certificates were verified by TLS against the cluster's CA; here they are only read, once each. A token is passed to
+each method until one recognizes it: join tokens, the static file, service accounts, OIDC. Invalid credentials are
+refused; the request is never treated as if it had none. The reason is logged and not sent, because it would help
+someone guessing credentials.
 """
 
 from __future__ import annotations
@@ -23,12 +24,12 @@ log = logging.getLogger("control.api")
 
 AUTHORIZATION: Final = "Authorization"
 SUBPROTOCOLS: Final = "Sec-WebSocket-Protocol"
-# How browsers, who cannot set headers, send a token.
+# How browsers, which cannot set headers, send a token.
 SUBPROTOCOL_PREFIX: Final = "base64url.bearer.authorization.k8s.io."
 
 
 class Authenticator:
-    """Tells who calls. Methods that are left out know no token."""
+    """Identifies the caller. Methods that are not configured accept no token."""
 
     def __init__(
         self,
@@ -59,7 +60,7 @@ class Authenticator:
         return await self.of_token(token) if token is not None else anonymous()
 
     async def of_token(self, token: str) -> Caller:
-        """Whose bearer token for the API it is. Raises ApiError 401."""
+        """The caller that a bearer token for the API belongs to. Raises ApiError 401."""
         try:
             return (await self.token(token))[0]
         except CredentialError as error:
@@ -67,10 +68,10 @@ class Authenticator:
             raise unauthorized() from None
 
     async def token(self, token: str, audiences: Sequence[str] = ()) -> tuple[Caller, tuple[str, ...]]:
-        """Whose token it is, and for which of `audiences` (none: for the API itself).
+        """The token's owner, and which of `audiences` it is valid for (none: for the API itself).
 
         Raises:
-            CredentialError: nobody's; the message says why.
+            CredentialError: the token is not valid; the message says why.
         """
         caller: Caller | None = None
         if self._bootstrap is not None:
@@ -89,7 +90,7 @@ class Authenticator:
         raise CredentialError("it is no token that this cluster knows")
 
     def _of_api(self, audiences: Sequence[str]) -> tuple[str, ...]:
-        """Tokens that name no audience are for the API alone. Raises CredentialError: something else was asked for."""
+        """Tokens that name no audience are for the API alone. Raises CredentialError: another audience was requested."""
         own = self._accounts.audiences if self._accounts is not None else ()
         found = tuple(item for item in audiences if item in own) if audiences else tuple(own)
         if audiences and not found:
@@ -98,18 +99,16 @@ class Authenticator:
 
 
 class CredentialError(Exception):
-    """A token is nobody's."""
+    """A token is not valid."""
 
 
 def bearer(headers: Mapping[str, str]) -> str | None:
-    """The token that a request shows; None: it shows no credentials that are known here. Raises ApiError: a
-    malformed one.
-    """
+    """The request's bearer token; None: it has no supported credentials. Raises ApiError if the token is malformed."""
     value = headers.get(AUTHORIZATION) or headers.get(AUTHORIZATION.lower())
     if value:
         scheme, _, token = value.strip().partition(" ")
         if scheme.lower() != "bearer":
-            return None  # Basic and the like are no credentials here, as in Kubernetes
+            return None  # Basic and the like do not count as credentials here, as in Kubernetes
         if not token.strip():
             raise unauthorized()
         return token.strip()
@@ -125,7 +124,7 @@ def bearer(headers: Mapping[str, str]) -> str | None:
 
 
 def unauthorized() -> ApiError:
-    """The refusal, in Kubernetes' one word: what is wrong with a credential is not told to whoever guesses."""
+    """Kubernetes' one-word refusal. It does not say what is wrong, which would help someone guessing credentials."""
     return ApiError("Unauthorized", "Unauthorized")
 
 

@@ -15,7 +15,7 @@ OWN: Final = ("same-origin", "none")  # "none": typed in, or a bookmark
 
 
 def is_of_another_site(method: str, headers: Mapping[str, str]) -> bool:
-    """Whether another origin's page sends a request."""
+    """Whether a request was sent by a page from another origin."""
     site = headers.get("Sec-Fetch-Site")
     if site is None or site in OWN:
         return False

@@ -4,8 +4,9 @@ over gRPC.
     caller = impersonated(authorizer, caller, request.headers.items())
 
 Each part of the other identity (user, groups, uid, every value of every extra attribute) needs the verb `impersonate`
-on it; a service account is asked for as such, so that a role can allow just its own namespace's. The new caller is
-authenticated (but for `system:anonymous`) and has nothing of the first: what it may do is decided by its own rights.
+on it; a service account is authorized as a service account, so that a role can allow just its own namespace's. The new
+caller is authenticated (except for `system:anonymous`) and inherits nothing from the original one: what it may do is
+decided by its own rights.
 Source: Kubernetes' "User impersonation" and endpoints/filters/impersonation.
 """
 
@@ -38,7 +39,7 @@ class Impersonation:
 
 
 def parse_headers(headers: Iterable[tuple[str, str]]) -> Impersonation | None:
-    """What the headers ask for; None: no impersonation. Raises ApiError: they make no sense."""
+    """What the headers ask for; None: no impersonation. Raises ApiError: they are invalid."""
     impersonation, requested = Impersonation(), False
     for header, value in headers:
         name = header.lower()
@@ -62,7 +63,7 @@ def parse_headers(headers: Iterable[tuple[str, str]]) -> Impersonation | None:
 
 
 def is_requested(names: Iterable[str]) -> bool:
-    """Whether headers of these names may ask for another identity: a quick look, before `impersonated` reads them."""
+    """Whether headers of these names may ask for another identity: a quick check, before `impersonated` reads them."""
     return PREFIX in " ".join(names).lower()
 
 
@@ -86,7 +87,7 @@ def impersonated(authorizer: Authorizer, caller: Caller, headers: Iterable[tuple
     """The caller that a request acts as: the one who called, unless its headers ask for another.
 
     Raises:
-        ApiError: 403, some part of the other identity is not allowed; 400, the headers make no sense.
+        ApiError: 403, some part of the other identity is not allowed; 400, the headers are invalid.
     """
     impersonation = parse_headers(headers)
     if impersonation is None:
@@ -111,7 +112,7 @@ def to_caller(impersonation: Impersonation) -> Caller:
 
 
 def service_account(user: str) -> tuple[str, str]:
-    """Namespace and name of the service account that a user's name is of; empty: it is none."""
+    """The namespace and name of the service account in a user name; empty if it is not a service account."""
     if not user.startswith(ACCOUNT_PREFIX):
         return "", ""
     namespace, colon, name = user.removeprefix(ACCOUNT_PREFIX).partition(":")

@@ -1,4 +1,4 @@
-"""Authentication, put together: which methods a member knows, and what it answers about identities."""
+"""Assembles authentication: the methods that a member supports, and the handlers for reviews and token requests."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ class Authentication(NamedTuple):
 
 
 def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinTokens) -> Authentication:
-    """Make the authenticator and register what answers reviews and token requests.
+    """Make the authenticator and register the handlers for reviews and token requests.
 
     Raises:
         ConfigError: the file of static tokens cannot be read.
-        CertificateError: the keys cannot.
+        CertificateError: the keys cannot be read.
     """
     accounts = ServiceAccountTokens(
         service_account_keys.KeyRing(config.pki_dir),
@@ -62,9 +62,7 @@ def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinT
 
 
 def openid_pages(accounts: ServiceAccountTokens, address: str) -> dict[str, Callable[[], tuple[str, bytes]]]:
-    """What whoever verifies this cluster's tokens elsewhere reads (`address`: of REST): path to content type and
-    body.
-    """
+    """The pages that external verifiers of this cluster's tokens read, as path to content type and body. `address`: REST's."""
     jwks_uri = f"https://{address}{JWKS_PATH}"
     return {
         CONFIGURATION_PATH: lambda: ("application/json", msgspec.json.encode(accounts.configuration(jwks_uri))),

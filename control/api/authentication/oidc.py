@@ -1,11 +1,12 @@
 """OpenID Connect: ID tokens of an issuer outside the cluster.
 
 The issuer's keys are found by discovery (`/.well-known/openid-configuration`, then its `jwks_uri`) and kept; a token
-signed by a key that is not among them makes them be fetched again, at most once in `REFETCH_S`, so that nobody can make
-a member ask the issuer for every bad token. While the issuer cannot be reached, the keys that are known go on counting.
+signed by a key that is not among them causes them to be fetched again, at most once in `REFETCH_S`, so that nobody can
+make a member ask the issuer for every bad token. While the issuer cannot be reached, the keys that are known stay
+valid.
 
 Flags and their meaning are Kubernetes': user and groups come from claims, with a prefix that keeps them apart from the
-cluster's own names (the default prefix of a user that is no e-mail address is the issuer's URL and "#").
+cluster's own names (the default prefix of a user that is not an e-mail address is the issuer's URL and "#").
 """
 
 from __future__ import annotations
@@ -28,18 +29,18 @@ from steersman.clock import Clock
 
 log = logging.getLogger("control.api")
 
-REFETCH_S: Final = 10.0  # between looks for keys that are not known; an issuer's rotation is noticed within it
-TIMEOUT_S: Final = 10.0  # of one look
-BODY_LIMIT: Final = 1 << 20  # bytes of an answer
+REFETCH_S: Final = 10.0  # between fetches caused by unknown keys; an issuer's key rotation is noticed within this time
+TIMEOUT_S: Final = 10.0  # for one fetch
+BODY_LIMIT: Final = 1 << 20  # bytes in a response
 NO_PREFIX: Final = "-"
 
 
 class OidcError(Exception):
-    """A token of the issuer does not count; the message says why."""
+    """A token from the issuer is not valid; the message says why."""
 
 
 def caller_of(config: OidcConfig, claims: Mapping[str, Any], now: float) -> Caller:
-    """Whom verified claims name. Pure. Raises OidcError."""
+    """The caller that verified claims identify. Pure. Raises OidcError."""
     expires = claims.get("exp")
     if not isinstance(expires, int | float) or expires < now - SKEW_S:
         raise OidcError("the token has expired")
@@ -85,7 +86,7 @@ class Oidc:
         self._looking = asyncio.Lock()
 
     async def caller(self, token: str) -> Caller | None:
-        """Whose token it is; None: it is of another issuer. Raises OidcError."""
+        """The token's owner; None: it is from another issuer. Raises OidcError."""
         try:
             header = jwt.get_unverified_header(token)
             unverified = jwt.decode(token, options={"verify_signature": False})
@@ -137,7 +138,7 @@ class Oidc:
             try:
                 parsed = jwt.PyJWK(key)
             except jwt.PyJWTError:
-                continue  # of a form that this member does not know: tokens by it do not count
+                continue  # an unsupported key type: tokens signed with it are not accepted
             kept[str(key.get("kid", number))] = parsed
         self._keys = kept
 

@@ -25,7 +25,7 @@ class TokenReviews(Virtual):
         self._authenticator = authenticator
 
     async def create(self, document: Document, namespace: str, caller: Caller, options: pb.WriteOptions) -> Document:
-        """The review with its status. A token that is nobody's is no error: `authenticated` is false."""
+        """The review with its status. A token that is invalid is not an error: `authenticated` is false."""
         spec = document.get("spec") or {}
         token, audiences = spec.get("token") or "", tuple(spec.get("audiences") or ())
         if not token:

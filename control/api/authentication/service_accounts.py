@@ -1,12 +1,12 @@
-"""Service-account tokens: made for a ServiceAccount, bound to an object, believed only while both exist.
+"""Service-account tokens: made for a ServiceAccount, bound to an object, valid only while both exist.
 
 A token is a JWT with Kubernetes' claims (KEP-1205): issuer, audience, times, and under `kubernetes.io` the account and
 what the token is bound to, each with its uid. Its signature is checked once and remembered by the token's hash; all
 that can change is checked at every use, from this member's own store: the times, the account, and the pod, Secret or
-Node that it is bound to. An object that is not there makes a member look again after a read barrier, because it may
-only be behind.
+Node that it is bound to. An object that is not there makes a member check again after a read barrier, because the
+member may just be lagging.
 
-Tokens of Secrets (the legacy kind) never end by themselves: they count while the Secret holds just this token.
+Tokens of Secrets (the legacy kind) never expire: they are valid while the Secret holds exactly this token.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ EXTRA: Final = "authentication.kubernetes.io/"
 MIN_LIFE_S: Final = 600  # of a requested token
 MAX_LIFE_S: Final = 1 << 32
 DEFAULT_LIFE_S: Final = 3600
-# A deleted object's tokens count so much longer than its grace, for what it still has to tidy up.
+# A deleted object's tokens stay valid this long after its grace period, so that it can clean up.
 MARGIN_S: Final = 60.0
 SKEW_S: Final = 30.0  # clocks of hosts may differ
-CACHE: Final = 4_096  # verified tokens; forgotten all at once beyond, which costs each one verification
+CACHE: Final = 4_096  # cached tokens; above this the cache is cleared, which costs one verification per token
 
 BOUND: Final[Mapping[str, tuple[str, str]]] = {  # claim -> store prefix, whether namespaced
     "pod": ("/core/pods/", "namespaced"),
@@ -47,11 +47,11 @@ BOUND: Final[Mapping[str, tuple[str, str]]] = {  # claim -> store prefix, whethe
 
 
 class TokenError(Exception):
-    """A token does not count; the message says why, for the log."""
+    """A token is not valid; the message says why, for the log."""
 
 
 class Reader(Protocol):
-    """What is read of the store."""
+    """The part of the store's interface that is needed here."""
 
     async def get(self, key: str) -> KeyValue | None: ...
 
@@ -89,8 +89,8 @@ class ServiceAccountTokens:
     """Makes and checks tokens.
 
     Args:
-        issuers: the first makes tokens, all count.
-        audiences: what tokens for the API itself are for.
+        issuers: the first is used for new tokens; all are accepted.
+        audiences: the audiences of tokens for the API itself.
     """
 
     def __init__(
@@ -114,7 +114,7 @@ class ServiceAccountTokens:
 
     @property
     def keys(self) -> ServiceAccountKeys:
-        """The keys of this moment."""
+        """The current keys."""
         return self._keys.keys
 
     # --- making ---
@@ -129,7 +129,7 @@ class ServiceAccountTokens:
         life_s: int = DEFAULT_LIFE_S,
         bound: Sequence[Reference] = (),
     ) -> tuple[str, str]:
-        """A token for an account, and when it ends (RFC 3339)."""
+        """A token for an account, and when it expires (RFC 3339)."""
         issued = self._clock.now().replace(microsecond=0)
         now = int(issued.timestamp())
         about: dict[str, Any] = {"namespace": namespace, "serviceaccount": {"name": account, "uid": uid}}
@@ -163,7 +163,7 @@ class ServiceAccountTokens:
     # --- checking ---
 
     def claims(self, token: str) -> dict[str, Any] | None:
-        """The claims of a token of ours; None: it is not one."""
+        """The claims of a token that this cluster issued; None for any other token."""
         known = hashlib.sha256(token.encode()).digest()
         found = self._verified.get(known)
         if found is None:
@@ -177,10 +177,11 @@ class ServiceAccountTokens:
         return found if found.get("iss") in (*self.issuers, LEGACY_ISSUER) else None
 
     async def check(self, token: str, audiences: Sequence[str] = ()) -> tuple[Caller, tuple[str, ...]] | None:
-        """Whom a token is of, and for which of `audiences` (default: the API's); None: it is none of ours.
+        """A token's owner, and which of `audiences` (default: the API's) it is valid for; None: not issued by this
+        cluster.
 
         Raises:
-            TokenError: it is one of ours and does not count (any more).
+            TokenError: this cluster issued it, but it is not valid, or no longer.
         """
         claims = self.claims(token)
         if claims is None:
@@ -214,7 +215,7 @@ class ServiceAccountTokens:
                 extra[f"{EXTRA}{kind}-name"] = (reference["name"],)
                 extra[f"{EXTRA}{kind}-uid"] = (reference["uid"],)
             if kind == "node" and "pod" in about:
-                continue  # it tells where the pod is; the pod is what the token is bound to
+                continue  # the node only says where the pod is; the token is bound to the pod
             where = f"{prefix}{namespace}/" if namespaced else prefix
             await self._exists(where + reference["name"], reference["uid"], kind)
         return service_account(namespace, account["name"], account["uid"], extra), shared
@@ -259,7 +260,7 @@ class ServiceAccountTokens:
     # --- discovery ---
 
     def configuration(self, jwks_uri: str) -> dict[str, Any]:
-        """The OpenID provider's metadata (OIDC Discovery 1.0), for whoever verifies tokens elsewhere."""
+        """The OpenID provider's metadata (OIDC Discovery 1.0), for external token verifiers."""
         return {
             "issuer": self.issuers[0],
             "jwks_uri": jwks_uri,
@@ -270,7 +271,7 @@ class ServiceAccountTokens:
 
 
 def _shared(wanted: Sequence[str], given: Sequence[str]) -> tuple[str, ...]:
-    """The audiences that a token is both asked and made for. Raises TokenError: there are none."""
+    """The audiences that were requested and that the token was issued for. Raises TokenError if there are none."""
     found = tuple(item for item in wanted if item in given)
     if not found:
         raise TokenError(f"the token is for {', '.join(given)}, not for {', '.join(wanted)}")

@@ -1,8 +1,8 @@
 """The subresource serviceaccounts/token: a token for a service account, for some audiences, for a while, bound to an
 object.
 
-A bound token counts while its pod, Secret or Node exists with the uid that it has now. Of a pod, the token also names
-the node, so that whoever reviews it learns where it is used from (KEP-4193). Source: KEP-1205 and Kubernetes'
+A bound token is valid while its pod, Secret or Node exists with the uid that it has now. For a pod, the token also
+names the node, so that a reviewer learns where it is used from (KEP-4193). Source: KEP-1205 and Kubernetes'
 pkg/registry/core/serviceaccount.
 """
 
@@ -47,7 +47,7 @@ class TokenRequests:
         caller: Caller,
         options: pb.WriteOptions,  # noqa: ARG002 - nothing is stored
     ) -> Document:
-        """The request with its status: the token and when it ends."""
+        """The request with its status: the token and when it expires."""
         type_meta = document.setdefault("apiVersion", API_VERSION), document.setdefault("kind", KIND)
         if type_meta != (API_VERSION, KIND):
             raise bad_request(
@@ -87,7 +87,7 @@ class TokenRequests:
     async def for_pod(
         self, namespace: str, account: str, pod: str, uid: str, audience: str, seconds: int
     ) -> tuple[str, int]:
-        """A token for a pod's volume, asked for by the agent that runs it, and how many seconds it counts. Raises
+        """A token for a pod's volume, requested by the agent that runs it, and how many seconds it is valid. Raises
         ApiError.
         """
         wanted = {

@@ -1,4 +1,4 @@
-"""Bearer tokens that are no JWTs: the join tokens, and those of a static file.
+"""Bearer tokens that are not JWTs: the join tokens, and those of a static file.
 
 A join token (`steer token create`) names its holder `system:bootstrap:ID` in `system:bootstrappers`, as kubeadm's do.
 The static file is Kubernetes' `--token-auth-file`: lines of `token,user,uid,"group1,group2"`, read once at the start.
@@ -21,13 +21,13 @@ _ID_LENGTH, _TOKEN_LENGTH = 6, 23
 
 
 class BootstrapTokens:
-    """Join tokens as bearer tokens. Showing one is no use of it: only a join counts."""
+    """Join tokens as bearer tokens. Authenticating with one does not count as a use: only a join does."""
 
     def __init__(self, tokens: JoinTokens) -> None:
         self._tokens = tokens
 
     async def caller(self, token: str) -> Caller | None:
-        """Whose token it is; None: not one of these, or not (any more) good."""
+        """The token's owner; None: not a join token, or no longer valid."""
         if len(token) != _TOKEN_LENGTH or token[_ID_LENGTH] != ".":
             return None
         try:
@@ -38,7 +38,7 @@ class BootstrapTokens:
 
 
 class StaticTokens:
-    """The tokens of a file, held by their hashes: finding one takes as long whatever it begins with."""
+    """The tokens of a file, keyed by hash, so that the lookup time does not depend on a token's prefix."""
 
     def __init__(self, callers: dict[str, Caller]) -> None:
         self._callers = {_hash(token): caller for token, caller in callers.items()}
@@ -49,7 +49,7 @@ class StaticTokens:
         return cls(parse(path.read_text(encoding="utf-8-sig"), str(path)))
 
     def caller(self, token: str) -> Caller | None:
-        """Whose token it is; None: not one of these."""
+        """The token's owner; None: it is not in the file."""
         return self._callers.get(_hash(token))
 
 

@@ -1,7 +1,7 @@
 """Who may do what, with reasons.
 
-Every request is authenticated first (`control.api.authentication`); then one `Authorizer` answers None (allowed) or why
-not. `ClusterAuthorizer` asks in this order, and the first that allows decides:
+Every request is authenticated first (`control.api.authentication`); then one `Authorizer` returns None (allowed) or the
+reason for refusing. `ClusterAuthorizer` asks in this order, and the first that allows decides:
 
     system:masters, system:members      everything (the installer's administrators, the control plane)
     node_authorizer.py                  an agent's certificate: what its node and the pods bound to it need

@@ -1,7 +1,7 @@
 """The access that an authorizer decides about, and the message of a refusal.
 
-Whoever calls was authenticated before (`control.api.authentication`); an `Authorizer` answers None (allowed) or why
-not. The words of a refusal are Kubernetes', because programs and people look for them.
+The caller has already been authenticated (`control.api.authentication`); an `Authorizer` returns None (allowed) or the
+reason for refusing. The words of a refusal are Kubernetes', because programs and people look for them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from steersman.errors import ApiError, forbidden
 
 class Access(NamedTuple):
     """What is asked: a verb on a resource (with `subresource`) of a group, in a namespace ("" the whole cluster),
-    perhaps of one name; or, with `path`, a verb on a path that is no resource.
+    perhaps of one name; or, with `path`, a verb on a path that is not a resource.
 
     A tuple and not a dataclass: it is made and hashed for every request, in a third of the time.
     """
@@ -27,7 +27,7 @@ class Access(NamedTuple):
     name: str = ""
     subresource: str = ""
     path: str = ""
-    fields: tuple[tuple[str, str], ...] = ()  # what a list's or watch's field selector demands to be equal
+    fields: tuple[tuple[str, str], ...] = ()  # the equality requirements of a list's or watch's field selector
 
     @property
     def combined(self) -> str:

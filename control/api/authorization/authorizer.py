@@ -12,11 +12,12 @@ from control.identity import MASTERS, MEMBERS, Caller
 from control.store.interface import Store
 
 ALMIGHTY: Final = frozenset((MASTERS, MEMBERS))
-CLAIM_METRICS: Final = ("metrics.k8s.io", "persistentvolumeclaims")  # who may read a claim may read how full it is
+# a user who may read a claim may also read its usage
+CLAIM_METRICS: Final = ("metrics.k8s.io", "persistentvolumeclaims")
 
 
 def is_superuser(caller: Caller) -> bool:
-    """Whether a caller may do everything without being asked: an administrator, or the control plane itself."""
+    """Whether a caller may do everything without any check: an administrator, or the control plane itself."""
     return not ALMIGHTY.isdisjoint(caller.groups)
 
 

@@ -1,6 +1,6 @@
 """The roles `system:controller:…` that Kubernetes gives its own controllers, each bound to the service account in
-`kube-system` that is named as the role. Steersman's controllers act as the member they run in and need none of them;
-other software does: a controller that somebody runs beside them, or who asks what a controller may do.
+`kube-system` that has the role's name. Steersman's controllers act as the member they run in and need none of them;
+other software does: a controller that somebody runs beside them, or a tool that asks what a controller may do.
 
 Source: plugin/pkg/auth/authorizer/rbac/bootstrappolicy, controller_policy.go; what its feature gates leave out by
 default is not here.
@@ -30,7 +30,7 @@ from control.registry.kinds.rbac import GROUP
 
 PREFIX: Final = "system:controller:"
 
-_APPS: Final = "apps extensions"  # where Deployments, ReplicaSets and DaemonSets are and were
+_APPS: Final = "apps extensions"  # the current and former groups of Deployments, ReplicaSets and DaemonSets
 _SLICES: Final = ("create delete get list update watch", "discovery.k8s.io", "endpointslices")
 _POLICIES: Final = "admissionregistration.k8s.io"
 _SIGNERS: Final = ("kube-apiserver-client", "kube-apiserver-client-kubelet", "kubelet-serving", "legacy-unknown")

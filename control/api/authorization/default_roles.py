@@ -1,6 +1,6 @@
 """The roles and bindings that every cluster has: Kubernetes' bootstrap policy, as data.
 
-`notation.py` tells how they are written, `controller_roles.py` has those of Kubernetes' own controllers; `reconcile.py`
+`notation.py` defines their notation, `controller_roles.py` has those of Kubernetes' own controllers; `reconcile.py`
 writes what is missing at the start of each term of leadership.
 
 Source: plugin/pkg/auth/authorizer/rbac/bootstrappolicy, and its test data.
@@ -39,7 +39,8 @@ from control.identity import AUTHENTICATED, MASTERS, UNAUTHENTICATED
 from control.registry.kinds.rbac import GROUP
 
 LABELS: Final = {"kubernetes.io/bootstrapping": "rbac-defaults"}
-AUTOUPDATE: Final = "rbac.authorization.kubernetes.io/autoupdate"  # annotation: "true" lets the reconciliation mend it
+# annotation: "true" lets the reconciliation repair it
+AUTOUPDATE: Final = "rbac.authorization.kubernetes.io/autoupdate"
 AGGREGATE: Final = "rbac.authorization.k8s.io/aggregate-to-"
 
 # --- what people are given: admin, edit and view are gathered from these ----------------------------------------------
@@ -153,8 +154,8 @@ NODE_RULES: Final = rules(
     (READ, CERTIFICATES, "clustertrustbundles"),
     ("get", CORE, "serviceaccounts"),
 )
-# Of the role alone: no agent hands out devices, so the node authorizer, which goes by the rules above, does not know
-# whose they are.
+# Only in the role: no agent hands out devices, so the node authorizer, which uses the rules above, does not know
+# which node they belong to.
 _NODE_DEVICES: Final = rules(("get", DEVICES, "resourceclaims"), ("deletecollection", DEVICES, "resourceslices"))
 _SCHEDULER: Final = rules(
     EVENTS,
@@ -224,10 +225,10 @@ CLUSTER_ROLES: Final[Mapping[str, tuple[Rule, ...]]] = {
     "system:aggregate-to-admin": _ADMIN,
     "system:aggregate-to-edit": _EDIT,
     "system:aggregate-to-view": _VIEW,
-    "system:aggregated-metrics-reader": rules(  # as metrics-server brings it
+    "system:aggregated-metrics-reader": rules(  # as metrics-server ships it
         (READ, "metrics.k8s.io", "nodes pods")
     ),
-    "custom-metrics-server-resources": rules(  # as prometheus-adapter brings it
+    "custom-metrics-server-resources": rules(  # as prometheus-adapter ships it
         ("get list", "custom.metrics.k8s.io external.metrics.k8s.io", "*")
     ),
     "system:auth-delegator": rules(
@@ -306,9 +307,9 @@ CLUSTER_ROLES: Final[Mapping[str, tuple[Rule, ...]]] = {
         (READ_UPDATE, CORE, "persistentvolumeclaims"),
     ),
 }
-# Which roles are gathered from others, by label; the controller of aggregation fills them.
+# The roles that are aggregated from others, by label; the aggregation controller fills them.
 AGGREGATED: Final = ("admin", "edit", "view")
-# Into which of them a role's rules go.
+# The aggregated roles that a role's rules go into.
 AGGREGATES_TO: Final = {
     "system:aggregate-to-admin": "admin",
     "system:aggregate-to-edit": "edit",

@@ -1,12 +1,12 @@
 """Nobody grants what they do not hold.
 
-Some writes hand out rights, so the right to write is not enough. They are looked at here, once the document is known:
+Some writes hand out rights, so the right to write is not enough. They are checked here, once the document is known:
 
     a role            its writer holds every right in it, or may `escalate` that role; an aggregation rule, which gathers rights
                       that nobody can foresee, needs all of them
     a binding         its writer holds every right of the role it gives, or may `bind` that role
 
-Administrators and the control plane are not asked. A change of finalizers and owner references alone grants nothing:
+Administrators and the control plane are exempt. A change of finalizers and owner references alone grants nothing:
 the garbage collector makes such changes with fewer rights. Certificate requests have `signers`. Source: Kubernetes'
 policybased storage of RBAC.
 """
@@ -108,7 +108,7 @@ def _rules(document: Document) -> tuple[Rule, ...]:
 
 
 def _only_held_differently(document: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
-    """Whether nothing but finalizers and owner references changes."""
+    """Whether only finalizers and owner references change."""
     if any(document.get(part) != old.get(part) for part in {*document, *old} - {"metadata"}):
         return False
     ignored = ("finalizers", "ownerReferences", "resourceVersion", "managedFields")

@@ -1,6 +1,6 @@
-"""Pages of node agents: which right each asks for, by the kubelet's own rules. Pure.
+"""The right that each endpoint of a node agent requires, by the kubelet's own rules. Pure.
 
-A kubelet asks for `nodes/metrics`, `nodes/stats`, … of whoever reads from it; the API server's proxy to it asks for
+A kubelet requires `nodes/metrics`, `nodes/stats`, … from its clients; the API server's proxy to it requires
 `nodes/proxy`. Agents here are reached through the control plane alone, so either right will do: a role for Prometheus
 needs `nodes/metrics` and not `nodes/proxy`, which allows everything.
 """

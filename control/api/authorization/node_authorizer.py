@@ -1,10 +1,10 @@
 """The node authorizer: what an agent's certificate (`system:node:NAME` in `system:nodes`) may do over the API.
 
-Steersman's own agent needs nothing of this: the gateway hands it what it must know. Other software that runs with a
-node's certificate is answered as Kubernetes answers kubelets: Secrets, ConfigMaps, volume claims and service accounts
-only when a pod bound to the node names them, tokens only for such accounts, its own Node, Lease and CSINode, the pods
-bound to it, and for the rest the fixed rules of `system:node`. Admission (`control.admission.noderestriction`) then
-looks at what it writes.
+Steersman's own agent needs none of this: the gateway hands it what it must know. Other software that runs with a
+node's certificate gets the access that Kubernetes gives kubelets: Secrets, ConfigMaps, volume claims and service
+accounts only when a pod bound to the node names them, tokens only for such accounts, its own Node, Lease and CSINode,
+the pods bound to it, and for the rest the fixed rules of `system:node`. Admission (`control.admission.noderestriction`)
+then looks at what it writes.
 
 Mechanism. What a node's pods name is looked up when it is asked: the store's index knows the pods of a node, and their
 references are decoded once per revision of a pod. A cluster whose agents never ask pays nothing.
@@ -31,20 +31,21 @@ LEASE_NAMESPACE: Final = "kube-node-lease"
 MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that an agent made to show a static one
 READ: Final = ("get", "list", "watch")
 KEEP: Final = ("get", "create", "update", "patch", "delete")
-SEEN: Final = 20_000  # pods whose references are remembered; beyond, all are forgotten and decoded anew when asked for
+# pods whose references are cached; above this the cache is cleared and they are decoded again on demand
+SEEN: Final = 20_000
 
 Reference = tuple[str, str]  # resource and name, in the pod's namespace
 
 
 class NodeAuthorizer:
-    """Answers for agents."""
+    """Authorizes agents."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
         self._seen: dict[str, tuple[int, frozenset[Reference]]] = {}  # by a pod's key: revision, references
 
     def refusal(self, node: str, access: Access) -> str | None:
-        """None, or why not: "" when there is nothing more to tell."""
+        """None if allowed, otherwise the reason, which may be ""."""
         if access.path.startswith(IMAGES) and access.verb == "get":
             return None  # a node pulls what its pods name from the cluster's registry
         if not access.path:

@@ -1,9 +1,9 @@
-"""The default roles and bindings, made and mended at the start of each term of leadership.
+"""The default roles and bindings, created and repaired at the start of each term of leadership.
 
 What is missing is created. What is there keeps whatever people added (rules, subjects, labels) and gets back what was
 taken from it, unless its annotation `rbac.authorization.kubernetes.io/autoupdate` says "false". A binding that points
-to another role is made anew, because a binding's role cannot be changed. The rules of aggregated roles are left to their
-controller.
+to another role is recreated, because a binding's role cannot be changed. The rules of aggregated roles are left to
+their controller.
 
 Source: Kubernetes' RBAC reference, "Auto-reconciliation".
 """
@@ -34,7 +34,7 @@ KINDS: Final = {
 
 
 def mended(present: Mapping[str, Any], wanted: Document) -> Document | None:
-    """What a default object becomes; None: it may stay as it is. Pure."""
+    """The repaired version of a default object; None: it needs no change. Pure."""
     metadata = present["metadata"]
     annotations = metadata.get("annotations") or {}
     if annotations.get(AUTOUPDATE, "true") == "false":

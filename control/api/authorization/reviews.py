@@ -1,4 +1,4 @@
-"""SubjectAccessReview and its kin: may someone do something. Asked of the same authorizer as every request."""
+"""SubjectAccessReview and related kinds, answered by the same authorizer as every request."""
 
 # ruff: noqa: ARG002 - methods take what the protocol gives them
 
@@ -35,7 +35,7 @@ class AccessReviews(Virtual):
         self._local = local
 
     async def create(self, document: Document, namespace: str, caller: Caller, options: pb.WriteOptions) -> Document:
-        """The review with its status. Raises ApiError: it asks nothing that can be answered."""
+        """The review with its status. Raises ApiError: the review is invalid."""
         spec = document.get("spec") or {}
         self._check(document["kind"], spec, namespace)
         subject = caller if self._own else subject_of(spec)

@@ -1,18 +1,18 @@
 """RBAC: from the stored roles and bindings to the rules of one caller.
 
-Mechanism. `Roles` follows the role kinds in its member's own store by pull: whoever asks first takes in what the
-store's watch has gathered meanwhile (`Watch.drain`), so nothing runs in between and nothing waits. Bindings are indexed
-by subject, a service account under its user name. For each caller (user and groups) the rules are gathered once, and
-each decision about an access is remembered; any change of a role or binding raises `generation` and forgets all of
-that.
+Mechanism. `Roles` follows the role kinds in its member's own store by pull: each query first applies the events that
+the store's watch has gathered meanwhile (`Watch.drain`), so nothing runs in between and nothing waits. Bindings are
+indexed by subject, a service account under its user name. For each caller (user and groups) the rules are gathered
+once, and each decision about an access is remembered; any change of a role or binding raises `generation` and forgets
+all of that.
 
-Promise (freshness): a decision sees every role and binding that this member had applied when it was asked. So whoever
-wrote a role through this member, and has the answer, finds it in force here; other members follow as they apply the
-log.
+Promise (freshness): a decision sees every role and binding that this member had applied when it was asked. So a client
+that wrote a role through this member and got the response finds it in force here; other members follow as they apply
+the log.
 
 Failure: a binding to a role that does not exist grants nothing and is named in the refusal, as Kubernetes does. When the
-watch fell behind what is remembered, the present state is read again. What cannot be decrypted raises `StoreError`:
-nobody is let in by guess.
+watch fell behind the retained history, the current state is read again. What cannot be decrypted raises `StoreError`:
+nobody is let in on a guess.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from control.registry.kinds.rbac import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, GR
 from control.store.interface import Event, Store, Watch
 
 PREFIX: Final = f"/{GROUP}/"  # of the store's keys of all four kinds
-CALLERS: Final = 10_000  # remembered at once; beyond, all are forgotten, which costs each one gathering of its rules
-DECISIONS: Final = 5_000  # remembered for one caller, likewise
+CALLERS: Final = 10_000  # callers in the cache; above this it is cleared, and each caller's rules are collected again
+DECISIONS: Final = 5_000  # cached decisions per caller, cleared likewise
 
 Subject = tuple[str, str]  # "User" or "Group", and the name
 RequestInfo = tuple[str, str]  # namespace ("" for the cluster's) and name
@@ -70,7 +70,7 @@ class Rules:
     """What a caller may do in a namespace, as far as it can be listed.
 
     Attributes:
-        incomplete: whether there may be more: agents' rights hang on pods, and a role that a binding names may be
+        incomplete: whether there may be more: agents' rights depend on pods, and a role that a binding names may be
             missing.
         problem: why it is incomplete.
     """
@@ -83,7 +83,7 @@ class Rules:
 
 @dataclass(slots=True)
 class _Rights:
-    """One caller's: rules by namespace ("" everywhere), what could not be resolved, and decisions already made."""
+    """One caller's rights: rules by namespace ("" everywhere), what could not be resolved, and decisions already made."""
 
     rules: dict[str, list[Rule]] = field(default_factory=dict)
     problems: dict[str, list[str]] = field(default_factory=dict)
@@ -165,7 +165,7 @@ class Roles:
     # --- following ---
 
     def _refresh(self) -> None:
-        watch, self._watch = self._watch, None  # who fails below has missed what it was told: the next one begins anew
+        watch, self._watch = self._watch, None  # a failure below loses the drained events, so the next call starts over
         events = watch.drain() if watch is not None else None
         if events is None:
             watch = self._reload()

@@ -2,14 +2,14 @@
 
 Mechanism. Each member reads its key file every few seconds (`KeyRotation`) and reports, through the log, which keys it
 holds and which its disk needs. It encrypts with the first key in its file *that every member holds*, so that a new key
-may be put on the members one after the other and no member ever meets a value it cannot open. A request to rotate is a
-write to the log: every member sees it, also one that was away, writes a snapshot with the present key, and removes the
-log before it. What a disk needs is not calculated but looked up: the data folder is searched for each key's id. On an
-external etcd the leader writes the values anew instead, and etcd is what is searched
+may be put on the members one after the other and no member ever meets a value it cannot decrypt. A request to rotate is
+a write to the log: every member sees it, also one that was away, writes a snapshot with the present key, and removes
+the log before it. What a disk needs is not calculated but looked up: the data folder is searched for each key's id. On
+an external etcd the leader rewrites the values instead, and etcd is what is searched
 (`control/store/etcd/maintenance.py`).
 
 Failure. A file that goes missing or is damaged while the member runs changes nothing but the reported `problem`. A
-member that cannot write its snapshot tries again at the next look. A rotation is done when every member has said so.
+member that cannot write its snapshot tries again at the next check. A rotation is done when every member has said so.
 """
 
 from __future__ import annotations
@@ -35,17 +35,17 @@ from steersman.v1 import encryption_pb2 as pb
 
 log = logging.getLogger("control.encryption")
 
-# At the key file and for requests: a new key is in use a few seconds after the last member has it.
+# Between checks of the key file and for requests: a new key is in use a few seconds after the last member has it.
 LOOK_EVERY_S: Final = 3.0
-SCAN_SHARE = 0.01  # of the time, at most: a large disk is searched more rarely
-SCAN_EVERY_S: Final = 60.0  # through the data folder while several keys are held: reads all of it
+SCAN_SHARE = 0.01  # share of the time spent searching, at most: a large disk is searched less often
+SCAN_EVERY_S: Final = 60.0  # between searches of the data folder while several keys are held; each reads all of it
 PURGES: Final = 3  # in a row; entries that were on their way during the first are gone with the second
 ROTATION: Final = "/bootstrap/encryption/rotation"
 REPORTS: Final = "/bootstrap/encryption/members/"
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What a member tells; see `MemberEncryption` in encryption.proto."""
+    """What a member reports; see `MemberEncryption` in encryption.proto."""
 
     keys: tuple[str, ...] = ()
     seals_with: str = ""
@@ -71,7 +71,7 @@ class KeyStore(Store, Protocol):
 
 
 async def reports_in(store: Store, members: Sequence[str]) -> dict[str, Report]:
-    """What the present members have told."""
+    """The reports of the current members."""
     found = (await store.range(REPORTS)).kvs
     reports = {kv.key.removeprefix(REPORTS): _report.decode(kv.value) for kv in found}
     return {name: reports[name] for name in members if name in reports}
@@ -91,13 +91,13 @@ def droppable(reports: Sequence[Report]) -> list[str]:
 
 
 class KeyRotation:
-    """One member's part in it.
+    """One member's part in key rotation.
 
     Args:
         search: which of some keys the disk needs; raises OSError, StoreError.
         read: the keys in the file; raises CertificateError. Not called by a member that has nothing to encrypt and no
             file.
-        tell: carries this member's report to the leader.
+        send_report: carries this member's report to the leader.
     """
 
     def __init__(
@@ -122,13 +122,13 @@ class KeyRotation:
         self._scanned = -SCAN_EVERY_S
 
     async def run(self) -> None:
-        """Look after the keys until cancelled. Raises ApiError and StoreError of what could not be told."""
+        """Manage the keys until cancelled. Raises ApiError or StoreError when a report cannot be delivered."""
         while True:
             await self.look()
             await asyncio.sleep(LOOK_EVERY_S)
 
     async def look(self) -> None:
-        """Take up the file, fulfil what was asked for, tell what is new."""
+        """Read the key file, carry out a requested rotation, and report any change."""
         members = [member.name for member in self._raft.status().members]
         reports = await reports_in(self._store, members)
         mine = reports.pop(self._name, Report())
@@ -155,7 +155,7 @@ class KeyRotation:
             await self._send_report(pb.ReportEncryptionRequest(member=message_of(self._name, self._report)))
 
     async def _fulfil(self) -> None:
-        """Write the disk anew when that was asked for since the last time."""
+        """Rewrite the data on disk if that was requested since the last time."""
         rotation = await self._store.get(ROTATION)
         report = self._report
         if rotation is None or rotation.mod_revision <= report.rewritten or report.keys[:1] != (report.seals_with,):
@@ -168,8 +168,8 @@ class KeyRotation:
                     self._report = msgspec.structs.replace(self._report, rewritten=rotation.mod_revision)
                     log.info("member %s has written its disk anew with key %s", self._name, report.seals_with)
                     return
-            # A snapshot of this very state was written with the old key just before: telling so is a write, and moves
-            # the state on.
+            # A snapshot of this same state was just written with the old key. Reporting that is a write, which advances
+            # the state.
             old = ", ".join(set(self._report.on_disk) - {report.seals_with})
             problem = f"something on the disk still needs {old}: trying again"
         except (RaftError, StoreError, OSError) as error:
@@ -196,8 +196,8 @@ class EncryptionHandlers:
         return await self._status()
 
     async def rotate(self, _request: pb.RotateEncryptionRequest, caller: Caller) -> pb.EncryptionStatusResponse:
-        """Have every member write its disk anew. Raises ApiError when a member lacks the key, or the keys differ in
-        order.
+        """Have every member rewrite its data on disk. Raises ApiError when a member lacks the key, or the keys differ
+        in order.
         """
         require(self._context.authorizer, caller, Access("update", "cluster", "encryption"))
         self._require_leader()
@@ -219,7 +219,7 @@ class EncryptionHandlers:
         return await self._status()
 
     async def report(self, request: pb.ReportEncryptionRequest, caller: Caller) -> pb.ReportEncryptionResponse:
-        """Note a member's state; only it may say so."""
+        """Record a member's state; only that member may report it."""
         member = request.member
         if not caller.is_member or caller.user != MEMBER_PREFIX + member.name:
             access = Access("update", "cluster", "encryption", name=member.name)
@@ -253,7 +253,7 @@ class EncryptionHandlers:
 
 
 def message_of(name: str, report: Report) -> pb.MemberEncryption:
-    """A report as it travels."""
+    """A report as a protobuf message."""
     return pb.MemberEncryption(
         name=name,
         keys=report.keys,

@@ -1,4 +1,4 @@
-"""Where the members answer: each one's addresses, in the store, so that every member and every joining node learns
+"""The members' addresses, kept in the store, so that every member and every joining node learns
 them.
 
 A member announces itself when it starts; the leader writes `/cluster/members/NAME`, and every member keeps the entries
@@ -46,7 +46,7 @@ class Members:
 
     @property
     def changed(self) -> asyncio.Event:
-        """Set at the next change of an entry: take it, look at the entries, then wait, and nothing is missed."""
+        """An event that is set when an entry next changes. Get it, read the entries, then wait: no change is missed."""
         return self._changed
 
     def _notify(self) -> None:

@@ -7,8 +7,8 @@ write too.
 
 Only the leader makes these changes (`control.api.grpc.forwarding` sends calls there). While another change or a hand-over
 is under way the answer is Unavailable, and the forwarding member tries again. A leader that is to be removed hands over
-first and answers the same, so that the call is repeated at its successor. Repeating an addition or a promotion that was
-done changes nothing.
+first and also returns Unavailable, so that the call is repeated at its successor. Repeating an addition or a promotion
+that was done changes nothing.
 
 Where the state is in an etcd, members do not vote and every change is refused with what to do instead; etcd's own
 members are shown.
@@ -55,7 +55,7 @@ def majority(voters: int) -> int:
 
 
 def is_healthy(member: MemberStatus) -> bool:
-    """Whether a member counts on: it is connected and reports no problem."""
+    """Whether a member can be relied on: it is connected and reports no problem."""
     return member.reachable and not member.problem
 
 
@@ -173,7 +173,7 @@ class MembershipHandlers:
         return self._shown()
 
     async def _hand_over(self, status: RaftStatus) -> None:
-        """Have another member lead, and say so. Raises ApiError in any case."""
+        """Hand leadership to another member. Always raises ApiError, which reports the hand-over."""
         others = [member for member in _voters(status) if member.name != status.name and is_healthy(member)]
         successor = max(others, key=lambda member: member.match).name
         try:
@@ -185,10 +185,10 @@ class MembershipHandlers:
         raise no_leader(successor)  # `forwarding` asks it
 
     async def _confirmed(self) -> RaftStatus:
-        """The members as they certainly are: this member still leads, and no change of them may be undone. Raises
+        """The confirmed membership: this member still leads, and no membership change can still be rolled back. Raises
         ApiError.
 
-        "It is so already" and "there is none" are answers that people act on, by emptying a disk for one.
+        People act on "already done" and "no such member", for example by wiping a disk.
         """
         leadership = self._context.leadership
         if not leadership.is_self:
@@ -248,7 +248,7 @@ def shown(member: MemberStatus, grpc_address: str) -> pb.Member:
 
 
 def show_etcd(answer: pb.MembersResponse, servers: Sequence[EtcdServer]) -> None:
-    """Add etcd's members to an answer, and count the voters among them: they decide what can be written."""
+    """Add etcd's members to a response, and count the voters among them: they decide what can be written."""
     answer.etcd.extend(
         pb.EtcdMember(
             id=server.id,

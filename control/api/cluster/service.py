@@ -73,7 +73,7 @@ class ClusterHandlers:
     async def create_join_token(
         self, request: cluster_pb2.CreateJoinTokenRequest, caller: Caller
     ) -> cluster_pb2.JoinToken:
-        """A fresh token; its secret is told this once."""
+        """Create a token; its secret is returned only this once."""
         self._require(caller, "create", "jointokens")
         self._require_leader()
         try:
@@ -92,7 +92,7 @@ class ClusterHandlers:
     async def list_join_tokens(
         self, _request: cluster_pb2.ListJoinTokensRequest, caller: Caller
     ) -> cluster_pb2.ListJoinTokensResponse:
-        """The tokens that have not ended, without their secrets."""
+        """The tokens that have not expired, without their secrets."""
         self._require(caller, "list", "jointokens")
         self._require_leader()
         return cluster_pb2.ListJoinTokensResponse(tokens=[self._shown(token) for token in await self._tokens.list()])
@@ -100,7 +100,7 @@ class ClusterHandlers:
     async def revoke_join_token(
         self, request: cluster_pb2.RevokeJoinTokenRequest, caller: Caller
     ) -> cluster_pb2.RevokeJoinTokenResponse:
-        """Forget a token."""
+        """Revoke a token."""
         self._require(caller, "delete", "jointokens")
         self._require_leader()
         identity = request.id.partition(".")[0]
@@ -114,7 +114,7 @@ class ClusterHandlers:
     async def transfer_leader(
         self, request: cluster_pb2.TransferLeaderRequest, caller: Caller
     ) -> cluster_pb2.ClusterStatus:
-        """Make another member lead; answers when it does."""
+        """Make another member lead; returns when it does."""
         self._require(caller, "update", "members")
         self._require_leader()
         known = [member.name for member in self._raft.status().members]
@@ -133,7 +133,7 @@ class ClusterHandlers:
         return await self.status(cluster_pb2.ClusterStatusRequest(), caller)
 
     async def announce(self, request: cluster_pb2.AnnounceRequest, caller: Caller) -> cluster_pb2.AnnounceResponse:
-        """Note where a member answers; only it may say so."""
+        """Record a member's addresses; only that member may announce them."""
         if not caller.is_member or caller.user != MEMBER_PREFIX + request.name:
             access = Access("update", "cluster", "members", name=request.name)
             raise ApiError("Forbidden", f'User "{caller.user}" {access}: members announce themselves')

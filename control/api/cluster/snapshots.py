@@ -1,4 +1,4 @@
-"""Giving out the whole state: a snapshot for the file of whoever administers the cluster.
+"""Exports the whole state as a snapshot, for an administrator to save.
 
 The answering member catches up with the leader first, so that the snapshot holds everything acknowledged before it was
 asked for. The state is taken in one turn of the event loop (references, not copies) and encoded by a thread while the
@@ -43,7 +43,7 @@ class SnapshotHandlers:
         self._version = version
 
     async def save(self, _request: pb.SaveSnapshotRequest, caller: Caller) -> AsyncGenerator[pb.SnapshotPart, None]:
-        """Give the state as of now, in parts. Raises ApiError."""
+        """Stream the current state in parts. Raises ApiError."""
         require(self._context.authorizer, caller, Access("get", "cluster", "snapshots"))
         try:
             await self._context.barrier.wait()

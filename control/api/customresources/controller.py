@@ -2,8 +2,8 @@
 
 A definition that changed gets the names that are free and its conditions (`registry.custom.naming`), and so does each of its
 group that waits for a name; the others are left alone, for there may be hundreds. One that is being deleted has its objects
-deleted, and is let go when the last of them is gone. Objects may hold out for their finalizers; then the definition
-says so in its condition Terminating and waits for them to go.
+deleted, and is released when the last of them is gone. Objects may be held back by their finalizers; then the
+definition says so in its condition Terminating and waits for them to go.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class DefinitionController:
                 waiting.cancel()
 
     def _know(self, key: str, document: Document) -> None:
-        """Keep what others' names depend on."""
+        """Remember the parts of a definition that other definitions' names depend on."""
         names = {"names": document["spec"]["names"], "group": document["spec"]["group"]}
         known = {
             "metadata": {"name": document["metadata"]["name"]},
@@ -85,7 +85,7 @@ class DefinitionController:
         return [event.key, *waiting]
 
     async def _reconcile(self, key: str) -> bool:
-        """Look at a definition as it is now; answer whether to look again soon."""
+        """Reconcile a definition's current state; return whether to retry soon."""
         kv = await self._context.store.get(key)
         if kv is None:
             return False
@@ -122,7 +122,7 @@ class DefinitionController:
         await self._handlers.update(request, self._caller)
 
     async def _clean(self, document: Document) -> bool:
-        """Delete a definition's objects, and let it go when none is left; answer whether to look again."""
+        """Delete a definition's objects, and release it when none is left; return whether to retry."""
         metadata = document["metadata"]
         if CLEANUP not in metadata.get("finalizers", ()):
             return False

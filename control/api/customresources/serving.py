@@ -2,8 +2,8 @@
 
 The store's watch reports a definition as soon as this member applies it, so a kind is served here as soon
 as its definition is seen here to be Established. A definition that stays as it was keeps its kinds (and what they
-remember) through changes of others. A kind whose definition is being deleted can be read and deleted, but nothing of it
-is created any more.
+remember) through changes of others. A kind whose definition is being deleted can be read and deleted, but no new
+objects of it can be created.
 
 Only a definition that changed is looked at again: a cluster may have hundreds, of a megabyte each.
 
@@ -39,11 +39,12 @@ class CustomResources:
     """
 
     def __init__(self, context: ApiContext, converter_of: ConverterOf) -> None:
-        """`converter_of` answers what converts between a definition's versions; None: only their names differ."""
+        """`converter_of` returns the converter between a definition's versions; None: only their names differ."""
         self._context = context
         self._converter_of = converter_of
         self.caught_up = False
-        self._kinds: dict[str, tuple[str, list[CustomKind]]] = {}  # by definition: what they were made from, and them
+        # by definition: what its kinds were built from, and the kinds
+        self._kinds: dict[str, tuple[str, list[CustomKind]]] = {}
 
     async def follow(self) -> None:
         """Follow the definitions until cancelled."""
@@ -62,7 +63,7 @@ class CustomResources:
                     self._serve()
 
     def _take(self, key: str, value: bytes | None) -> bool:
-        """Make the kinds of a definition as it is now (None: it is gone); answer whether others are served than before."""
+        """Build the kinds of a definition (None: it was deleted); return whether the served kinds changed."""
         known = self._kinds.get(key)
         definition = registry.decode_stored(value) if value is not None else {}
         if is_established(definition):

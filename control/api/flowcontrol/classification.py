@@ -1,5 +1,5 @@
-"""Which FlowSchema a request matches: the first, by `matchingPrecedence` and then by name, that has a rule for who asks
-and for what. No I/O.
+"""Which FlowSchema a request matches: the first, by `matchingPrecedence` and then by name, that has a rule for the
+caller and for what is requested. No I/O.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ Document = Mapping[str, Any]
 
 
 class RequestDigest(NamedTuple):
-    """What is asked for: a resource (with its subresource, as in `pods/status`), or a `path` that is none's."""
+    """What is asked for: a resource (with its subresource, as in `pods/status`), or a non-resource `path`."""
 
     verb: str
     group: str = ""
@@ -25,7 +25,7 @@ class RequestDigest(NamedTuple):
 
 
 def in_order(schemas: Iterable[Document]) -> list[Document]:
-    """FlowSchemas as requests are held against them."""
+    """FlowSchemas in matching order."""
     return sorted(schemas, key=lambda one: (one["spec"]["matchingPrecedence"], one["metadata"]["name"]))
 
 
@@ -35,7 +35,7 @@ def match(schemas: Iterable[Document], caller: Caller, request: RequestDigest) -
 
 
 def distinguisher(spec: Document, caller: Caller, request: RequestDigest) -> str:
-    """What tells a request's flow from others of its FlowSchema."""
+    """What distinguishes a request's flow from the other flows of its FlowSchema."""
     method = (spec.get("distinguisherMethod") or {}).get("type")
     return caller.user if method == "ByUser" else request.namespace if method == "ByNamespace" else ""
 

@@ -38,8 +38,8 @@ log = logging.getLogger("control.api")
 PREFIX: Final = f"/{GROUP}/"  # of the store's keys of both kinds
 SEATS: Final = 600  # requests in flight on one member: Kubernetes' 400 that read and 200 that write
 WAIT_S: Final = 15.0  # in a queue: a quarter of the time that an ordinary request has, as in Kubernetes
-REMEMBERED: Final = 10_000  # kinds of requests; beyond, all are forgotten, which costs each one classification
-LONG: Final = 256  # characters of a path that is not worth remembering
+REMEMBERED: Final = 10_000  # kinds of request in the cache; above this it is cleared, and each is classified again
+LONG: Final = 256  # paths longer than this are not cached
 SCHEMA_HEADER: Final = istr("X-Kubernetes-PF-FlowSchema-UID")
 LEVEL_HEADER: Final = istr("X-Kubernetes-PF-PriorityLevel-UID")
 
@@ -69,7 +69,7 @@ class FlowControl:
                     self.read()
 
     def read(self) -> None:
-        """Take over what the store has now."""
+        """Load the configuration from the store."""
         levels, schemas = (
             {name: one for one in documents if (name := one["metadata"]["name"]) in MANDATORY}
             | {one["metadata"]["name"]: one for one in map(_decoded, self._store.present(resource.prefix).kvs)}
@@ -96,7 +96,7 @@ class FlowControl:
             return self._remember(key, self._find(caller, RequestDigest(verb, found.group, resource, namespace)))
 
     def of_path(self, caller: Caller, verb: str, path: str) -> Flow | None:
-        """The flow of a request for a path that is no resource's."""
+        """The flow of a non-resource request."""
         key = caller.user, caller.groups, verb, path
         try:
             return self._known[key]
@@ -146,7 +146,7 @@ class FlowControl:
             async with asyncio.timeout(self._wait_s):
                 await seated
         except TimeoutError:
-            if not ticket.seated:  # else its turn came in the last moment
+            if not ticket.seated:  # otherwise it got its seat at the last moment
                 ticket.withdraw()
                 tally.withdrawn.add(flow.now() - began)
                 raise _refusal(flow, "time-out") from None

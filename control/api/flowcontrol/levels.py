@@ -1,6 +1,6 @@
 """Priority levels: each has a share of the member's seats, and lends what it does not use. No I/O.
 
-A request takes a seat of its level's own share without a question. Beyond it, the level may borrow what others lend and
+A request takes a seat of its level's own share immediately. Beyond it, the level may borrow what others lend and
 leave free. A lender has its whole share back at once when it needs it; until borrowers end, a few more requests than
 there are seats are then in flight. (Kubernetes moves the limits every 10 seconds instead.)
 """
@@ -60,7 +60,7 @@ class PriorityLevel:
 
 
 class PriorityLevels:
-    """All levels of a member, which has so many `seats`."""
+    """All priority levels of a member that has `seats` seats in total."""
 
     def __init__(self, seats: int) -> None:
         self._seats = seats
@@ -68,8 +68,8 @@ class PriorityLevels:
         self.waiting = 0
 
     def configure(self, documents: Iterable[Mapping[str, Any]]) -> None:
-        """Make the levels what PriorityLevelConfigurations say. Requests in flight stay; who waits at a level that is
-        gone has a seat at once.
+        """Apply PriorityLevelConfigurations. Requests in flight continue; those waiting at a removed level get a seat
+        at once.
         """
         parts = {document["metadata"]["name"]: document for document in documents}
         specs = {name: _part(document["spec"]) for name, document in parts.items()}
@@ -109,7 +109,7 @@ class PriorityLevels:
         return level.executing < level.own or self.free(level) > 0
 
     def dispatch(self) -> None:
-        """Give free seats to those who wait."""
+        """Give free seats to waiting requests."""
         if self.waiting:
             for level in self.by_name.values():
                 self._seat_waiting(level)
@@ -124,7 +124,7 @@ class Flow:
 
     Attributes:
         now: the clock's monotonic time.
-        headers: what answers tell of it.
+        headers: the response headers that identify it.
     """
 
     __slots__ = ("_levels", "_times", "headers", "level", "name", "now", "schema", "tally")
@@ -166,13 +166,13 @@ class Flow:
         return True
 
     def begin(self) -> None:
-        """A request has its seat."""
+        """Count a request that got its seat."""
         self.level.executing += 1
         self.tally.executing += 1
         self.tally.dispatched += 1
 
     def leave(self, since: float) -> None:
-        """A request needs its seat no longer."""
+        """Release a request's seat."""
         self.level.executing -= 1
         self.tally.executing -= 1
         self._times.add(self.now() - since)
@@ -190,7 +190,7 @@ class Flow:
         return ticket
 
     def count_waiting(self, change: int) -> None:
-        """Somebody waits, or waits no longer."""
+        """Count a request that starts or stops waiting."""
         self._levels.waiting += change
         self.tally.waiting += change
 
@@ -208,7 +208,7 @@ class Ticket:
         self._wake = wake
 
     def begin(self) -> None:
-        """It is its turn."""
+        """Give the request its seat."""
         self.seated = True
         self.flow.count_waiting(-1)
         self.flow.begin()
@@ -220,7 +220,7 @@ class Ticket:
         self.flow.leave(since)
 
     def withdraw(self) -> None:
-        """Wait no longer."""
+        """Stop waiting."""
         self.flow.level.queues.withdraw(self.queue, self)
         self.flow.count_waiting(-1)
 

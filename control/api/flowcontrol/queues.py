@@ -3,8 +3,9 @@
 Each flow may use a few queues out of many, its hand, dealt by its name (shuffle sharding): two flows rarely share all of
 them, so a flow that fills its own leaves the others room. A request joins the shortest of its hand.
 
-The next request comes from the queue that was served least, in seconds of seats. How long a request will take is guessed
-when it begins and put right when it ends. A queue that was empty begins where the others are: nobody saves up.
+The next request comes from the queue that was served least, in seconds of seats. How long a request will take is
+estimated when it begins and corrected when it ends. A queue that was empty begins where the others are: an idle queue
+earns no credit.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class FairQueues(Generic[Waiter]):
     """All queues of a level. With a `count` of 0 nobody may wait.
 
     Attributes:
-        count, hand_size, length_limit: may change at any time; who waits already goes on waiting.
+        count, hand_size, length_limit: may change at any time; requests that are already queued stay queued.
         waiting: how many wait in all queues.
     """
 
@@ -62,7 +63,7 @@ class FairQueues(Generic[Waiter]):
         return queue
 
     def next(self) -> Waiter:
-        """Take out whose turn it is; somebody must be waiting."""
+        """Remove and return the next request; at least one must be waiting."""
         queue = min((one for one in self._queues.values() if one.waiting), key=lambda one: one.served)
         self._progress = queue.served
         queue.served += GUESS_S
@@ -71,7 +72,7 @@ class FairQueues(Generic[Waiter]):
         return waiter
 
     def withdraw(self, queue: Queue[Waiter], waiter: Waiter) -> None:
-        """Somebody waits no longer."""
+        """Remove a waiting request."""
         queue.waiting.remove(waiter)
         self._left()
 

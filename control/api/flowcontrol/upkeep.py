@@ -2,7 +2,7 @@
 level is missing.
 
 A default that was changed gets its spec back, unless its annotation `apf.kubernetes.io/autoupdate-spec` says "false".
-The mandatory ones always do; only the shares of `exempt` are its users' to set. What was deleted comes back within a
+The mandatory ones always do; only the shares of `exempt` may be set by users. What was deleted comes back within a
 minute.
 """
 
@@ -31,7 +31,7 @@ LOOK_EVERY_S: Final = 60.0
 
 
 def mended(present: Mapping[str, Any], wanted: Document) -> Document | None:
-    """What a default object becomes; None: it may stay as it is. Pure."""
+    """The repaired version of a default object; None: it needs no change. Pure."""
     metadata, spec = present["metadata"], wanted["spec"]
     if metadata["name"] in MANDATORY:
         if "exempt" in spec:
@@ -70,7 +70,7 @@ async def ensure(client: AsyncClient) -> None:
 
 
 def _tolerate(error: ApiError, what: str) -> None:
-    """What others did meanwhile is looked at again the next time."""
+    """Ignore an error caused by a concurrent change; the next round checks again."""
     if error.reason == "ServiceUnavailable":
         raise error
     if error.reason not in ("AlreadyExists", "Conflict", "NotFound"):
@@ -85,7 +85,7 @@ async def keep(client: AsyncClient, every_s: float = LOOK_EVERY_S) -> None:
 
 
 async def report_dangling(context: ApiContext, client: AsyncClient) -> None:
-    """Keep the condition Dangling of every FlowSchema true, until cancelled."""
+    """Keep the condition Dangling of every FlowSchema up to date, until cancelled."""
     client = client.acting_as(ACTOR)
     changes: Any = context.store.watch(PREFIX, context.store.revision)
     async with aclosing(changes):

@@ -1,14 +1,14 @@
 """Forwarding: calls that only the leader can answer go there from whichever member they came to.
 
 A member that leads answers them itself. One that does not carries them over one kept channel, with its own certificate
-and the caller's identity, which the leader believes because a member says it. Writes of single objects share a stream
-(`forwarding_client`); what is large or rare is a call of its own. While there is no leader the call waits, within its
-deadline and `LEADERLESS_S`, for one to be elected.
+and the caller's identity, which the leader trusts because it comes from a member. Writes of single objects share a
+stream (`forwarding_client`); what is large or rare is a call of its own. While there is no leader the call waits,
+within its deadline and `LEADERLESS_S`, for one to be elected.
 
 What was certainly not done is tried again: nobody led, or the leader was never reached. A call that broke on its way
 back may have been done. Then it is repeated only if that does no harm: reads, deletions, manifests, patches that set
-values, and creations, which carry an identity (`request_id`) by which the next leader knows them again. The rest is
-answered with Timeout, and the client looks for itself.
+values, and creations, which carry an identity (`request_id`) by which the next leader recognizes them. The rest is
+answered with Timeout, and the client has to check the outcome.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ _REPEATABLE: Final = frozenset(
 
 
 class LeaderClient:
-    """The channel to whoever leads."""
+    """The channel to the current leader."""
 
     def __init__(
         self,
@@ -107,7 +107,7 @@ class LeaderClient:
     ) -> Any:
         """Have the leader, here or elsewhere, answer one call. Raises ApiError.
 
-        `request`: the message, or what makes it, for those whose `local` has no need of it.
+        `request`: the message, or a function that builds it, for callers whose `local` does not need it.
         """
         led = self._clock.monotonic()  # when a leader was known last
         deadline = led + (DEFAULT_DEADLINE_S if timeout is None else timeout) - MARGIN_S
@@ -120,7 +120,7 @@ class LeaderClient:
                 if self._leadership.is_self:
                     return await local(request, caller)
                 if caller.via:
-                    raise no_leader(self._leadership.leader)  # carried here by a member that erred: it asks again
+                    raise no_leader(self._leadership.leader)  # forwarded here by mistake: the forwarding member retries
                 if not isinstance(request, Message):
                     request = request()
                 return await self._forward(service, method, request, caller, deadline)
@@ -224,7 +224,7 @@ class LeaderClient:
         return self._channel
 
     def _leave(self) -> None:
-        """Give the channel to a former leader up, once what is under way on it has ended."""
+        """Close the channel to a former leader once its calls have ended."""
         if self._channel is not None:
             self._closing = [task for task in self._closing if not task.done()]
             self._closing.append(asyncio.ensure_future(self._channel.close(OLD_CHANNEL_S)))

@@ -36,9 +36,9 @@ MESSAGE_BYTES: Final = (
     1 << 20
 )  # what is gathered into one message: parsing it holds up the leader's loop for under a ms
 CONNECT_TIMEOUT_S: Final = 2.0
-# While calls are under way, the next message waits for answers, for so many calls, or so long. With 64 clients it made
-# a fifth of the messages and took more than a tenth of the members' processor time per write, of which a write waits
-# several ms then anyway.
+# While calls are in flight, the next message waits for responses, for this many calls, or for this long. With 64
+# clients this cut the messages to a fifth and the members' processor time per write by more than a tenth; under
+# such load a write waits several ms anyway.
 PACE_S: Final = 0.008
 ENOUGH: Final = 16
 LINGER_S: Final = 0.5  # for a deposed leader's last answers; a dead one must not hold its callers up for longer
@@ -66,7 +66,7 @@ class ForwardingClient:
         self._queue: deque[fpb.Call] = deque()
         self._waiting: dict[int, asyncio.Future[fpb.Answer]] = {}
         self._wake = asyncio.Event()
-        self._enough = asyncio.Event()  # what waits need not wait for more
+        self._enough = asyncio.Event()  # set when the queued calls need not wait for more
         self._paced_until = 0.0  # the loop's time
         self._ending = False
         self._loop = asyncio.get_running_loop()
@@ -154,7 +154,7 @@ class ForwardingClient:
             self._paced_until = self._loop.time() + PACE_S
 
     async def _let_others_join(self) -> None:
-        """Wait until enough calls go together, or it has been long enough."""
+        """Wait until enough calls have gathered, or the time is up."""
         self._enough.clear()
         if len(self._queue) < ENOUGH:
             timer = self._loop.call_at(self._paced_until, self._enough.set)
@@ -176,7 +176,7 @@ class ForwardingClient:
 
     async def _read(self, call: Any) -> None:
         while (message := await call.read()) is not grpc.aio.EOF:
-            self._enough.set()  # the leader is done with a trip: what waits can take the next
+            self._enough.set()  # the leader has finished a round: the queued calls can join the next
             for answer in message.answers:
                 answered = self._waiting.get(answer.number)
                 if answered is not None and not answered.done():
@@ -196,7 +196,7 @@ def _too_late(answered: asyncio.Future[fpb.Answer], method: str) -> None:
 
 
 async def _first_problem(*works: Awaitable[None]) -> str:
-    """Run the two directions of a stream until either ends; answer why it did.
+    """Run the two directions of a stream until either ends; return the reason.
 
     gRPC may end them by CancelledError, which a task group would take for a cancellation from outside.
     """

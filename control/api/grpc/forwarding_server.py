@@ -1,6 +1,6 @@
 """The leader's end of the streams on which the other members bring their clients' writes (see `forwarding_client`).
 
-Every write is a task of its own, as if it had come by a call of its own: it has its caller, its deadline, its outcome
+Every write is a task of its own, as if it had come by a separate call: it has its caller, its deadline, its outcome
 and its place in the metrics, and a slow one holds up none. Answers that are ready together leave in one message.
 """
 
@@ -33,7 +33,7 @@ Method = tuple[type[Message], Callable[[Any, Caller], Awaitable[Message]]]
 
 
 class ForwardingServicer(rpc.ForwardingServicer):
-    """What the other members call; `close` ends their streams once what they brought is answered."""
+    """The service that other members call; `close` ends their streams once the pending calls are answered."""
 
     def __init__(self, handlers: Handlers, callers: CallerResolver, clock: Clock) -> None:
         self._methods: Mapping[str, Method] = {
@@ -91,7 +91,7 @@ class _Stream:
             self._reading.cancel()
 
     async def serve(self, context: Any) -> None:
-        """Carry out what comes until the stream ends, then answer what is still under way."""
+        """Carry out incoming calls until the stream ends, then answer those still in flight."""
         self._reading = asyncio.create_task(self._read(context))
         writer = StreamWriter(context)
         writing = asyncio.create_task(self._write(writer))
@@ -180,7 +180,7 @@ class _Stream:
 
 
 class _Deadline:
-    """Cancels the task that makes it, which then ends: so much simpler than asyncio.timeout that it costs a third."""
+    """Cancels the task that created it when the time is up. Much simpler than asyncio.timeout, at a third of the cost."""
 
     __slots__ = ("_task", "_timer", "passed")
 

@@ -1,6 +1,6 @@
 """Seats for gRPC's calls about objects, as REST's requests have them (`control.api.flowcontrol`).
 
-Administrators, agents and members are let in without a look at what they ask for: they would never wait, or must not.
+Administrators, agents and members are let in without classifying their requests: they would never wait, or must not.
 """
 
 from __future__ import annotations

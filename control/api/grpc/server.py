@@ -29,11 +29,11 @@ log = logging.getLogger("control.api")
 
 MIB: Final = 1 << 20
 OPTIONS: Final = (
-    # Requests: beyond what an object may have, so that one that is too large is refused in words and by its size.
+    # Requests: larger than an object may be, so that an oversized one gets a clear error that states its size.
     ("grpc.max_receive_message_length", 16 * MIB),
     ("grpc.max_send_message_length", 64 * MIB),  # a list of 10,000 objects: what clients accept
     ("grpc.so_reuseport", 0),  # a port in use is an error, not a second server on it
-    ("grpc.http2.min_ping_interval_without_data_ms", 1_000),  # clients look after idle watches with pings
+    ("grpc.http2.min_ping_interval_without_data_ms", 1_000),  # clients check idle watches with pings
     ("grpc.http2.max_ping_strikes", 0),
     ("grpc.keepalive_time_ms", 12_000),  # and the server notices clients that are gone; longer than a heartbeat of 10 s
     ("grpc.keepalive_timeout_ms", 5_000),
@@ -75,7 +75,7 @@ class _Services:
         self.add_generic_rpc_handlers = server.add_generic_rpc_handlers
 
     def add_registered_method_handlers(self, _service: str, _handlers: Any) -> None:
-        """They are found by their service's name."""
+        """Do nothing: methods are found by their service's name."""
 
 
 class GrpcServer:
@@ -102,7 +102,7 @@ class GrpcServer:
         await self._server.start()
 
     async def serving(self, serves: bool) -> None:
-        """Tell health checks whether calls are answered."""
+        """Set the status that health checks report."""
         if self.health is not None:
             state = health_pb2.HealthCheckResponse.SERVING if serves else health_pb2.HealthCheckResponse.NOT_SERVING
             for name in ("", *SERVICES):

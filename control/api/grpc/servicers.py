@@ -2,7 +2,7 @@
 
 Every method goes through `_Servicer._unary` or `_Servicer._stream`, so that each has the same promises: an `ApiError`
 becomes the status code with its Status in the details; anything else that is raised is logged with its traceback here
-and told as an internal error, never shown; the request is counted by verb and outcome.
+and reported as an internal error, without details; the request is counted by verb and outcome.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
         return await self._unary("Trace", context, self._handlers.trace, request)
 
     async def Watch(self, request: Any, context: Any) -> AsyncIterator[Any]:  # noqa: N802
-        # gRPC tells streams by the function's kind: this must itself be an asynchronous generator.
+        # gRPC recognizes streams by the function's kind: this must itself be an asynchronous generator.
         async with aclosing(
             self._stream("Watch", context, lambda caller: self._handlers.watch(request, caller), request)
         ) as answers:
@@ -175,7 +175,7 @@ class ObjectsServicer(_Servicer, objects_pb2_grpc.ObjectsServicer):
 
 
 class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
-    """The status is this member's own view and a snapshot its own state; all else is the leader's."""
+    """The status and snapshots come from this member's own state; the leader serves everything else."""
 
     def __init__(
         self,
@@ -239,7 +239,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
 
 
 class SchedulingServicer(_Servicer, scheduling_pb2_grpc.SchedulingServicer):
-    """The leader's, whose scheduler has the table that all book in."""
+    """Served by the leader, whose scheduler holds the shared table of reservations."""
 
     def __init__(self, handlers: SchedulingHandlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
         super().__init__(callers, clock)
@@ -262,7 +262,7 @@ class SchedulingServicer(_Servicer, scheduling_pb2_grpc.SchedulingServicer):
 
 
 class EncryptionServicer(_Servicer, encryption_pb2_grpc.EncryptionServicer):
-    """The leader's to do."""
+    """Served by the leader."""
 
     def __init__(self, handlers: EncryptionHandlers, link: LeaderClient, callers: CallerResolver, clock: Clock) -> None:
         super().__init__(callers, clock)

@@ -43,7 +43,7 @@ class SimulationServicer(simulation_pb2_grpc.SimulationServicer):
                 await context.write(simulation_pb2.ReportPart(data=data))
 
     async def _caller(self, context: Any, method: str, verb: str, resource: str) -> Caller:
-        """Who asks, which is noted. Raises ApiError."""
+        """The caller, after recording the call. Raises ApiError."""
         caller = await self._callers.admitted(context)
         if self._calls is not None:
             path = f"/steersman.v1.Simulation/{method}"

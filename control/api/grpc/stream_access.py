@@ -1,6 +1,4 @@
-"""Who may open a stream over gRPC (logs, exec, attach, a connection to a port), asked of the API by the gateway;
-REST's ask for themselves.
-"""
+"""Authorizes the gateway's gRPC streams (logs, exec, attach, a connection to a port). REST's streams do their own checks."""
 
 from __future__ import annotations
 

@@ -9,9 +9,9 @@ a "resource":
     /apis/custom.metrics.k8s.io/v1beta1/namespaces/NS/metrics/METRIC        of a namespace itself
     /apis/external.metrics.k8s.io/v1beta1/namespaces/NS/METRIC              of something outside; `labelSelector` selects series
 
-`metricLabelSelector` selects series of custom metrics. Any member answers, from the queries that the autoscaler asks,
-too (`control.autoscale.prometheus`). A group without rules is not served: clients take an empty one for a broken
-server. Source: k8s.io/metrics, and the answers of prometheus-adapter.
+`metricLabelSelector` selects series of custom metrics. Any member answers, using the same queries as the autoscaler
+(`control.autoscale.prometheus`). A group without rules is not served: clients take an empty one for a broken server.
+Source: k8s.io/metrics, and the answers of prometheus-adapter.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class CustomMetrics:
         )
 
     def rule(self, place: RequestInfo) -> CustomRule | ExternalRule:
-        """The rule by which a place is measured. Raises ApiError 404."""
+        """The rule that provides the metric for a path. Raises ApiError 404."""
         found: CustomRule | ExternalRule | None
         if place.group == EXTERNAL:
             found = self._external.get(place.plural) if place.namespace and not place.name else None
@@ -140,8 +140,8 @@ class CustomMetrics:
 
 
 def _object(place: RequestInfo) -> tuple[str, str, str, str]:
-    """Resource, metric, name and namespace of a custom metric's path: a namespace's own metrics have one of another
-    shape.
+    """Resource, metric, name and namespace of a custom metric's path: a namespace's own metrics have a different path
+    layout.
     """
     if place.plural == "metrics" and place.namespace and not place.subresource:
         return "namespaces", place.name, place.namespace, ""
@@ -149,7 +149,7 @@ def _object(place: RequestInfo) -> tuple[str, str, str, str]:
 
 
 def _selector(query: Mapping[str, str], name: str) -> Selector:
-    """Of series. Raises ApiError 400 for what cannot be read, or not be asked of a Prometheus."""
+    """Parse a selector of series. Raises ApiError 400 if it is malformed or cannot be expressed in a Prometheus query."""
     try:
         found = selectors.parse(query.get(name, ""))
         matchers(found)

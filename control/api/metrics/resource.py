@@ -33,7 +33,7 @@ Ask = Callable[[pb.ListRequest, Caller], Awaitable[pb.ListResponse]]  # the lead
 
 
 class _Metadata(msgspec.Struct, gc=False):
-    """What counts of a pod's or node's document: decoding the rest would cost the more."""
+    """The fields needed from a pod's or node's document; decoding the rest would cost more."""
 
     name: str
     uid: str = ""
@@ -49,7 +49,7 @@ _object = msgspec.json.Decoder(_Object)
 
 
 def _metadata(context: ApiContext, kind: str, namespace: str, name: str) -> _Metadata | None:
-    """Of an object as this member has it."""
+    """The metadata of an object in this member's store."""
     kv = context.store.peek(context.registry.find(kind=kind).key(namespace, name))
     return _object.decode(kv.value).metadata if kv is not None else None
 
@@ -94,7 +94,7 @@ class ResourceMetrics(Virtual):
         return [self._with_history(document) for document in found] if selector.name else found
 
     def _with_history(self, document: Document) -> Document:
-        """One that was asked for by name, with what it used in the last hour."""
+        """An object that was requested by name, with its usage over the last hour."""
         if self._resource is CLAIM_METRICS:
             return document
         metadata = document["metadata"]

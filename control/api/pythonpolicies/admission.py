@@ -1,8 +1,8 @@
 """Functions of PythonPolicies that refuse or change writes, put before the webhooks and policies that Kubernetes knows.
 
-Each write looks whether the policies have changed, in the state that it is planned on, as it does for webhooks
+Each write checks whether the policies have changed, in the state that it is planned on, as it does for webhooks
 (`control.api.webhooks.admission`). A policy that fails decides nothing: the write goes on, with a warning that names
-the policy. One that fails three times in a row is switched off until its file is another one; its condition Working
+the policy. One that fails three times in a row is switched off until its file changes; its condition Working
 says so, also to the next leader.
 """
 
@@ -32,7 +32,7 @@ Function = Mapping[str, Any]
 
 
 class Policy:
-    """One PythonPolicy. `off`: why it is asked nothing any more; empty: it works."""
+    """One PythonPolicy. `off`: why it was switched off; empty: it works."""
 
     def __init__(self, document: Document, threads: ThreadPoolExecutor, on_change: Callable[[Policy], None]) -> None:
         metadata, spec = document["metadata"], document["spec"]
@@ -52,7 +52,7 @@ class Policy:
         return (function for function in self.functions if not self.off and function["role"] in roles)
 
     async def ask(self, function: Function, **question: Any) -> Any:
-        """What a function answers. Raises PolicyError."""
+        """Call a function and return its result. Raises PolicyError."""
         call = {"function": function["name"], **question}
         try:
             answer = await asyncio.get_running_loop().run_in_executor(self._threads, self._process.ask, call)
@@ -72,7 +72,7 @@ class Policy:
 
 
 class PythonPolicies:
-    """Those of a member, and what else is asked before a write (`following`).
+    """A member's PythonPolicies, and the admission that runs after them (`following`).
 
     Attributes:
         switched_off: is called with each policy that is switched off.
@@ -115,11 +115,11 @@ class PythonPolicies:
         self.changed = asyncio.Event()
 
     def _notify(self, policy: Policy) -> None:
-        self.switched_off(policy)  # whoever listens by then
+        self.switched_off(policy)  # look the callback up when it is called
 
     def _about(self, resource: Resource, *roles: str) -> list[tuple[Policy, Function]]:
         if resource.group == GROUP:
-            return []  # a wrong one could not be mended
+            return []  # otherwise a broken policy could not be repaired
         policies = self.present()
         return [
             (policy, function)
@@ -159,7 +159,7 @@ class PythonPolicies:
             await self._following.validate(request, view, answers)
 
     async def _call(self, policy: Policy, function: Function, request: Request) -> Any:
-        """A function's answer; None also when it failed, which is a warning."""
+        """A function's result; None if it failed, which also adds a warning."""
         if request.operation not in function.get("operations", ()):
             return None
         summary = {
@@ -186,7 +186,7 @@ class PythonPolicies:
 
 
 def _off(document: Document) -> str:
-    """Why another leader switched this very file off."""
+    """Why an earlier leader switched off this same file."""
     for condition in (document.get("status") or {}).get("conditions", ()):
         this = condition.get("observedGeneration") == document["metadata"].get("generation", 1)
         if condition["type"] == WORKING and condition["status"] == "False" and this:

@@ -23,12 +23,12 @@ from steersman.clock import Clock, Entropy, rfc3339
 log = logging.getLogger("control.policies")
 
 AGAIN_S: Final = 60.0
-GATHER_S: Final = 0.05  # so that several changes of an object are one look
+GATHER_S: Final = 0.05  # so that several changes to an object cause one run
 Document = dict[str, Any]
 
 
 class PolicyControllers:
-    """Runs them, and tells of policies that were switched off. `client` is the control plane's."""
+    """Runs them, and reports policies that were switched off. `client` is the control plane's."""
 
     def __init__(
         self, policies: PythonPolicies, handlers: Handlers, client: AsyncClient, clock: Clock, entropy: Entropy
@@ -57,7 +57,8 @@ class PolicyControllers:
                 for key in wanted.keys() - running.keys():
                     running[key] = asyncio.create_task(self._keep(*wanted[key]), name=f"policy {key[0]}")
                 try:
-                    async with asyncio.timeout(1.0):  # a change is noticed by whoever looks next: if nobody does, by us
+                    # a change is only noticed when the policies are read; read them here in case no write does
+                    async with asyncio.timeout(1.0):
                         await changed.wait()
                 except TimeoutError:
                     continue
@@ -92,7 +93,7 @@ class PolicyControllers:
                 await asyncio.sleep(AGAIN_S)
 
     async def _make(self, client: AsyncClient, policy: Policy, function: Function, document: Document) -> None:
-        """Have what shall exist beside an object. Raises ApiError."""
+        """Create or update the objects that should exist alongside an object. Raises ApiError."""
         try:
             wanted = await policy.ask(function, object=document)
         except PolicyError:

@@ -1,5 +1,5 @@
-"""The kind PythonPolicy. Who may write its objects decides about everybody's writes: a right that no default role but
-cluster-admin has.
+"""The kind PythonPolicy. Permission to write it gives control over all writes; of the default roles only cluster-admin
+has it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Functions of PythonPolicies that keep pods off nodes, or rate these (`control.scheduler.extender`)."""
+"""Functions of PythonPolicies that keep pods off nodes, or score nodes (`control.scheduler.extender`)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from control.scheduler.pod import PodInfo
 
 
 class PolicyExtender:
-    """Asks them. One that fails is left out, and what the others say counts."""
+    """Calls them. A function that fails is skipped; the others' results still apply."""
 
     def __init__(self, context: ApiContext, policies: PythonPolicies) -> None:
         self._context = context

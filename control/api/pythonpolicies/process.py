@@ -16,8 +16,8 @@ from steersman.frames import LENGTH, framed
 from steersman.policyworker import COMMAND
 
 START_S: Final = 5.0  # for Python itself and the file
-ASLEEP: Final = 10  # times the bound, for who waits instead of computing: also for a processor
-LOOK_S: Final = 0.05  # between looks at what a process took
+ASLEEP: Final = 10  # multiple of the limit allowed in wall-clock time: a process may be waiting, also for a processor
+LOOK_S: Final = 0.05  # between checks of a process's usage
 PIECE: Final = 1 << 16
 TICKS: Final = os.sysconf("SC_CLK_TCK")
 
@@ -27,10 +27,10 @@ class PolicyError(Exception):
 
 
 class PolicyProcess:
-    """Started by the first question, and again after it had to be ended. Methods wait: they are for threads.
+    """Started by the first question, and again after it had to be ended. Methods block: call them from threads.
 
-    What is bounded is its processor time, so that it need not suffer for others who keep the host busy. One question at a time;
-    who asks meanwhile waits.
+    The limit is on processor time, so a busy host does not count against it. One question at a time;
+    other callers wait.
     """
 
     def __init__(self, name: str, source: str, timeout_s: float, memory: int) -> None:
@@ -41,7 +41,7 @@ class PolicyProcess:
         self._process: subprocess.Popen[bytes] | None = None
 
     def ask(self, question: dict[str, Any]) -> Any:
-        """A function's answer. Raises PolicyError."""
+        """Call a function and return its result. Raises PolicyError."""
         if not self._turn.acquire(timeout=ASLEEP * self._timeout_s):
             raise PolicyError("others wait for it already")
         try:
@@ -77,7 +77,7 @@ class PolicyProcess:
         return answer["result"]
 
     def _read(self, size: int, bound: _Bound) -> bytes:
-        """So many bytes of its output. Raises TimeoutError, EOFError."""
+        """Read a number of bytes from its output. Raises TimeoutError, EOFError."""
         assert self._process is not None
         assert self._process.stdout is not None
         source = self._process.stdout.fileno()

@@ -28,7 +28,7 @@ class HistoryReader:
         self._context = context
 
     async def moment(self, request: pb.MomentRequest, _caller: Caller) -> pb.MomentResponse:
-        """Which revision was the newest at a moment; anyone who was authenticated may ask."""
+        """Which revision was the newest at a point in time; anyone who was authenticated may ask."""
         kept = self.kept()
         found = await self.at(request.at or "0s")
         return pb.MomentResponse(
@@ -40,7 +40,7 @@ class HistoryReader:
         )
 
     async def at(self, text: str) -> PointInTime:
-        """The moment that a request's `at` means. Raises ApiError."""
+        """The point in time that a request's `at` means. Raises ApiError."""
         kept = self.kept()
         try:
             parsed = point_in_time.parse(text, self._context.clock.now())
@@ -60,7 +60,7 @@ class HistoryReader:
             raise from_store(error) from None
 
     def of_revision(self, revision: int) -> PointInTime:
-        """A revision as a moment; its time is known only where the store keeps history, as far as that reaches."""
+        """A revision as a point in time; its time is known only where the store keeps history, as far as that reaches."""
         kept: History | None = getattr(self._context.store, "history", None)
         try:
             return PointInTime(revision, str(revision), kept.cause_of(revision)[1] if kept is not None else None)

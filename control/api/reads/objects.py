@@ -36,12 +36,13 @@ if TYPE_CHECKING:
     from control.api.virtual import Virtual
 
 # Subresources that show an object, or a part of it. Others are streams (log, exec, proxy) or acts (eviction, token):
-# whoever may use those may not therefore read the whole object.
+# permission to use those does not imply permission to read the whole object.
 SHOWN = frozenset(("status", "scale", "ephemeralcontainers", "resize", "approval"))
 PAGE = 1_000  # objects read from the store at once: a few milliseconds, after which others get their turn
-WATCH_PAGE = 100  # of the state with which a watch begins: a cache and its subscribers need some 20 ms for so many pods
-# Lists of more objects are made beside the event loop: those that are encoded anew (kubectl asks for tables of 500),
-# and the others.
+# objects per batch of a watch's initial state: a cache and its subscribers need some 20 ms for this many pods
+WATCH_PAGE = 100
+# Larger lists are built in a thread. One limit is for lists that are re-encoded (kubectl asks for tables of 500),
+# the other for the rest.
 ENCODED, JOINED = 500, 5_000
 
 Page = tuple[Sequence[KeyValue], bool, int]  # objects, whether more follow, how many there are in all (0: not counted)
@@ -49,7 +50,7 @@ Page = tuple[Sequence[KeyValue], bool, int]  # objects, whether more follow, how
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """Objects at one revision; `continue_token` and `remaining` (0: not known) tell of those that follow."""
+    """Objects at one revision; `continue_token` and `remaining` (0: not known) describe those that follow."""
 
     kvs: Sequence[KeyValue]
     revision: int
@@ -98,7 +99,7 @@ class ObjectReader:
         point: PointInTime | None = None,
         stale_ok: bool = False,
     ) -> KeyValue:
-        """One object's stored bytes, now, as of a moment, or (`stale_ok`) as this member knows it. Raises ApiError."""
+        """One object's stored bytes, now, as of a point in time, or (`stale_ok`) as this member knows it. Raises ApiError."""
         context = self._context
         if not name:
             raise bad_request(f"name the {resource.singular} to get")
@@ -127,7 +128,7 @@ class ObjectReader:
     async def listed(
         self, request: pb.ListRequest, caller: Caller, verb: str = "list"
     ) -> tuple[pb.ListResponse, Sequence[KeyValue]]:
-        """The answer to a list, and the stored objects in it (none of a virtual resource). Raises ApiError."""
+        """The response to a list, and the stored objects in it (none of a virtual resource). Raises ApiError."""
         resource = self._context.resource(request.type)
         if resource.virtual:
             return await self._virtual_list(resource, request, caller), ()
@@ -259,7 +260,7 @@ class ObjectReader:
         following: pb.ListResponse | None = None,
         point: PointInTime | None = None,
     ) -> bytes:
-        """A meta.k8s.io/v1 Table of objects; ages are as of the moment shown."""
+        """A meta.k8s.io/v1 Table of objects; ages are as of the point in time shown."""
         documents = [msgspec.json.decode(value) for value in values]
         table: dict[str, Any] = registry.table(
             resource,
@@ -303,7 +304,7 @@ class ObjectReader:
             after = kvs[-1].key
 
     async def prepare_index(self, resource: Resource, prefix: str, selection: Selection) -> None:
-        """Before the revision of a list is chosen: an index answers for the newest alone, and to make one takes a while."""
+        """Call before choosing a list's revision: an index only covers the newest one, and building it takes a while."""
         if selection and selection.index_term() is not None and not _names_one_key(resource, prefix, selection):
             await self._context.indexed(resource)
 
@@ -352,7 +353,7 @@ class ObjectReader:
             if not limit or limit > PAGE:
                 return await self._collect_all(resource, prefix, revision, after, limit)
             found = await store.range(prefix, revision=revision, limit=limit, after=after)
-            # `count` is of the whole prefix: the first page knows what is left, and the token tells it to later ones.
+            # `count` covers the whole prefix: the first page knows how many remain, and the token passes that on.
             left = found.count - len(found.kvs) if not after else 0
             return await conversion.states(resource, found.kvs), found.more, left if found.more else 0
         if _names_one_key(resource, prefix, selection):
@@ -362,7 +363,7 @@ class ObjectReader:
             return [kv for kv in kvs if selection.matches(key, kv.value)], False, 0
         matching: builtins.list[KeyValue] = []
         turn = TimeSlice(self._context.clock)
-        size = min(limit + 1, PAGE) if limit else PAGE  # one more than is asked for tells whether more follow
+        size = min(limit + 1, PAGE) if limit else PAGE  # one extra item shows whether more follow
         while True:
             chosen, after = await self._select(resource, prefix, selection, revision, after, size)
             matching += chosen
@@ -376,7 +377,7 @@ class ObjectReader:
     async def _select(
         self, resource: Resource, prefix: str, selection: Selection, revision: int, after: str, size: int
     ) -> tuple[Sequence[KeyValue], str]:
-        """Those that match of the next `size` candidates, and the key after which to go on; empty: there are no more."""
+        """The matches among the next `size` candidates, and the key to continue after (empty at the end)."""
         store, index, term = self._context.store, self._context.index, selection.index_term()
         kvs: Sequence[KeyValue]
         if index is not None and term is not None and revision == store.revision:
@@ -432,7 +433,7 @@ def _kind_info(resource: Resource) -> pb.KindInfo:
 
 
 def virtual_of(context: ApiContext, resource: Resource) -> Virtual:
-    """What answers for a virtual resource. Raises ApiError."""
+    """The handler of a virtual resource. Raises ApiError."""
     found = context.virtuals.get(resource.prefix)
     if found is None:
         raise ApiError("ServiceUnavailable", f"nobody answers for {resource.qualified} on this member", retry_after=1)
@@ -458,7 +459,7 @@ def unknown_subresource(resource: Resource, name: str, subresource: str) -> ApiE
 
 
 def _too_old(token: paging.Token, why: str) -> ApiError:
-    """The refusal of a list that can't be gone on with at its revision."""
+    """The error for a list that cannot be continued at its revision."""
     return expired(
         f"The provided continue parameter is too old to display a consistent list result ({why}). Start a new list "
         f"without it, or "

@@ -1,9 +1,9 @@
-"""Continue tokens: where a list goes on, and the revision that all of its pages show.
+"""Continue tokens: where a list continues, and the revision that all of its pages show.
 
 A token is opaque to clients, but needs no secret: it grants nothing that a fresh list would not, so it is only checked for
 being well-formed. It holds the key after which the next page begins, relative to the listed prefix, and how many objects
 follow. Its revision may be LATEST: the one of the page that it leads to. Such a token is returned in the error for one
-whose revision was compacted, for clients that would rather see the rest at another revision than begin anew.
+whose revision was compacted, for clients that would rather see the rest at another revision than start over.
 
 A list can be continued for LIFE_S, though the store remembers longer (`--history-age`). A client that pages more slowly
 gets the same error that Kubernetes gives for a compacted revision.

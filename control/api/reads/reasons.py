@@ -37,7 +37,7 @@ CHANGES: Final = 20
 
 
 class ReasonReader:
-    """Answers why.
+    """Serves `Why`, `Changes` and `Trace`.
 
     Attributes:
         dial: connects to a port of a pod, by its node's agent; None: nobody here can.

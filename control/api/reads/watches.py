@@ -5,7 +5,7 @@ from the revision asked for, every change follows in order, all changes of one r
 begins to match a selector is ADDED, one that ceases to match is DELETED, whatever happened to it in the store.
 
 Nothing is buffered here: the store's watcher holds what a slow client has not taken, up to its bound, and then reads
-history again; only when that is forgotten too the watch ends with Expired.
+history again; only when that is compacted too does the watch end with Expired.
 
 `follow` is the watch in stored bytes, which REST writes out as they are; `watch` wraps it in gRPC's messages.
 """
@@ -64,8 +64,8 @@ class WatchReader:
                     yield _response(resource, batch, tables) if tables is not None else self._response(resource, batch)
 
     def _response(self, resource: Resource, batch: Batch) -> pb.WatchResponse:
-        """As `_response`; who is told the same at about the same time is given the same message, which nobody
-        changes.
+        """Like the function `_response`, but watchers that get the same batch at about the same time share one message,
+        which must not be changed.
         """
         if not batch.changes or batch.initial is not None:
             return _response(resource, batch, None)
@@ -93,8 +93,8 @@ class WatchReader:
     ) -> WatchStream:
         """What happens to the objects that match, from the revision after `after` (0: from now); close it when done.
 
-        `initial`: begin with the present state, one no older than `after`. Batches without changes tell how far the
-        store has come. Raises ApiError, as does iterating.
+        `initial`: begin with the present state, one no older than `after`. Batches without changes report the store's
+        progress. Raises ApiError, as does iterating.
         """
         context = self._context
         if after < 0:
@@ -202,7 +202,7 @@ def changes_of(batch: EventBatch, selection: Selection) -> list[Change]:
 def _as_selected(event: Event, selection: Selection) -> Change | None:
     previous = event.previous
     if event.deleted and previous is None:
-        return None  # it came and went within what this watch was told at once
+        return None  # it was created and deleted within one batch
     kind: pb.WatchEvent.Kind.ValueType
     value: bytes | None = event.value
     if not selection:
@@ -222,7 +222,7 @@ def _as_selected(event: Event, selection: Selection) -> Change | None:
 
 
 def _response(resource: Resource, batch: Batch, tables: ObjectReader | None) -> pb.WatchResponse:
-    """A batch as gRPC tells it; one without changes is a bookmark."""
+    """A batch as a gRPC message; one without changes is a bookmark."""
     response = pb.WatchResponse(revision=batch.revision, synced=batch.initial is not False)
     for kind, key, value, revision, cause in batch.changes:
         event = response.events.add()

@@ -2,11 +2,11 @@
 
 Every member follows the APIServices in its own store. A request for a group and version whose APIService names a
 Service is handed to it as it came, over TLS with this member's certificate, with the caller in `X-Remote-User`,
-`X-Remote-Group` and `X-Remote-Extra-…`; the caller's own credentials are not handed on. The remote server trusts those
-headers from members alone, as the ConfigMap kube-system/extension-apiserver-authentication tells it.
+`X-Remote-Group` and `X-Remote-Extra-…`; the caller's own credentials are not forwarded. The remote server trusts those
+headers from members alone, as the ConfigMap kube-system/extension-apiserver-authentication instructs it.
 
-The leader writes an APIService for each group and version served here, removes those that are served no more, and records
-for each remote one whether its Service can be reached (`look`).
+The leader writes an APIService for each group and version served here, removes those that are no longer served, and
+records for each remote one whether its Service can be reached (`look`).
 """
 
 from __future__ import annotations
@@ -40,9 +40,9 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger("control.aggregation")
 
-LOOK_EVERY_S: Final = 10.0  # at remote APIs: as long as kubectl waits for one that comes back
+LOOK_EVERY_S: Final = 10.0  # between checks of remote APIs: this is how long kubectl waits for one that comes back
 LOOK_TIMEOUT_S: Final = 5.0
-REQUEST_TIMEOUT_S: Final = 3600.0  # watches through it last
+REQUEST_TIMEOUT_S: Final = 3600.0  # watches through it are long-running
 TRUST: Final = "extension-apiserver-authentication"
 MANAGED: Final = "kube-aggregator.kubernetes.io/automanaged"
 GROUP_PRIORITY, VERSION_PRIORITY = 17_000, 15  # as Kubernetes gives most of its groups
@@ -60,7 +60,7 @@ class Aggregation:
     Attributes:
         kinds: what each serves, as its own discovery says (APIResource), by group and version; `generation` grows when
             that changes.
-        documents: where each tells its schemas: the entries of its index of OpenAPI v3, by their paths
+        documents: where each publishes its schemas: the entries of its index of OpenAPI v3, by their paths
             (apis/GROUP/VERSION).
         caught_up: whether the APIServices that were there when it began are known.
     """
@@ -110,7 +110,7 @@ class Aggregation:
             self._changed = asyncio.Event()
 
     def remote(self, path: str) -> Document | None:
-        """The APIService's spec by which a path is served elsewhere; None: it is served here."""
+        """The spec of the APIService that serves a path remotely; None: it is served here."""
         if not self._remote:
             return None
         match path.removeprefix("/openapi/v3").split("/", 4):
@@ -192,8 +192,8 @@ class Aggregation:
         return None
 
     async def look(self, handlers: Handlers, caller: Caller, members: Callable[[], Iterable[str]]) -> None:
-        """What the leader does, until cancelled: keep the local APIServices, tell which remote ones are available and
-        whom these may believe (`members`: their names).
+        """The leader's loop, until cancelled: maintain the local APIServices, report which remote ones are available,
+        and publish whom remote servers may trust (`members`: their names).
         """
         while True:
             changed = self._context.registry.changed, self._changed
@@ -208,7 +208,7 @@ class Aggregation:
                     await _any(changed)
 
     async def _publish_trusted_certificates(self, handlers: Handlers, caller: Caller, members: Sequence[str]) -> None:
-        """Tell remote servers, where their library looks for it, whose word on a caller's name counts: the members'."""
+        """Publish, where remote servers' library looks for it, that only the members may assert a caller's identity."""
         authority = self._context.root_ca
         if not authority:
             return
@@ -327,7 +327,7 @@ class Aggregation:
 
 
 async def _any(events: Iterable[asyncio.Event]) -> None:
-    """Wait until one of them is set."""
+    """Wait until one of the events is set."""
     waiting = [asyncio.ensure_future(event.wait()) for event in events]
     try:
         await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
@@ -337,13 +337,13 @@ async def _any(events: Iterable[asyncio.Event]) -> None:
 
 
 async def _document(answer: aiohttp.ClientResponse) -> Document:
-    """The JSON object that a server answers; an empty one where it answers none. Raises OSError, ValueError."""
+    """The JSON object in a server's response; an empty one if there is none. Raises OSError, ValueError."""
     found = json.loads(await body_of(answer, ANSWER_LIMIT)) if answer.status == 200 else None
     return found if isinstance(found, dict) else {}
 
 
 def identity_headers(caller: Caller) -> list[tuple[str, str]]:
-    """Who calls, as remote servers are told."""
+    """The headers that identify the caller to a remote server."""
     headers = [("X-Remote-User", caller.user)]
     headers += [("X-Remote-Group", group) for group in sorted(caller.groups)]
     headers += [

@@ -1,6 +1,6 @@
-"""REST's side of the audit log: what a request over HTTP is, which identity it gets, when its stages are.
+"""REST's side of the audit log: an HTTP request's attributes, its audit ID and its stages.
 
-Every answer carries the request's identity in `Audit-Id`: the one that it brought, or a fresh one. Without an auditor
+Every response carries the request's ID in `Audit-Id`: the one that the client sent, or a new one. Without an auditor
 that is all.
 """
 
@@ -17,7 +17,7 @@ from control.api.rest.responses import Response
 from control.identity import ANONYMOUS, UNAUTHENTICATED, Caller
 from steersman.clock import Entropy
 
-ID_LIMIT: Final = 64  # characters of an identity that a client chose; longer ones are replaced
+ID_LIMIT: Final = 64  # characters in an ID chosen by the client; longer ones are replaced
 
 
 class RequestAudit:
@@ -25,25 +25,27 @@ class RequestAudit:
 
     def __init__(self, auditor: Auditor | None, entropy: Entropy) -> None:
         self._auditor = auditor
-        self._begin = entropy.uid()[:-12]  # of every identity that this member gives; the rest counts
+        self._begin = entropy.uid()[:-12]  # shared by all IDs that this member generates; the rest is a counter
         self._given = 0
 
     def came(self, request: Request) -> None:
-        """A request came: it has an identity from now on."""
+        """Give an incoming request its audit ID."""
         brought = request.headers.get(AUDIT_ID, "")
         request.audit_id = brought if 0 < len(brought) <= ID_LIMIT and brought.isascii() else self._fresh()
 
     def _fresh(self) -> str:
-        """An identity that no other request has, in the form of a UUID."""
+        """A unique ID, formatted as a UUID."""
         self._given += 1
         return f"{self._begin}{self._given:012x}"
 
     def called(self, request: Request, caller: Caller) -> None:
-        """Who really calls, before impersonation."""
+        """Record the authenticated caller, before impersonation."""
         request.caller = caller
 
     def begin(self, request: Request, caller: Caller, verb: str, found: RequestInfo | None = None) -> None:
-        """It is known who asks for what; `found`: where, unless the path is no resource's."""
+        """Start the entry once the caller and the verb are known. `found`: the parsed path, unless it is a non-resource
+        path.
+        """
         if self._auditor is None:
             return
         request.audited = True
@@ -67,16 +69,14 @@ class RequestAudit:
             request.entry = entry
 
     def refused(self, request: Request, verb: str) -> None:
-        """It was refused before it was known what it asks for: nobody was recognised, or may not act as whom they
-        want to.
-        """
+        """Log a request that was refused before its verb was known: authentication or impersonation failed."""
         if not request.audited:
             self.begin(request, request.caller or Caller(ANONYMOUS, frozenset((UNAUTHENTICATED,))), verb)
 
     def finish(
         self, request: Request, response: web.StreamResponse | Response, reason: str = "", message: str = ""
     ) -> None:
-        """The answer is made, or all of it is out."""
+        """Complete the entry: the response is ready, or has been sent in full."""
         if isinstance(response, Response):
             response.headers[AUDIT_ID] = request.audit_id
         entry = request.entry
@@ -88,7 +88,7 @@ class RequestAudit:
         entry.complete(response.status, shown, reason=reason, message=message)
 
     def gone(self, request: Request) -> None:
-        """The client went away before its answer was complete."""
+        """Complete the entry of a request whose client disconnected before the response was complete."""
         entry = request.entry
         if entry is not None:
             entry.complete(200)

@@ -1,6 +1,6 @@
 """Bodies of requests: JSON, or YAML and protobuf turned into JSON; of bounded size, and read within a bounded time.
 
-YAML becomes JSON node by node, so that keys that occur twice are still twice in the JSON, where decoding finds them.
+YAML becomes JSON node by node, so that keys that occur twice still occur twice in the JSON, where decoding finds them.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from steersman.v1 import objects_pb2 as pb
 BODY_LIMIT: Final = 3 << 20  # bytes: Kubernetes' own
 BODY_TIMEOUT_S: Final = 30.0  # for the whole body to arrive: a slow client must not hold a request for ever
 YAML_DEPTH: Final = 100
-YAML_ASIDE: Final = 32 << 10  # bytes: longer YAML takes milliseconds to read, and is read beside the event loop
-ALIAS_ROOM: Final = 64 << 10  # bytes of JSON that aliases may make, beside eight times the body
+YAML_ASIDE: Final = 32 << 10  # bytes: longer YAML takes milliseconds to read, and is read in a thread
+ALIAS_ROOM: Final = 64 << 10  # bytes of JSON that aliases may expand to, in addition to eight times the body
 YAML_TYPES: Final = (YAML_TYPE, "application/x-yaml", "text/yaml", "application/vnd.kubernetes.yaml")
 APPLY_TYPE: Final = "application/apply-patch+yaml"
 PATCH_FORMATS: Final = {
@@ -95,13 +95,13 @@ async def _from_yaml(body: bytes, *, strict: bool = False) -> bytes:
 
 
 def media_of(request: Request) -> str:
-    """The body's media type without parameters; empty: none was told."""
+    """The body's media type without parameters; empty: none was given."""
     content_type = request.headers.get("Content-Type", "")
     return content_type if content_type == JSON_TYPE else content_type.partition(";")[0].strip().lower()
 
 
 def patch_format(request: Request) -> pb.PatchRequest.Format.ValueType:
-    """How a PATCH's body is meant. Raises ApiError 415."""
+    """The patch format of a PATCH request's body. Raises ApiError 415."""
     media = media_of(request)
     found = PATCH_FORMATS.get(media)
     if found is None:
@@ -147,7 +147,7 @@ def _refuse_repeated(root: Any) -> None:
     does.
     """
     repeated: list[tuple[int, str]] = []
-    seen: set[int] = set()  # aliases lead to one node by many ways
+    seen: set[int] = set()  # with aliases, one node can be reached by many paths
     waiting = [root]
     while waiting:
         node = waiting.pop()
@@ -199,13 +199,13 @@ def _take(room: list[int], size: int) -> None:
 
 
 def _pairs(node: Any, room: list[int], depth: int) -> list[tuple[Any, Any]]:
-    """Keys and values of a mapping. A merge key (<<) acts where it stands: on what is above it, and not on what follows."""
+    """Keys and values of a mapping. A merge key (<<) applies at its position: it overrides earlier keys, but not later ones."""
     if depth > YAML_DEPTH:
         raise bad_request(f"the body is nested too deep: at most {YAML_DEPTH} levels are accepted")
     pairs: list[tuple[Any, Any]] = node.value
     if all(key.tag != goyaml.MERGE for key, _ in pairs):
         return pairs
-    found: dict[str, list[tuple[Any, Any]]] = {}  # by key; several where it stands twice
+    found: dict[str, list[tuple[Any, Any]]] = {}  # by key; several if the key is repeated
     merged: set[str] = set()
     for key, value in pairs:
         if key.tag != goyaml.MERGE:

@@ -1,6 +1,6 @@
 """When clients' certificates expire, under the metric's name in Kubernetes' API server, so that none expires unnoticed:
 
-    apiserver_client_certificate_expiration_seconds    requests by how much life was left of the certificate that they showed
+    apiserver_client_certificate_expiration_seconds    requests by the remaining lifetime of their certificate
 
 A request costs one count in a dictionary; certificates are parsed when somebody scrapes.
 """
@@ -34,8 +34,8 @@ class CertificateExpiry:
         registry.register(self)
 
     def shown(self, certificate: bytes | None, times: int = 1) -> None:
-        """A request came with a verified certificate, or with none; -1 time: it will come again, and is not to count
-        twice.
+        """Count a request's verified certificate, if any. A count of -1 takes that back for a request that will be
+        handled again.
         """
         if certificate is not None:
             self._shown[certificate] = self._shown.get(certificate, 0) + times

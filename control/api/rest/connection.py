@@ -1,5 +1,5 @@
-"""One client's connection, as long as its requests are ordinary: each is short, comes at once, and gets one whole
-answer.
+"""One client's connection, as long as its requests are ordinary: each is short, arrives at once, and gets one complete
+response.
 
 Nearly all requests are like that, and a parser (httptools) with this module costs little more than half of what aiohttp
 does. aiohttp handles the others: long or slow bodies, upgrades, malformed requests and everything long-running
@@ -47,8 +47,8 @@ class ParsedRequest:
     """What httptools has read of one request, by its callbacks.
 
     Attributes:
-        ordinary: whether its head asks for nothing but an answer; None: not all of the head is there.
-        complete: how many requests have come whole: more than one where a client does not wait for answers.
+        ordinary: whether its head asks only for a plain response; None: not all of the head is there.
+        complete: how many requests have arrived in full: more than one where a client pipelines them.
     """
 
     __slots__ = ("begun", "body", "complete", "headers", "ordinary", "parser", "target")
@@ -58,7 +58,7 @@ class ParsedRequest:
         self.begin()
 
     def begin(self) -> None:
-        """Another one comes."""
+        """Reset for the next request."""
         self.target = self.body = b""
         self.headers: CIMultiDict[str] = CIMultiDict()
         self.ordinary: bool | None = None
@@ -125,12 +125,12 @@ class Connection(asyncio.Protocol):
         self._next_request: asyncio.Future[Request] = loop.create_future()
         self.serving: asyncio.Task[None] | None = None
         self._finishing = False
-        self._drained: asyncio.Future[None] | None = None  # while the client takes nothing
+        self._drained: asyncio.Future[None] | None = None  # while the client is not reading
         self.transport: Any = None
         self.certificate: bytes | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """TLS is agreed on: the client has shown its certificate, once for all its requests."""
+        """The TLS handshake is done: the client has presented its certificate, once for all its requests."""
         self.transport = transport
         self.certificate = peer_certificate(transport)
         self._timer = self._loop.call_later(self._idle_s, self._look)
@@ -142,7 +142,7 @@ class Connection(asyncio.Protocol):
         self._leave()
 
     def pause_writing(self) -> None:
-        """The client takes an answer more slowly than it is sent."""
+        """The client reads a response more slowly than it is sent."""
         self._drained = self._loop.create_future()
 
     def resume_writing(self) -> None:
@@ -152,7 +152,7 @@ class Connection(asyncio.Protocol):
         self._drained = None
 
     def data_received(self, data: bytes) -> None:
-        """Begin to answer, or remember what came too early."""
+        """Start handling a request, or buffer data that arrived while another one is being handled."""
         if self.under_way:
             self._waiting += data
             if len(self._waiting) > PIECE:
@@ -203,7 +203,8 @@ class Connection(asyncio.Protocol):
             except ConnectionError:
                 self._close()
                 return
-            except asyncio.CancelledError:  # also of something that was waited for: nobody would answer any more
+            # also when something awaited was cancelled: no more requests would be answered
+            except asyncio.CancelledError:
                 self._close()
                 raise
             except Exception:
@@ -239,7 +240,7 @@ class Connection(asyncio.Protocol):
             await self._drained
 
     def _hand_over(self) -> None:
-        """Have aiohttp go on, from the beginning of the request that is coming."""
+        """Hand the connection to aiohttp, from the start of the current request."""
         transport, successor = self.transport, self._aiohttp()
         if transport is None:
             return
@@ -250,7 +251,7 @@ class Connection(asyncio.Protocol):
         successor.data_received(self._came)
 
     def _leave(self) -> None:
-        """The connection is no longer this protocol's."""
+        """Give up ownership of the connection."""
         self.transport = None
         for running in (self._timer, self._slow, self.serving):
             if running is not None:
@@ -258,7 +259,7 @@ class Connection(asyncio.Protocol):
         self._kept.discard(self)
 
     def _look(self) -> None:
-        """Close what is idle."""
+        """Close the connection if it has been idle for too long."""
         idle = 0.0 if self.under_way else self._loop.time() - self._heard
         if idle >= self._idle_s:
             self._close()

@@ -67,7 +67,7 @@ GROUP_ORDER: Final = (
 
 
 def aggregated_version(accept: str) -> str | None:
-    """The version of aggregated discovery that a client prefers, None for the old form. Raises ApiError 406."""
+    """The version of aggregated discovery that a client prefers, None for the old representation. Raises ApiError 406."""
     for media_range in media_ranges(accept):
         if media_range.media not in (JSON_TYPE, YAML_TYPE, PROTOBUF_TYPE, *ANYTHING):
             continue
@@ -155,7 +155,7 @@ class Discovery:
         }
 
     def paths(self, *more: str) -> list[str]:
-        """What can be asked for at all, as the root tells it."""
+        """All available paths, as the root path lists them."""
         found = {"/api", "/apis", *PATHS, *more}
         for group, versions in self.groups().items():
             root = f"/apis/{group}" if group else "/api"
@@ -211,7 +211,9 @@ class Discovery:
         }
 
     def _others(self) -> dict[str, dict[str, list[Document]]]:
-        """Group → version → APIResources of what is not in the registry. Its groups are shown as they are there."""
+        """Group → version → APIResources of what is not in the registry. Groups that the registry has are shown as the
+        registry has them.
+        """
         found: dict[str, dict[str, list[Document]]] = {}
         served = self.groups()
         others = {**self._described(), **(self._remote.kinds if self._remote is not None else {})}
@@ -309,14 +311,14 @@ def _modern_subresource(resource: Resource, name: str) -> Document:
 
 
 def storage_hash(resource: Resource) -> str:
-    """Tells clients when the stored version of a kind changes: a digest of its group, version and kind."""
+    """Lets clients detect that the stored version of a kind changes: a digest of its group, version and kind."""
     stored = resource.hub or resource
     digest = hashlib.sha256(f"{stored.group}/{stored.version}/{stored.kind}".encode()).digest()
     return base64.b64encode(digest[:8]).decode()
 
 
 def _described_group(group: str, versions: dict[str, list[Document]]) -> Document:
-    """A group in aggregated form, from APIResources."""
+    """A group in the aggregated representation, from APIResources."""
     return {
         "metadata": {"name": group, "creationTimestamp": None},
         "versions": [
@@ -327,8 +329,8 @@ def _described_group(group: str, versions: dict[str, list[Document]]) -> Documen
 
 
 def _described_resources(group: str, version: str, kinds: list[Document]) -> list[Document]:
-    """Resources with their subresources. One that is there for these alone, as those that have metrics, has no kind
-    and no verbs.
+    """Resources with their subresources. A resource that is listed only for its subresources, such as metrics, has no
+    kind and no verbs.
     """
     found: dict[str, Document] = {}
     for kind in sorted(kinds, key=lambda kind: "/" in kind["name"]):

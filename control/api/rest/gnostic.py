@@ -1,8 +1,8 @@
-"""OpenAPI v2 in protobuf (openapi.v2.Document of gnostic), the only form that older clients of Kubernetes ask for.
+"""OpenAPI v2 in protobuf (openapi.v2.Document of gnostic), the only representation that older clients of Kubernetes ask
+for.
 
-A document is written straight from its JSON form: tables below say under which number each member goes. Numbers and
-nesting are those of gnostic's OpenAPIv2.proto; free values (defaults, extensions) travel as the YAML text that they
-are.
+A document is written straight from its JSON: the tables below give each member's field number. Numbers and
+nesting are those of gnostic's OpenAPIv2.proto; free values (defaults, extensions) are sent as YAML text.
 """
 
 from __future__ import annotations

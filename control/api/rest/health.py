@@ -13,20 +13,20 @@ from multidict import CIMultiDict
 from control.api.requestinfo import unknown_path
 from control.api.rest.responses import CACHE_CONTROL, Response
 
-Check = Callable[[], Awaitable[str | None]]  # None: well; else what is wrong
+Check = Callable[[], Awaitable[str | None]]  # None: healthy; otherwise the problem
 PATHS: Final = ("healthz", "livez", "readyz")
 
 
 @dataclass(frozen=True)
 class Checks:
-    """What health answers are made of: by name, for being alive and for being ready to serve."""
+    """The liveness and readiness checks, by name."""
 
     live: Mapping[str, Check]
     ready: Mapping[str, Check]
 
 
 async def answer(path: str, query: str, checks: Checks) -> Response:
-    """The answer of a health path. Raises ApiError 404 for a check that there is not."""
+    """The response for a health path. Raises ApiError 404 for an unknown check."""
     name, _, single = path.strip("/").partition("/")
     known = checks.ready if name == "readyz" else checks.live
     if single:

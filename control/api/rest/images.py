@@ -1,6 +1,6 @@
 """The cluster's image registry on the member's HTTPS port: the distribution protocol, version 2, under `/v2/`.
 
-    docker push MEMBER:6443/web:v1          `docker login` before: any user, a token as the password
+    docker push MEMBER:6443/web:v1          `docker login` first: any user, a token as the password
     steer image load, nodes' pulls          with their certificates
 
 Who may do what is decided by roles with `nonResourceURLs: [/v2/*]`: reading is `get`, pushing also `post`, `put` and
@@ -35,7 +35,7 @@ from steersman.images import reference
 
 ROOT: Final = "/v2/"
 LIST_PATH: Final = "/v2/_images"  # every name with its size: what `steer image list` shows
-ACTOR: Final = "Steersman-User"  # for whom a member hands a request to the leader
+ACTOR: Final = "Steersman-User"  # the caller on whose behalf a member forwards a request to the leader
 PASSED_ON: Final = ("Content-Type", "Content-Length", "Content-Range", "Accept")
 VERSION: Final = {"Docker-Distribution-Api-Version": "registry/2.0"}
 CHALLENGE: Final = 'Basic realm="the cluster: any user, a token as the password"'
@@ -47,7 +47,7 @@ _RANGE = re.compile(r"bytes=(\d+)-")
 
 
 class RegistryError(Exception):
-    """A refusal as the protocol has it: an HTTP status, a code and a sentence."""
+    """An error in the registry protocol: an HTTP status, a code and a message."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(message)
@@ -70,7 +70,7 @@ def is_image_path(path: str) -> bool:
 
 
 def with_token(headers: Mapping[str, str]) -> Mapping[str, str]:
-    """Headers in which the password of `docker login` is the token that it is. Raises ApiError."""
+    """The headers with the password of `docker login` turned into a bearer token. Raises ApiError."""
     scheme, _, encoded = headers.get("Authorization", "").partition(" ")
     if scheme.lower() != "basic":
         return headers
@@ -261,7 +261,7 @@ class ImageRoutes:
     # --- between members ---
 
     async def _by_leader(self, request: web.Request, caller: Caller) -> web.StreamResponse:
-        """Hand a request to the leader, and its answer back."""
+        """Forward a request to the leader and return its response."""
         leader = self._context.leadership.leader
         headers = {name: request.headers[name] for name in PASSED_ON if name in request.headers} | {ACTOR: caller.user}
         try:
@@ -287,7 +287,7 @@ class ImageRoutes:
 
 
 async def _take(request: web.Request, arrival: Arrival) -> None:
-    """A request's body into an arrival. One that breaks off ends it: what has come can't be told."""
+    """Append a request's body to an upload. An interrupted body ends the upload, because it is unknown how much arrived."""
     try:
         async for piece in request.content.iter_chunked(256 << 10):
             await arrival.add(piece)

@@ -1,7 +1,7 @@
 """All that one kubectl command writes is one change, as with `steer`.
 
 kubectl names its session in a header of each request (KEP-859). The first write of a session stands for the change; the
-others get it as their cause. A session's requests share a connection, and so a member, so nobody else has to know.
+others get it as their cause. A session's requests share a connection, and so a member, so no other member has to know.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ class KubectlSessions:
         self._first: OrderedDict[tuple[str, str], int] = OrderedDict()
 
     def joined(self, headers: Mapping[str, str], caller: Caller, options: pb.WriteOptions) -> pb.WriteOptions:
-        """The options of a write, with what it belongs to."""
+        """A write's options, with its session's first write as the cause."""
         session = headers.get(HEADER)
         first = self._first.get((caller.user, session)) if session else None
         if first is None:
             return options
         found = pb.WriteOptions()
-        found.CopyFrom(options)  # those given may be shared
+        found.CopyFrom(options)  # the options passed in may be shared
         found.cause.revision = first
         return found
 
@@ -60,6 +60,6 @@ class KubectlSessions:
             return
         if len(self._first) >= REMEMBERED:
             self._first.popitem(last=False)
-        # A creation answers the document alone: its revision stands in there.
+        # A creation returns only the document, which contains the revision.
         revision = response.object.revision or int(_document.decode(response.object.json).metadata.resourceVersion)
         self._first[caller.user, session] = revision

@@ -3,8 +3,8 @@ here.
 
     apiserver_request_total                  requests by verb, resource and code; once each, when they end
     apiserver_request_duration_seconds       how long they took; of watches and streams: how long they lasted
-    apiserver_request_sli_duration_seconds   the same without watches and streams, which objectives are set for
-    apiserver_current_inflight_requests      those under way that are no watches or streams, by request_kind
+    apiserver_request_sli_duration_seconds   the same without watches and streams, for service level objectives
+    apiserver_current_inflight_requests      those under way that are not watches or streams, by request_kind
     apiserver_longrunning_requests           watches and streams that are open
 
 Only resources that are served make series; a request for anything else is counted under no resource. Counting is done
@@ -57,12 +57,12 @@ class RequestMetrics:
         registry.register(self)
 
     def begin(self, request: Request, series: Series) -> None:
-        """It is known what a request asks for, and that it is served."""
+        """Count the start of a request for something that is served."""
         request.series = series
         self._under_way[series] = self._under_way.get(series, 0) + 1
 
     def end(self, request: Request, code: int, seconds: float) -> None:
-        """It is answered, or its client has gone."""
+        """Count the end of a request: it was answered, or its client has gone."""
         series = request.series
         if series is not None:
             self._under_way[series] -= 1
@@ -134,6 +134,6 @@ def of_place(verb: str, found: RequestInfo, *, dry_run: bool = False) -> Series:
 
 
 def of_path(method: str, path: str) -> Series:
-    """The series of a request for a path that is no resource."""
+    """The series of a non-resource request."""
     name = path.split("/", 2)[1]
     return Series(method if method in READS else "other", subresource=f"/{name}" if name in PATHS else "")

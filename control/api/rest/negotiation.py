@@ -78,12 +78,12 @@ def media_ranges(accept: str) -> tuple[MediaRange, ...]:
 def representation_of(
     accept: str, *, tables: bool = True, stream: bool = False, protobuf: bool = False
 ) -> Representation:
-    """The form of an answer.
+    """The representation of a response.
 
     Args:
         accept: the header.
         tables: whether it may be a Table.
-        stream: whether it is a watch's.
+        stream: whether it is for a watch.
         protobuf: whether whole objects have a protobuf encoding; their metadata always has one.
 
     Raises:
@@ -91,7 +91,7 @@ def representation_of(
     """
     if not accept.strip():
         return PLAIN
-    found: tuple[float, Representation] | None = None  # in protobuf, unless JSON does as well
+    found: tuple[float, Representation] | None = None  # in protobuf, unless JSON is equally acceptable
     for media_range in media_ranges(accept):
         if found is not None and media_range.quality < found[0]:
             break

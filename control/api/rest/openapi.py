@@ -1,10 +1,10 @@
-"""OpenAPI: what kubectl validates and explains by, versions 2 and 3, of the kinds that are served.
+"""OpenAPI: versions 2 and 3 for the served kinds, which kubectl uses to validate and explain.
 
 Made of the published schemas (and of custom kinds' own), as far as served kinds reach, when first asked for after kinds
 came or went; off the event loop, because the whole takes a good part of a second. Groups whose kinds stayed keep their
-documents, and version 2 is made only for those who ask for it. Version 3 is one document for each
-group and version, with an index of their digests, by which clients keep them for as long as they do not change. Version
-2 is one document for all, as JSON or in the protobuf form that older clients insist on (`gnostic`).
+documents, and version 2 is made only for clients that ask for it. Version 3 is one document for each
+group and version, with an index of their digests, which lets clients cache them while they do not change. Version
+2 is one document for all, as JSON or in the protobuf representation that older clients insist on (`gnostic`).
 """
 
 from __future__ import annotations
@@ -87,10 +87,10 @@ METHODS: Final = {
     "delete": "delete",
     "deletecollection": "delete",
 }
-ACTIONS: Final = {"create": "post", "update": "put"}  # x-kubernetes-action's words where they differ
+ACTIONS: Final = {"create": "post", "update": "put"}  # x-kubernetes-action's names, where they differ from the verbs
 
 
-# Accept's names of the protobuf form, as clients wrote them before and since Kubernetes 1.26.
+# Media types of the protobuf representation, as clients wrote them before and since Kubernetes 1.26.
 PROTOBUF_V2: Final = (
     "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
     "application/com.github.proto-openapi.spec.v2@v1.0+protobuf",
@@ -121,7 +121,7 @@ class OpenApiDocuments:
     """The documents of one generation of kinds: bytes, and their digests; `v2` may be empty.
 
     Attributes:
-        kinds: what each of version 3 was made of.
+        kinds: the kinds that each version 3 document was built from.
     """
 
     generation: int
@@ -188,7 +188,7 @@ def build(
 
 
 def with_remote(index: bytes, remote: Mapping[str, Any]) -> bytes:
-    """The index of version 3 with entries of other servers, whose documents are asked of them."""
+    """The index of version 3 with entries of other servers, whose documents are fetched from them."""
     return msgspec.json.encode({"paths": {**remote, **msgspec.json.decode(index)["paths"]}}) if remote else index
 
 
@@ -224,7 +224,7 @@ def _document_v2(kinds: Iterable[Resource], version: str) -> Document:
 
 
 def _patch_types(resource: Resource) -> tuple[str, ...]:
-    """The patches that a kind understands: by them kubectl chooses how to apply."""
+    """The patch types that a kind supports; kubectl uses them to choose how to apply."""
     return tuple(kind for kind in PATCH_TYPES if resource.strategic or "strategic" not in kind)
 
 

@@ -1,6 +1,6 @@
 """Parses query parameters into options of lists, watches, deletions and writes; bad ones get Kubernetes' errors.
 
-Parameters that no handler knows are passed over, as everywhere in HTTP.
+Parameters that no handler knows are ignored, as everywhere in HTTP.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from steersman.v1 import objects_pb2 as pb
 Query = Mapping[str, str]
 EMPTY: Final[Query] = {}
 MANAGER_LIMIT: Final = 128  # characters of fieldManager
-DEFAULT_TIMEOUT_S: Final = 60.0  # of a request that is no watch; clients ask for less with `timeout`
+DEFAULT_TIMEOUT_S: Final = 60.0  # for a request other than a watch; clients can ask for less with `timeout`
 META_GROUP: Final = "meta.k8s.io"
 EXACT, NOT_OLDER = "Exact", "NotOlderThan"
 
@@ -145,7 +145,7 @@ def _is_revision(text: str) -> bool:
 
 
 def _check_list(options: ListOptions, revision: str) -> None:
-    """KEP 2340's and 3157's rules of what goes with what."""
+    """Check which options may be combined (KEP 2340 and 3157)."""
     problems = []
     if options.initial_events is not None:
         problems.append(_forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
@@ -239,7 +239,7 @@ def write_options(query: Query, agent: str, kind: str) -> pb.WriteOptions:
 
 @lru_cache(maxsize=64)
 def _plain_options(agent: str) -> pb.WriteOptions:
-    """What a client gets that asks for nothing."""
+    """The default options."""
     return pb.WriteOptions(field_validation=pb.WriteOptions.WARN, client=agent)
 
 

@@ -110,7 +110,7 @@ class ReadHandlers:
             stale_ok=options.revision is not None,
         )
 
-    # --- shapes ---
+    # --- representations ---
 
     def represent_one(self, resource: Resource, value: bytes, representation: Representation, query: Query) -> bytes:
         """One object as a Table of one row, or its metadata alone."""
@@ -127,7 +127,7 @@ class ReadHandlers:
         representation: Representation,
         query: Query,
     ) -> bytes:
-        """A list in the shape that the client wants."""
+        """A list in the representation that the client wants."""
         if representation.kind is TABLE:
             return self.table(resource, listing, values, representation, query)
         if representation.kind is METADATA:

@@ -5,7 +5,7 @@
     GET  /trace/PATH|REVISION what a change led to
     POST /undo/PATH|REVISION  take it back
 
-Whoever was authenticated may ask; each object is read, and written, with the caller's own rights.
+Any authenticated user may ask; each object is read, and written, with the caller's own rights.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def is_reason_path(path: str) -> bool:
 
 
 class ReasonRoutes:
-    """Answers them."""
+    """Serves these paths."""
 
     def __init__(self, handlers: Handlers, link: LeaderClient) -> None:
         self._handlers = handlers

@@ -1,6 +1,4 @@
-"""A request of REST, as every part of this package sees it: what was asked, and what has been found out about it on
-its way.
-"""
+"""A REST request as this package sees it: what the client sent, and what has been learned while handling it."""
 
 from __future__ import annotations
 
@@ -31,12 +29,12 @@ class Series(NamedTuple):
 
     @property
     def long(self) -> bool:
-        """Whether it lasts as long as its client likes."""
+        """Whether the request is long-running."""
         return self.verb in ("WATCH", "CONNECT")
 
 
 class LongRunningError(Exception):
-    """A request turned out to be one that lasts: its connection is handed over to aiohttp (see `connection`)."""
+    """A request turned out to be long-running: its connection is handed over to aiohttp (see `connection`)."""
 
 
 class Request:
@@ -45,7 +43,7 @@ class Request:
     connection: whose `certificate` (DER) and `transport` are the client's.
     body: where it came with the headers; None: read it from `stream()`.
 
-    audit_id: its identity in the audit log, which the client is told too.
+    audit_id: its ID in the audit log, which is also sent to the client.
     entry: its entry there; None: the policy wants none, or was not asked yet (`audited`).
     caller: who really calls, before impersonation; None: not known yet.
     series: what it is counted under; None: not known yet.
@@ -111,7 +109,7 @@ class Request:
     def stream(self) -> web.Request:
         """The request as aiohttp has it, for bodies and responses that are sent piece by piece.
 
-        Raises LongRunningError where aiohttp does not have it yet: to be asked for before anything is done for the
+        Raises LongRunningError where aiohttp does not have it yet: call it before anything is done for the
         request.
         """
         if self._stream is None:
@@ -120,11 +118,11 @@ class Request:
 
     @property
     def is_answered(self) -> bool:
-        """Whether some of an answer has been sent already."""
+        """Whether part of the response has been sent already."""
         return self._stream is not None and self._stream.writer.output_size > 0
 
     def begins(self, response: web.StreamResponse) -> None:
-        """The headers of an answer that lasts are about to be sent."""
+        """Call just before the headers of a long-running response are sent."""
         self.leave()  # a watch that has begun costs next to nothing
         response.headers[AUDIT_ID] = self.audit_id
         if self.flow is not None:

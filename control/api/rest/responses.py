@@ -1,6 +1,6 @@
 """Responses: bytes with a status, and their headers.
 
-Documents leave compact unless `pretty` was asked for; browsers, curl and wget, behind which a person sits, get them
+Documents are sent compact unless `pretty` was asked for; browsers, curl and wget, which people use directly, get them
 indented. Long ones are compressed when the client accepts gzip.
 """
 
@@ -23,7 +23,7 @@ from steersman.errors import ApiError
 
 GZIP_ABOVE: Final = 128 << 10  # bytes: below, compressing takes longer than a fast network saves (Kubernetes' bound)
 GZIP_LEVEL: Final = 1  # Kubernetes' too: lists shrink to a tenth at 100 MB/s; better levels hold the loop up for longer
-WARNING_LIMIT: Final = 256  # characters of one warning, where not all have room
+WARNING_LIMIT: Final = 256  # characters per warning, if they do not all fit
 WARNINGS_LIMIT: Final = 4096  # characters of all: what proxies let through
 PERSONAL_AGENTS: Final = ("curl", "Wget", "Mozilla/5.0")
 CACHE_CONTROL: Final = "no-cache, private"
@@ -47,13 +47,13 @@ class Response:
         self.packs = packs
 
     async def pack(self) -> None:
-        """Compress it, beside the event loop."""
+        """Compress the body in a thread."""
         self.packs = False
         self.body = await asyncio.to_thread(gzip.compress, self.body, GZIP_LEVEL, mtime=0)
         self.headers["Content-Encoding"] = "gzip"
 
     def response(self) -> web.Response:
-        """It as aiohttp sends it."""
+        """Convert to aiohttp's response type."""
         return web.Response(body=self.body, status=self.status, headers=self.headers)
 
 
@@ -66,10 +66,10 @@ def document(body: Any, status: int = 200, *, indent: bool = False) -> Response:
 
 
 def of_error(error: ApiError, request: Request | None = None, query: Mapping[str, str] | None = None) -> Response:
-    """An error as Kubernetes' Status, in the form that the request asks for.
+    """An error as Kubernetes' Status, in the representation that the request asks for.
 
-    What cannot be served has been waited for: a leader, a node's session. `Retry-After` would have kubectl repeat that
-    ten times over without a word, for more than a minute. Programs find the time in the Status.
+    The server has already waited for whatever is unavailable: a leader, a node's session. `Retry-After` would have
+    kubectl silently retry ten times, for more than a minute. Programs find the time in the Status.
     """
     status = error.to_document()
     if request is None:
@@ -79,7 +79,7 @@ def of_error(error: ApiError, request: Request | None = None, query: Mapping[str
         try:
             representation = representation_of(request.headers.get("Accept", ""), protobuf=True)
         except ApiError:
-            representation = PLAIN  # an error is told also to who accepts nothing that there is
+            representation = PLAIN  # an error is sent even to a client that accepts no available representation
         answer = of_status(request, query or {}, status, representation, error.code)
     if error.retry_after and error.reason != "ServiceUnavailable":
         answer.headers["Retry-After"] = str(error.retry_after)
@@ -106,7 +106,7 @@ def of_bytes(
     status: int = 200,
     warnings: Iterable[str] = (),
 ) -> Response:
-    """JSON bytes in the form that the client wants."""
+    """JSON bytes in the representation that the client wants."""
     headers: CIMultiDict[str] = CIMultiDict({"Content-Type": representation.media})
     if representation.media == YAML_TYPE:
         body = yaml.dump(msgspec.json.decode(body), Dumper=yaml.CSafeDumper, sort_keys=True).encode()

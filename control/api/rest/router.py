@@ -1,10 +1,10 @@
-"""From a request to its verb: the one way that every request goes.
+"""From a request to its verb: the route that every request takes.
 
     path → place (`target`) → kind (registry) → caller (authentication) → verb → answer
 
 Whatever is raised becomes a Status: an ApiError as it is, anything else as an internal error whose traceback goes to
-the log. A request's path is looked at before its caller only to tell what is asked; an unknown path is a 404 to whoever
-may call at all.
+the log. A request's path is parsed before authentication only to learn what is requested; an unknown path is a 404 to
+any caller that is let in.
 """
 
 from __future__ import annotations
@@ -59,9 +59,9 @@ log = logging.getLogger("control.api")
 Stream = Callable[[web.Request, Target], Awaitable[web.StreamResponse]]
 Verbs = dict[str, tuple[str, Any]]  # method -> the verb's name and what carries it out
 TypedBody = tuple[str, bytes]  # content type and body
-Page = Callable[[], TypedBody | Awaitable[TypedBody]]  # of a path that is no resource
-GONE: Final = 499  # the code under which a request is counted whose client went away
-ANYONE: Final = frozenset(("/healthz", "/livez", "/readyz", "/ui", "/version"))  # told also to who shows no credentials
+Page = Callable[[], TypedBody | Awaitable[TypedBody]]  # serves a non-resource path
+GONE: Final = 499  # the status code counted for a request whose client disconnected
+ANYONE: Final = frozenset(("/healthz", "/livez", "/readyz", "/ui", "/version"))  # served without credentials too
 
 
 class Router:
@@ -131,7 +131,7 @@ class Router:
         self._generation = -1
 
     async def handle(self, request: Request) -> web.StreamResponse | Response:
-        """Answer one request. Raises nothing but when cancelled, and LongRunningError before anything was done."""
+        """Answer one request. Raises only on cancellation, or LongRunningError before anything was done."""
         started = self._clock.monotonic()
         verb = METHODS.get(request.method, "other")
         problem: ApiError | None = None
@@ -174,7 +174,7 @@ class Router:
         finally:
             request.leave()
         if problem is not None and request.is_answered:
-            # A second answer in the middle of the first would be taken for part of it: the end of the connection tells.
+            # A second response would be read as part of the first; closing the connection signals the error.
             self._audit.gone(request)
             self._metrics.end(request, problem.code, self._clock.monotonic() - started)
             raise ConnectionError(problem.message)
@@ -218,7 +218,7 @@ class Router:
         if verb == "watch":
             request.stream()
         else:
-            query.timeout(parameters)  # also who is answered at once is told that it is no duration
+            query.timeout(parameters)  # an invalid timeout is refused even if the request is answered at once
         self._audit.begin(request, caller, verb, found)
         representation = representation_of(
             request.headers.get("Accept", ""),
@@ -228,7 +228,7 @@ class Router:
         self._metrics.begin(request, counting.of_place(verb, found, dry_run="dryRun" in parameters))
         await self._take_seat(request, self._flows.of_place(caller, verb, found))
         response: web.StreamResponse | Response = await handler(request, target, parameters, representation)
-        if resource.deprecation and isinstance(response, Response):  # a watch has told it already
+        if resource.deprecation and isinstance(response, Response):  # a watch has already sent the warning
             responses.add_warnings(response.headers, [resource.deprecation])
         return response
 
@@ -261,7 +261,7 @@ class Router:
         return verb, handler
 
     async def _caller(self, request: Request, *, anyone: bool = False) -> Caller:
-        """Who calls, or whom they may speak for. Raises ApiError 401: nobody, where that does not do; 403."""
+        """The caller, after impersonation. Raises ApiError 401 if required credentials are missing or invalid, or 403."""
         certificate = request.connection.certificate
         if certificate and is_of_another_site(request.method, request.headers):
             raise ApiError(
@@ -286,7 +286,8 @@ class Router:
         verb = remote_verb(request.method, found, watch=bool(query.flag(parameters, "watch")))
         self._audit.begin(request, caller, verb, found)
         if not is_plain(path) or (found is None and path.removeprefix("/openapi/v3").rstrip("/").count("/") > 3):
-            raise unknown_path()  # the other server might understand another place by it than the one that is authorised
+            # the other server might resolve it to a different path from the one that was authorised
+            raise unknown_path()
         access = Access(verb, path=path)
         if found is not None:
             access = Access(verb, found.group, found.plural, found.namespace, found.name, found.subresource)
@@ -310,7 +311,7 @@ class Router:
         require(self._context.authorizer, caller, access)
         if verb not in ("get", "list"):
             raise NotAllowedError(["GET"])
-        custom_metrics.rule(found)  # only what is there is counted by its name
+        custom_metrics.rule(found)  # only existing metrics are counted by name
         self._metrics.begin(request, counting.of_place(verb, found))
         await self._take_seat(request, self._flows.of_place(caller, verb, found))
         body = msgspec.json.encode(await custom_metrics.answer(found, parameters))
@@ -318,7 +319,7 @@ class Router:
         return responses.of_bytes(request, parameters, body, representation)
 
     async def _image(self, request: Request, path: str, routes: images.ImageRoutes) -> web.StreamResponse:
-        """The image registry, whose clients read refusals in their own form."""
+        """The image registry, whose clients expect errors in their own format."""
         http = request.stream()
         verb = "get" if request.method == "HEAD" else request.method.lower()
         try:
@@ -332,7 +333,7 @@ class Router:
         return await routes.answer(http, path, caller)
 
     async def _reason(self, request: Request, path: str, parameters: Query) -> Response:
-        """Why, changes, trace and undo: whoever is known may ask, and sees and does there what he may elsewhere."""
+        """Why, changes, trace and undo: open to any authenticated caller, with the same rights as elsewhere."""
         caller = await self._caller(request)
         verb = request.method.lower()
         self._audit.begin(request, caller, verb)
@@ -415,7 +416,7 @@ class Router:
 
 
 class NotAllowedError(ApiError):
-    """405, with the methods that there are."""
+    """405, with the allowed methods."""
 
     def __init__(self, allowed: list[str]) -> None:
         super().__init__("MethodNotAllowed", "the server does not allow this method on the requested resource")

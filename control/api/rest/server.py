@@ -108,9 +108,9 @@ class RestServer:
             connection.finish()
         if under_way:
             await asyncio.wait(under_way, timeout=SHUTDOWN_S)
-        await asyncio.sleep(0)  # who listens learns that it was closed
+        await asyncio.sleep(0)  # so that clients see the connection close
         for connection in tuple(self._ordinary):
-            with suppress(AttributeError):  # asyncio's, of a transport with TLS that was closed twice
+            with suppress(AttributeError):  # raised by asyncio when a TLS transport is closed twice
                 connection.transport.abort()
         if self._server is not None:
             self._server.pre_shutdown()
@@ -138,7 +138,7 @@ class _Handler(RequestHandler):
     __slots__ = ("certificate",)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """TLS is agreed on: the client has shown its certificate, once for all its requests."""
+        """The TLS handshake is done: the client has presented its certificate, once for all its requests."""
         self.certificate = peer_certificate(transport)
         super().connection_made(transport)
 
@@ -149,7 +149,7 @@ class _Handler(RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> web.StreamResponse:
-        """A Status instead of a text."""
+        """Respond with a Status instead of plain text."""
         if request.writer.output_size > 0:
             raise ConnectionError("an answer was begun already")
         if status == 400:
@@ -171,7 +171,7 @@ class _Server(web.Server):
 
 
 def version_document(version: str, kubernetes_version: str) -> dict[str, Any]:
-    """What /version tells."""
+    """The document served at /version."""
     major, minor, *_ = kubernetes_version.removeprefix("v").split(".")
     machine = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
     return {

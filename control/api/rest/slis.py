@@ -23,7 +23,7 @@ class HealthMetrics:
         self._outcomes: Counter[tuple[str, str, str]] = Counter()
 
     async def page(self) -> bytes:
-        """Make all checks, and tell of them."""
+        """Run all checks and report the results."""
         well = GaugeMetricFamily(
             "kubernetes_healthcheck", "Whether a health check passes (1) or not (0)", labels=("name", "type")
         )

@@ -2,7 +2,7 @@
 
     /ui/             the files of `control/ui`, for anyone: they say nothing of the cluster
     /ui/api/me       who the caller is
-    /ui/api/moment   which revision was the newest at a moment: `at`
+    /ui/api/moment   which revision was the newest at a point in time: `at`
     /ui/api/history  what became of an object: `apiVersion`, `kind`, `namespace`, `name`, `limit`
 
 All else it reads from the API, with its user's certificate or token, so it shows what they may get and nothing more.
@@ -40,7 +40,7 @@ TYPES: Final = {
     "js": "text/javascript; charset=utf-8",
     "svg": "image/svg+xml",
 }
-# No script or style but the files here, no other host, in nobody's frame; and no text ever becomes markup.
+# Only scripts and styles from these files, no other host, no framing; and text is never interpreted as markup.
 POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "

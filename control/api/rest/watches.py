@@ -1,12 +1,12 @@
-"""Watches over HTTP: events as JSON objects, one a line, in a chunked answer that ends with the client, the time-out or
-an error. Browsers ask by WebSocket: then each event is a message. In protobuf each event follows its length.
+"""Watches over HTTP: events as JSON objects, one a line, in a chunked response that ends with the client, the time-out
+or an error. Browsers ask by WebSocket: then each event is a message. In protobuf each event follows its length.
 
 What a watch begins with (KEP 3157): without a resourceVersion, or with 0, the present state as ADDED events; with
 sendInitialEvents also then a bookmark that says so; with a resourceVersion N, whatever happened after N. An error that
-comes before the first event is the answer's status; a later one is an ERROR event, after which the answer ends.
+comes before the first event is the response's status; a later one is an ERROR event, after which the response ends.
 
 A slow client is waited for: while its connection takes no bytes nothing is read from the store for it. The store
-remembers for it up to its bound; then the watch ends with an ERROR event 410, and the client lists again. One that
+buffers its events up to a limit; then the watch ends with an ERROR event 410, and the client lists again. One that
 takes nothing for a long while is cut off.
 
 Watchers that ask for the same and have taken everything are sent the same bytes, straight to their connections (`SharedChunks`).
@@ -41,7 +41,7 @@ from control.store.interface import Event, EventBatch
 from steersman.clock import Entropy
 from steersman.errors import ApiError
 
-# Of watches that name none: between this and twice as long, so that they do not end together.
+# For watches without a timeout: between this and twice as long, so that they do not all end together.
 MIN_TIMEOUT_S: Final = 1800.0
 STALLED_S: Final = 60.0  # a client that takes no byte for so long is gone
 CHUNK: Final = 256 << 10  # bytes of events written at once
@@ -64,16 +64,17 @@ class WatchHandlers:
     ) -> web.StreamResponse:
         """Follow the objects that match."""
         options = list_options(query, watch=True)
-        messages = wants(request.stream(), "websocket")  # which are texts
+        messages = wants(request.stream(), "websocket")  # which are text messages
         if options.initial_events or messages:
             representation = negotiation.representation_of(
                 request.headers.get("Accept", ""),
-                tables=not options.initial_events,  # whoever lists by a watch (KEP-3157) keeps objects, not rows
+                # a client that lists with a watch (KEP-3157) keeps objects, not rows
+                tables=not options.initial_events,
                 stream=True,
                 protobuf=representation.media == PROTOBUF_TYPE and not messages,
             )
         if representation.kind is negotiation.TABLE:
-            included(query)  # refuses what there is not before anything is sent
+            included(query)  # refuse an unknown value before anything is sent
         selection = selection_of(target, options)
         revision = options.revision or 0
         initial = options.initial_events if options.initial_events is not None else not revision
@@ -105,7 +106,7 @@ class WatchHandlers:
             responses.add_warnings(response.headers, [deprecation])
         if request.version >= HttpVersion11:
             response.enable_chunked_encoding()
-        # A client knows by the headers that its watch is there, though nothing may happen for hours.
+        # The headers confirm to the client that its watch has started, though nothing may happen for hours.
         await response.prepare(request)
         try:
             await self._send_events(options, stream, encoder, bound(_write, request, response))
@@ -137,7 +138,7 @@ class WatchHandlers:
         encoder: EventEncoder,
         write: Callable[[bytes], Awaitable[None]],
     ) -> None:
-        """Write events until the time is up, or until an error, which is told, too."""
+        """Write events until the time is up, or until an error, which is sent too."""
         seconds = options.timeout_s or MIN_TIMEOUT_S * (1 + self._entropy.jitter())
         try:
             async with asyncio.timeout(seconds):
@@ -225,7 +226,7 @@ class EventEncoder:
         self.event: Callable[[bytes, bytes], bytes] = protobuf.event if in_protobuf else _line
 
     def of(self, batch: Batch) -> Iterator[bytes]:
-        """The lines that tell of a batch, in portions."""
+        """The lines for a batch, in chunks."""
         portion: list[bytes] = []
         size = 0
         for change in batch.changes:
@@ -259,7 +260,7 @@ class EventEncoder:
         return change.value
 
     def _bookmark(self, revision: int, *, ended: bool = False) -> bytes:
-        """How far the watch has come, and whether the present state was told."""
+        """A bookmark: the watch's progress, and whether the initial state is complete."""
         if self._form.kind is negotiation.TABLE:
             return self.event(
                 b"BOOKMARK",

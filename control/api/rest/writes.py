@@ -1,6 +1,6 @@
-"""POST, PUT, PATCH and DELETE: a path, a body and options become the request that gRPC would have brought.
+"""POST, PUT, PATCH and DELETE: a path, a body and options become the request that gRPC would have delivered.
 
-The leader carries writes out; a member that does not lead has it do so (`forwarding`).
+The leader carries writes out; a member that does not lead forwards them (`forwarding`).
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from control.registry.kinds.core import BINDINGS
 from steersman.errors import ApiError, bad_request
 from steersman.v1 import objects_pb2 as pb
 
-STATUS_ANSWERED: Final = frozenset(("binding", "eviction"))  # what posting to these answers is a Status
-# Kinds of which a finished deletion answers the last state, as Kubernetes' registries say (ReturnDeletedObject).
+STATUS_ANSWERED: Final = frozenset(("binding", "eviction"))  # a POST to these returns a Status
+# Kinds for which a completed deletion returns the last state, as in Kubernetes' registries (ReturnDeletedObject).
 RETURNED: Final = frozenset(
     (
         "persistentvolumeclaims",
@@ -143,7 +143,8 @@ class WriteHandlers:
             details["uid"] = response.object.uid
             done = _success(details, str(response.object.revision))
             return _with_warnings(responses.of_status(request, query, done, representation), response.warnings)
-        # That an object is still there is told by the code only to who asks for its dependents' end in the old way.
+        # The status code shows that the object still exists only if the client asked for cascading deletion the old
+        # way.
         waits = response.outcome == pb.WriteResponse.DELETING and delete_options.orphanDependents is False
         return self._answer(request, target, query, representation, response, 202 if waits else 200)
 
@@ -205,7 +206,7 @@ class WriteHandlers:
         return responses.of_bytes(request, query, value, representation, status=status, warnings=response.warnings)
 
     async def _delete_options(self, request: Request, query: Query) -> _DeleteOptions:
-        """Of the body when there is one, else of the query. Raises ApiError."""
+        """The options from the body if there is one, otherwise from the query. Raises ApiError."""
         body = await bodies.read_object(request)
         if body:
             return _delete_options(body)

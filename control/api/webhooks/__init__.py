@@ -1,1 +1,1 @@
-"""Admission webhooks and policies, and conversion webhooks: which requests they are about, and how they are called."""
+"""Admission webhooks and policies, and conversion webhooks: which requests they apply to, and how they are called."""

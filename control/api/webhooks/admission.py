@@ -1,15 +1,15 @@
 """Dynamic admission: mutating and validating webhooks, and policies, as their configurations in the store say.
 
-Each write checks whether the configurations have changed, in the state that it is planned on, so a configuration counts
-from the moment it is stored. That check is all that a write costs where there are none. Mutating webhooks are asked one
-after the other in the order of their configurations' names, each seeing what the one before made of the object; one
+Each write checks whether the configurations have changed, in the state that it is planned on, so a configuration
+applies as soon as it is stored. That check is all that a write costs where there are none. Mutating webhooks are asked
+one after the other in the order of their configurations' names, each seeing what the one before made of the object; one
 with reinvocationPolicy IfNeeded is asked once more when a later one changed the object. Then the registry validates,
 then policies are evaluated and validating webhooks asked, all at once. When a webhook cannot be called, its
 failurePolicy decides whether the request is refused.
 
 A write that is planned again because the state moved on asks again only about what changed: the answers to a question
-are kept with the write (`Answers`). Configurations themselves are never put before a webhook or a policy: a wrong one
-could not be mended.
+are kept with the write (`Answers`). Configurations themselves are never passed to a webhook or a policy: otherwise a
+broken one could not be repaired.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ Answers = dict[bytes, Any]  # by a digest of the question
 
 
 class WebhooksAndPolicies:
-    """What users put before the writes of one member (`control.api.context.DynamicAdmission`)."""
+    """The webhooks and policies that apply to one member's writes (`control.api.context.DynamicAdmission`)."""
 
     def __init__(self, context: ApiContext, client: WebhookClient) -> None:
         self._context = context
@@ -82,7 +82,7 @@ class WebhooksAndPolicies:
     def _look(self) -> None:
         """Read the configurations again when one of them changed: those that are stored before a write apply to it."""
         store = self._context.store
-        watch, self._watch = self._watch, None  # who fails below has missed what it was told: the next one begins anew
+        watch, self._watch = self._watch, None  # a failure below loses the drained events, so the next call starts over
         events = watch.drain() if watch is not None else None
         if watch is None or events is None:
             watch = store.watch(PREFIX, store.revision)
@@ -98,7 +98,7 @@ class WebhooksAndPolicies:
         self._watch = watch
 
     def take(self, stored: dict[str, Document]) -> None:
-        """Take up configurations, by their keys in the store."""
+        """Load configurations, by their keys in the store."""
         self._stored = stored
         self._arrange()
 
@@ -177,7 +177,7 @@ class WebhooksAndPolicies:
     # --- one webhook ---
 
     async def _ask_mutating(self, hook: Mapping[str, Any], request: Request, view: View) -> bool:
-        """Ask one; answer whether it was asked."""
+        """Call one mutating webhook; return whether it was called."""
         seen = await self._as_wanted(hook, request, view)
         if seen is None:
             return False
@@ -185,7 +185,7 @@ class WebhooksAndPolicies:
         if response is None or request.document is None or not response.get("patch"):
             return True
         if request.operation == CONNECT:
-            return True  # what is asked for stands in the request, not in an object
+            return True  # the options are in the request, not in an object
         try:
             if response.get("patchType") != "JSONPatch":
                 raise ValueError(f"unsupported patch type {response.get('patchType')!r}")
@@ -229,8 +229,8 @@ class WebhooksAndPolicies:
         raise ApiError("InternalError", f'Internal error occurred: webhook "{hook["name"]}": {problem}')
 
     async def _ask(self, hook: Mapping[str, Any], request: Request, seen: Request, kind: str) -> Document | None:
-        """Ask a webhook about a request that it sees as `seen`; answer its response when it allows that; None: it could
-        not be asked, and need not. Raises ApiError.
+        """Call a webhook with the request `seen`, and return its response if it allows the request. None: the call
+        failed, and the failure policy ignores that. Raises ApiError.
         """
         name = hook["name"]
         if request.dry_run and hook.get("sideEffects") not in ("None", "NoneOnDryRun"):
@@ -272,7 +272,7 @@ def _shape(document: Document | None) -> bytes:
 
 
 def _renewed(answer: Document, submitted: Document | None) -> Document:
-    """An answer that was given before, with what differs each time a write is planned as it is now."""
+    """An earlier answer, updated with the values that change each time a write is planned."""
     document = registry.copy(answer)
     present = submitted["metadata"] if submitted is not None else {}
     for name in VOLATILE:
@@ -283,7 +283,7 @@ def _renewed(answer: Document, submitted: Document | None) -> Document:
 
 
 def _digest(phase: str, request: Request) -> bytes:
-    """Names a question: everything it depends on but what planning makes anew each time."""
+    """A digest of everything that a question depends on, except the values that change each time a write is planned."""
     question: list[Any] = [phase, request.operation, request.subresource, request.name]
     for document in (request.document, request.old):
         if document is None:
@@ -304,7 +304,7 @@ def _response(answer: bytes, uid: str, version: str) -> Document:
     response = review.get("response") if isinstance(review, dict) else None
     if not isinstance(response, dict):
         raise WebhookError("the webhook's answer has no response")
-    if version == "v1beta1":  # its answers need not say what they answer, nor what sort of patch they have
+    if version == "v1beta1":  # its responses need not name the request's uid or the patch type
         review = {"apiVersion": "admission.k8s.io/v1beta1", "kind": "AdmissionReview", **review}
         response = {"uid": uid, **response}
         if response.get("patch"):

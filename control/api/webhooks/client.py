@@ -2,7 +2,7 @@
 
 A URL is dialled from this host. A Service is reached through one of its ready endpoints: a pod through its node's
 agent, by the stream that port-forward uses (a control host need not be on the pod network), any other address directly.
-The certificate must be of `NAME.NAMESPACE.svc`, signed by `caBundle`, or, without one, by an authority that this host
+The certificate must be for `NAME.NAMESPACE.svc`, signed by `caBundle`, or, without one, by an authority that this host
 trusts.
 
 Answers are bounded; redirects are not followed.
@@ -37,7 +37,7 @@ Dial = Callable[[str, str, int], Awaitable[Duplex]]  # namespace, pod, port; rai
 
 
 class WebhookError(Exception):
-    """A webhook could not be asked, or its answer is none."""
+    """A webhook could not be called, or its response is invalid."""
 
 
 class Endpoint(NamedTuple):
@@ -53,7 +53,7 @@ class WebhookClient:
 
     Args:
         dial: opens a connection to a pod's port; None: pods can't be reached.
-        identity: the files of the certificate and the key that `opened` shows.
+        identity: the files of the certificate and the key that `opened` presents.
     """
 
     def __init__(self, context: ApiContext, dial: Dial | None, identity: tuple[Path, Path] | None = None) -> None:
@@ -63,7 +63,7 @@ class WebhookClient:
         self._session: aiohttp.ClientSession | None = None
 
     async def post(self, config: Mapping[str, Any], body: bytes, timeout_s: float) -> bytes:
-        """Ask; `config` is a WebhookClientConfig. The webhook is told how long it has, rounded up. Raises
+        """Call a webhook; `config` is a WebhookClientConfig. The webhook is sent its timeout, rounded up. Raises
         WebhookError.
         """
         query = f"?timeout={math.ceil(timeout_s)}s"
@@ -75,7 +75,8 @@ class WebhookClient:
             raise WebhookError(f"{operation}: context deadline exceeded") from None
         except aiohttp.ClientSSLError as error:
             raise WebhookError(f"{operation}: {error}") from None
-        except aiohttp.ClientConnectorError as error:  # its own text shows how Python prints a TLS context
+        # the error's own message would include Python's repr of a TLS context
+        except aiohttp.ClientConnectorError as error:
             number = error.os_error.errno or 0
             why = os.strerror(number).lower() if number > 0 else str(error.os_error)
             raise WebhookError(f"{operation}: dial tcp {error.host}:{error.port}: {why}") from None
@@ -237,7 +238,7 @@ def _tls(bundle: str) -> ssl.SSLContext:
 
 
 def _trusting(bundle: str) -> ssl.SSLContext:
-    """The trust that a caBundle asks for: in each of its certificates, also in one that another authority signed.
+    """A TLS context that trusts each certificate in a caBundle, including one that another authority signed.
 
     Raises WebhookError.
     """

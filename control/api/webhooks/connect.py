@@ -1,7 +1,7 @@
 """Webhooks and policies are asked before a connection to a pod, a Service or a node is opened, too: the operation
 CONNECT.
 
-What they see as the object is what was asked for, PodExecOptions and its kin; they may refuse it and change nothing.
+What they see as the object is what was asked for, PodExecOptions and the like; they may refuse it and change nothing.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ KINDS: Final = {"exec": "Exec", "attach": "Attach", "portforward": "PortForward"
 
 
 def options_of(start: Any) -> dict[str, Any]:
-    """What the first frame of a stream asks for, as Kubernetes' options of the connection say it."""
+    """The first frame of a stream, as Kubernetes' options object for the connection."""
     options = {
         name: getattr(start, name)
         for name in ("container", "stdin", "stdout", "stderr", "tty", "path")

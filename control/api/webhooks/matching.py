@@ -1,4 +1,4 @@
-"""Which requests a webhook, a policy or a binding is about: rules of operations and resources, and selectors."""
+"""Which requests a webhook, a policy or a binding applies to: rules of operations and resources, and selectors."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ Document = dict[str, Any]
 
 
 class Mutator(NamedTuple):
-    """Who changes objects: a webhook or a policy.
+    """Something that changes objects: a webhook or a policy.
 
     Attributes:
-        change: changes `request.document`; answers whether it was about the request. Raises ApiError.
+        change: changes `request.document`; returns whether it applied to the request. Raises ApiError.
         again: whether it wants to see the object once more when others changed it afterwards (reinvocationPolicy).
     """
 
@@ -30,7 +30,7 @@ def _one_of(wanted: Any, value: str) -> bool:
 
 
 def _is_about(rule: Mapping[str, Any], request: Request, resource: Resource) -> bool:
-    """Whether a rule means the request, were it made by `resource`: its own, or another that shows the same objects."""
+    """Whether a rule matches the request as if made for `resource`: its own, or another that serves the same objects."""
     if not all(
         _one_of(rule.get(field), value)
         for field, value in (
@@ -78,11 +78,11 @@ def selected(holder: Mapping[str, Any], request: Request, view: View) -> bool:
 def resource_wanted(
     match: Mapping[str, Any], request: Request, view: View, equivalents: Iterable[Resource], rules: str
 ) -> Resource | None:
-    """As which resource `match` (a webhook, or MatchResources; `rules`: its field of rules) wants to see the object;
-    None: not at all.
+    """The resource as which `match` sees the object; None: it does not match. `match` is a webhook or MatchResources,
+    and `rules` names its field of rules.
 
-    `equivalents` show the same objects, in another version or group: unless matchPolicy is Exact, rules that name one of them are
-    about the request, too.
+    `equivalents` show the same objects, in another version or group: unless matchPolicy is Exact, rules that name one
+    of them match the request, too.
     """
     others = () if match.get("matchPolicy") == "Exact" else equivalents
     for resource in (request.resource, *others):

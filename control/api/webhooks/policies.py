@@ -1,10 +1,10 @@
 """Admission policies put to use by their bindings: which apply to a request, with which parameters, and what follows.
 
 A ValidatingAdmissionPolicy only looks. Its binding's actions say what a failed validation leads to: Deny refuses, Warn
-tells the client, Audit is noted in the audit log. An expression that can't be evaluated is a failed validation, too,
-unless the policy's failurePolicy is Ignore. A MutatingAdmissionPolicy changes the object before it is validated, as
-mutating webhooks do, and before them. All expressions of a policy share a budget of steps for each request
-(`control.registry.policies.compiled`).
+sends the client a warning, Audit is noted in the audit log. An expression that can't be evaluated is a failed
+validation, too, unless the policy's failurePolicy is Ignore. A MutatingAdmissionPolicy changes the object before it is
+validated, as mutating webhooks do, and before them. All expressions of a policy share a budget of steps for each
+request (`control.registry.policies.compiled`).
 """
 
 from __future__ import annotations
@@ -53,13 +53,13 @@ class Policies:
         self._context = context
         self._validating: list[_BoundPolicy] = []
         self._mutating: list[_BoundPolicy] = []
-        self._compiled: dict[str, tuple[str, Policy]] = {}  # by key: what it was compiled from, and it
+        self._compiled: dict[str, tuple[str, Policy]] = {}  # by key: its source and the compiled policy
 
     def __bool__(self) -> bool:
         return bool(self._validating or self._mutating)
 
     def arrange(self, stored: Mapping[str, Document]) -> None:
-        """Take up the configurations of the store."""
+        """Load the configurations from the store."""
         compiled: dict[str, tuple[str, Policy]] = {}
         for key, document in stored.items():
             if not key.startswith((POLICIES.prefix, MUTATING_POLICIES.prefix)):
@@ -93,7 +93,7 @@ class Policies:
         ]
 
     async def _change(self, one: _BoundPolicy, request: Request, view: View) -> bool:
-        """Let a policy change the object; answer whether it is about the request. Raises ApiError."""
+        """Let a policy change the object; return whether it applies to the request. Raises ApiError."""
         if request.document is None or request.operation == CONNECT:
             return False
         seen = await self._as_wanted(one, request, view)
@@ -132,7 +132,7 @@ class Policies:
             self._follow_up(one, request, failure, audited)
 
     def _follow_up(self, one: _BoundPolicy, request: Request, failure: Failure, audited: list[Document]) -> None:
-        """Do what the binding says about a failure; `audited` takes what the audit log is told. Raises ApiError."""
+        """Do what the binding says about a failure; `audited` collects the failures for the audit log. Raises ApiError."""
         if failure.broken and one.spec.get("failurePolicy") == "Ignore":
             return
         actions = one.bound.get("validationActions", ())
@@ -154,7 +154,7 @@ class Policies:
             )
 
     async def _as_wanted(self, one: _BoundPolicy, request: Request, view: View) -> Request | None:
-        """The request in the version that a policy's rules name; None: the policy is not about it. Raises ApiError."""
+        """The request in the version that a policy's rules name; None: the policy does not apply to it. Raises ApiError."""
         others = versions.equivalents(self._context.registry, request.resource)
         wanted = resource_wanted(one.spec["matchConstraints"], request, view, others, "resourceRules")
         narrowed = one.bound.get("matchResources")
@@ -216,9 +216,7 @@ def _patched(request: Request, patch_type: str, patch: Any) -> Document:
 
 
 def _narrows(match: Mapping[str, Any], request: Request, view: View, others: Iterable[Resource]) -> bool:
-    """Whether a binding's matchResources let a request through; without rules they are about everything that the
-    policy is.
-    """
+    """Whether a binding's matchResources let a request through; without rules they match everything that the policy does."""
     if not match.get("resourceRules"):
         everything = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*", "*/*"]}
         match = {**match, "resourceRules": [everything]}

@@ -30,7 +30,7 @@ async def _look(context: ApiContext, client: AsyncClient) -> None:
         if present.get("observedGeneration") == metadata["generation"] or "deletionTimestamp" in metadata:
             continue
         found = warnings(policy["spec"], context.registry.resources)
-        checked: dict[str, Any] = {"expressionWarnings": found or None}  # a merge patch: null takes earlier ones away
+        checked: dict[str, Any] = {"expressionWarnings": found or None}  # a merge patch: null removes earlier warnings
         status = {"observedGeneration": metadata["generation"], "typeChecking": checked}
         try:
             await client.patch(POLICIES.plural, metadata["name"], {"status": status}, subresource="status")

@@ -53,7 +53,7 @@ NOTHING: Final = Allocation()  # of objects that hold nothing
 
 
 class Allocator:
-    """Chooses, and keeps in mind what is being committed."""
+    """Chooses free values, and tracks those that are being committed."""
 
     def __init__(self, context: ApiContext) -> None:
         self._context = context
@@ -61,7 +61,9 @@ class Allocator:
         self._cluster = ipaddress.IPv4Network(context.network.cluster_cidr)
         self._under_way: set[str] = set()
         self._next_cidr = (
-            0  # the pod range to try first: after the newest, so that a search is short and a freed one rests
+            # the pod range to try first: after the newest, so that a search is short and a freed one is not reused at
+            # once
+            0
         )
 
     def check_requested(self, resource: Resource, document: Document) -> None:
@@ -77,7 +79,7 @@ class Allocator:
                 self._check_range(key, document)
 
     def release(self, allocation: Allocation) -> None:
-        """The commit is over: the store tells now what is held."""
+        """Forget the reservations after the commit: the store now has what is held."""
         self._under_way.difference_update(allocation.reserved)
 
     async def on_create(self, resource: Resource, document: Document, *, dry_run: bool = False) -> Allocation:
@@ -150,7 +152,7 @@ class Allocator:
         try:
             address = ipaddress.ip_address(text)
         except ValueError:
-            return  # validation says so, with the field's other faults
+            return  # validation reports it, with the field's other errors
         if address not in self._services or address in (
             self._services.network_address,
             self._services.broadcast_address,
@@ -204,7 +206,7 @@ class Allocator:
     async def _health_check_port(
         self, spec: Document, before: set[str], document: Document, allocation: Allocation
     ) -> None:
-        """The port at which every node tells load balancers whether it has endpoints."""
+        """The port at which every node reports to load balancers whether it has endpoints."""
         path = "spec.healthCheckNodePort"
         if not spec.get("healthCheckNodePort"):
             spec["healthCheckNodePort"] = await self._free_node_port("TCP", document, path)

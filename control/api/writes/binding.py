@@ -1,7 +1,7 @@
 """pods/binding: what a scheduler posts to put a pod on a node.
 
 It changes one field of the pod, once: the registry refuses to bind what is bound. Neither admission nor webhooks are
-asked about it, since whoever may post it is the scheduler, and the pod was admitted when it was created.
+asked about it, since only schedulers may post it, and the pod was admitted when it was created.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ Document = dict[str, Any]
 
 class Binding(Change):
     """Bind a pod to a node: the pods/binding subresource, or a Binding posted by itself, which needs the right to
-    create such.
+    create Bindings.
     """
 
     def __init__(
@@ -44,7 +44,7 @@ class Binding(Change):
 
     def _target(self) -> tuple[str, str]:
         if self._binding is None:
-            if self._alone is not None:  # who may not bind there is not told what is wrong with the body
+            if self._alone is not None:  # a caller that may not bind there must not learn what is wrong with the body
                 self._context.require(self._caller, "create", self._alone, self._request.namespace or DEFAULT_NAMESPACE)
             self._binding, _ = registry.parse(self._request.object.json, self._mode)
         metadata = self._binding.get("metadata")

@@ -1,4 +1,4 @@
-"""The definitions of the Gateway API that come with the cluster give way to those that somebody brings.
+"""The definitions of the Gateway API that come with the cluster give way to those that a user installs.
 
 Kubernetes has none, so every manual and chart installs them as if they were absent, in whatever version it was written for.
 
@@ -19,7 +19,7 @@ from control.registry import Resource
 from control.registry.custom.definitions import DEFINITIONS
 from control.store.interface import Store
 
-MANAGER: Final = "bootstrap"  # of the fields of what every cluster has
+MANAGER: Final = "bootstrap"  # the field manager of the objects that every cluster has
 OWN_CLASS: Final = f"/{GROUP}/gatewayclasses/{CLASS}"
 
 
@@ -33,7 +33,7 @@ def is_built_in(resource: Resource, document: Mapping[str, Any]) -> bool:
 
 
 async def is_replaceable(store: Store, resource: Resource, document: Mapping[str, Any]) -> bool:
-    """Whether it is one, and nobody has made an object of its kind."""
+    """Whether it is such a definition, and there are no objects of its kind."""
     if not is_built_in(resource, document):
         return False
     found = await store.range(f"/{GROUP}/{document['spec']['names']['plural']}/", limit=2)

@@ -1,8 +1,8 @@
 """Deletion: at once, or marked and waited for.
 
 The registry decides (`prepare_delete`): an object with finalizers, a pod that an agent must stop first, or a kind with
-its own finalization is marked with deletionTimestamp, and whoever it waits for removes it later; everything else goes
-at once. What the object held (addresses, ports, pod ranges) is given back in the transaction that removes it.
+its own finalization is marked with deletionTimestamp, and the component that it waits for removes it later; everything
+else goes at once. What the object held (addresses, ports, pod ranges) is given back in the transaction that removes it.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class Deletion(Write):
         return ()
 
     async def admit(self, old: dict[str, Any], current: KeyValue) -> list[str]:
-        """Pass admission, webhooks and policies; answer the warnings. Raises ApiError."""
+        """Pass admission, webhooks and policies; return the warnings. Raises ApiError."""
         context, resource = self._context, self._resource
         request = admission.Request(
             admission.DELETE, resource, None, old, caller=self._caller, dry_run=self._request.options.dry_run
@@ -77,7 +77,7 @@ class Deletion(Write):
         return request.warnings
 
     def touch(self, document: dict[str, Any]) -> None:
-        """Add to an object's last state, or to the one in which it waits, what the kind of deletion has to say."""
+        """Add what this kind of deletion records to the object's final or terminating state."""
 
     async def plan(self) -> Plan:
         context, request, resource = self._context, self._request, self._resource

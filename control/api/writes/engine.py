@@ -1,16 +1,16 @@
 """How writes reach the log: plan on the newest state, commit with expectations, plan again when the state moved on.
 
-A `Write` plans: it reads the present state and answers a `Plan`, the operations to commit and how to answer when they
-are. Every operation expects the revision that the plan saw, so a plan made on an old state is never applied; it is made
-again, unless the conflict is the caller's to solve (a stale resourceVersion). Many writes share one trip through the
-log; those that touch the same keys take turns, in order. So do single writes that lost a race for a key: however many
-want to change one object at once, each gets through.
+A `Write` plans: it reads the present state and returns a `Plan`, the operations to commit and how to respond
+afterwards. Every operation expects the revision that the plan saw, so a plan made on an old state is never applied; it
+is made again, unless the conflict is the caller's to solve (a stale resourceVersion). Many writes share one trip
+through the log; those that touch the same keys take turns, in order. So do single writes that lost a race for a key:
+however many want to change one object at once, each gets through.
 
 Invariants:
-- Refusals and "nothing to change" are as linearizable as writes: they are only told when a barrier confirmed that the
-  state they were planned on was the newest, or after planning again on one that is.
+- Refusals and "nothing to change" are as linearizable as writes: they are only returned when a barrier confirmed that
+  the state they were planned on was the newest, or after planning again on one that is.
 - Without leadership nothing is planned. When leadership is lost while a commit is under way, the outcome is found out
-  from the new leader's log where that can be told; where not, the caller gets Timeout, never a false answer.
+  from the new leader's log where that is possible; otherwise, the caller gets Timeout, never a false answer.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from steersman.v1 import objects_pb2 as pb
 log = logging.getLogger(__name__)
 
 MAX_PLANS = 16  # of one write; so many lost races in a row mean that something writes the object in a tight loop
-# Keys that all writes of a namespace with a quota change: somebody got through at each conflict, so none waits for
+# Keys that all writes in a namespace with a quota change. One write succeeds at each conflict, so none waits for
 # ever.
 CROWDED = "/allocations/quotas/"
 # Refusals that depend on the request alone: no newer state would change them.
@@ -93,7 +93,7 @@ class Write(ABC):
         """Decide on the newest state. Raises ApiError."""
 
     def stale(self) -> ApiError | None:
-        """What the caller is told when the state moved on before the commit; None: plan again."""
+        """The error for the caller if the state changed before the commit; None: plan again."""
         return None
 
 
@@ -187,7 +187,7 @@ class _Run:
                 except StoreError as error:
                     self.found[number] = from_store(error)
                     continue
-                except Exception as error:  # of ours: the writes that came with it are carried out all the same
+                except Exception as error:  # an internal error: the other writes in the round are still carried out
                     log.exception("a write could not be planned")
                     self.found[number] = ApiError("InternalError", f"the write could not be planned: {error!r}")
                     continue
@@ -210,7 +210,9 @@ class _Run:
         self.waiting = later
 
     async def _confirm(self, doubtful: list[tuple[int, Outcome]], seen: int) -> list[int]:
-        """Settle the outcomes that wrote nothing if the state at `seen` was the newest; else answer who plans again."""
+        """Settle the outcomes that wrote nothing if the state at `seen` was the newest; otherwise return the writes to
+        plan again.
+        """
         try:
             newest = await self._context.barrier.wait()
         except StoreError as error:
@@ -224,7 +226,7 @@ class _Run:
         return []
 
     async def _commit(self, plans: list[tuple[int, Plan]]) -> list[int]:
-        """Commit the plans; answer who plans again."""
+        """Commit the plans; return the writes to plan again."""
         results: Sequence[TxnResult | ApiError]
         try:
             results = await self._context.store.commit([Txn(plan.ops, plan.cause) for _, plan in plans])
@@ -257,7 +259,9 @@ class _Run:
         return again
 
     async def _commit_each(self, plans: list[Plan], error: StoreFullError) -> list[TxnResult | ApiError]:
-        """There is no room for all of them: those that make some shall not fail with the others."""
+        """Commit the plans one by one when there is no room for all, so that those that free space do not fail with the
+        others.
+        """
         results: list[TxnResult | ApiError] = []
         for plan in plans:
             try:

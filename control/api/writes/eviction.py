@@ -3,10 +3,11 @@
 The budget's controller says in its status how many of its pods may go (`disruptionsAllowed`). An eviction takes one of
 them: the budget's status and the pod change in one transaction that expects both as they were seen, so any number of
 evictions at once never take more than there are. The evicted pod is written into `disruptedPods`, so that the
-controller does not count it as healthy while it is going.
+controller does not count it as healthy while it terminates.
 
-Pods that serve nobody (pending, finished, going already) need no permission, nor do pods that are not ready when the
-budget has enough healthy ones without them (or says AlwaysAllow). Source: Kubernetes' registry of evictions, KEP-3017.
+Pods that serve nobody (pending, finished, already terminating) need no permission, nor do pods that are not ready when
+the budget has enough healthy ones without them (or says AlwaysAllow). Source: Kubernetes' registry of evictions,
+KEP-3017.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from steersman.selectors import from_label_selector
 from steersman.types.meta import LabelSelector
 from steersman.v1 import objects_pb2 as pb
 
-# Evicted pods that a budget's controller has not seen going: it is behind, and no more is allowed.
+# Evicted pods that a budget's controller has not yet seen terminate; above this it is too far behind to allow more.
 MAX_DISRUPTED: Final = 2_000
 UNGUARDED: Final = ("Succeeded", "Failed", "Pending")  # phases in which nobody relies on a pod
 REFUSED: Final = "Cannot evict pod as it would violate the pod's disruption budget."
@@ -98,7 +99,7 @@ class Eviction(Deletion):
         return request.warnings
 
     def touch(self, pod: Document) -> None:
-        """Say in the pod's status why it goes."""
+        """Record in the pod's status why it is evicted."""
         now = rfc3339(self._context.clock.now())
         condition = {
             "type": "DisruptionTarget",

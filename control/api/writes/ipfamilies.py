@@ -13,7 +13,7 @@ HEADLESS: Final = "None"
 
 
 def _is_free(spec: Mapping[str, Any]) -> bool:
-    """Whether the families are only for those to read who write its endpoints."""
+    """Whether the families are only information for whatever writes the Service's endpoints."""
     return spec.get("clusterIP") == HEADLESS and not spec.get("selector")
 
 
@@ -26,7 +26,7 @@ def fill(spec: dict[str, Any]) -> None:
 
 
 def refusals(spec: Mapping[str, Any]) -> list[Cause]:
-    """What the cluster cannot give."""
+    """Errors for the families that the cluster cannot provide."""
     if spec.get("type") == "ExternalName" or _is_free(spec):
         return []
     causes = []

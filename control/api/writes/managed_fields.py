@@ -1,7 +1,7 @@
-"""Who owns what after a write: the registry's rules (`registry.managedfields`) with what they are given from outside.
+"""Who owns what after a write: the registry's rules (`registry.managedfields`) and their inputs.
 
-That is the manager's name, which the request says or its client's name gives; the time; and, for the few objects that
-were written at several versions of their kind, the conversions between these.
+The inputs are the manager's name, from the request or derived from the client's name; the time; and, for the few
+objects that were written at several versions of their kind, the conversions between these.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from steersman.v1 import objects_pb2 as pb
 
 Document = dict[str, Any]
 
-CLIENT_MAX: Final = 256  # characters of a client's name that are looked at: what is made of them is remembered
+CLIENT_MAX: Final = 256  # characters of a client's name that are used: the result is cached
 
 
 class ManagedFields:
-    """Of one write."""
+    """The managed fields of one write."""
 
     def __init__(self, context: ApiContext, options: pb.WriteOptions, caller: Caller) -> None:
         self._context = context
@@ -33,9 +33,7 @@ class ManagedFields:
         self._manager = self._named or managedfields.manager_of(options.client[:CLIENT_MAX], otherwise[:CLIENT_MAX])
 
     def check(self, options_kind: str, *, apply: bool = False, force: bool = False) -> None:
-        """Raises ApiError Invalid when the request does not say what it must about its manager, or says what it may
-        not.
-        """
+        """Raises ApiError Invalid if the request's field manager options are missing or not allowed."""
         errors = ErrorList()
         if self._named:
             errors.format("fieldManager", self._named, managedfields.manager_problem(self._named))
@@ -56,7 +54,7 @@ class ManagedFields:
     async def updated(
         self, resource: Resource, old: Document, document: Document, subresource: str, now: str
     ) -> list[managedfields.Entry]:
-        """The entries of an object that an update makes `document` of `old`, before admission, at `now`
+        """The entries of an object that is updated from `old` to `document`, before admission, at `now`
         (metav1.Time).
         """
         if "managedFields" not in old["metadata"] and "managedFields" not in document["metadata"]:

@@ -21,7 +21,7 @@ DESCRIPTION: Final = "kubernetes.io/description"
 
 
 def operations(context: ApiContext, namespace: str) -> list[Put]:
-    """The puts that belong into the transaction of a new namespace."""
+    """The puts that belong in the transaction of a new namespace."""
     if not context.root_ca:
         return []
     puts = []

@@ -1,4 +1,4 @@
-"""What several requests say in the same way, checked once: which object is posted to, and numbers that fit where they
+"""Checks that several requests share: which object is posted to, and numbers that fit where they
 go.
 
 Numbers travel to the leader as 64-bit integers; a longer one is the client's mistake, and refused as such.
@@ -21,7 +21,7 @@ UNNAMED: Final = "what is applied must have a name, not a generateName"
 def posted_to(request: pb.CreateRequest, metadata: Mapping[str, Any]) -> tuple[str, str]:
     """Namespace and name of the object whose subresource a document is posted to: the request's, else the document's.
 
-    The audit log and who watches the network see the request alone, so a document must not name another. Raises
+    The audit log and network monitoring see only the request, so a document must not name another. Raises
     ApiError 400.
     """
     found = []
@@ -40,7 +40,7 @@ def named_in(resource: Resource, metadata: Mapping[str, Any], namespace: str, mi
     """Namespace and name of the object that a document is about; `namespace`: where the document names none.
 
     Raises:
-        ApiError: 400, a name is missing (`missing` says why one is needed) or is no string.
+        ApiError: 400, a name is missing (`missing` says why one is needed) or is not a string.
     """
     name, given = metadata.get("name"), metadata.get("namespace") or ""
     if not isinstance(name, str) or not name:

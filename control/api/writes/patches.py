@@ -1,7 +1,7 @@
 """Patches, and server-side apply, as plans (see `engine`, `writes`).
 
-The four kinds of patch differ only in how they make the new document of the present one; what happens to it then is an
-update's business. Server-side apply alone may create what is absent, and brings its own managedFields.
+The four kinds of patch differ only in how they derive the new document from the current one; the result is then handled
+as an update. Server-side apply alone may create what is absent, and brings its own managedFields.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class _Applying(Change):
 
 
 class ServerSideApply(_Applying):
-    """Apply a manifest that says itself what it is."""
+    """Apply a manifest that names its own kind."""
 
     def __init__(self, context: ApiContext, allocator: Allocator, request: pb.ApplyRequest, caller: Caller) -> None:
         super().__init__(context, allocator, request.options, caller)
@@ -219,7 +219,7 @@ def _of_parent(resource: Resource, scale: Document) -> Document:
 
 
 def _place(resource: Resource, config: Document, namespace: str, name: str) -> None:
-    """Give a configuration the place that the request names. Raises ApiError 400 when it names another."""
+    """Give a configuration the request's namespace and name. Raises ApiError 400 if it has different ones."""
     metadata = config["metadata"]
     found = metadata.get("name") or name
     if found != name:

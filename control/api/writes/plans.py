@@ -2,7 +2,7 @@
 
 All of them end in one of two ways: `Change.created` for an object that is not there, `Change.changed` for one that is.
 The steps are the same for both: admission, the registry's preparation (system fields, validation), allocation,
-encoding. A change that changes nothing is not written and answers UNCHANGED; a change that takes the last finalizer
+encoding. A change that changes nothing is not written and returns UNCHANGED; a change that takes the last finalizer
 from an object that is being deleted removes it.
 
 Conflicts: a request that names a resourceVersion is refused when that is not the current one; any other request is
@@ -53,7 +53,8 @@ class Change(Write):
     """What creating and changing have in common.
 
     Attributes:
-        bare: the answer may hold the document alone, without what the message repeats of it: nobody will look at that.
+        bare: the answer may hold the document alone, without the message fields that repeat parts of it, which the
+            caller will not read.
     """
 
     bare = False
@@ -70,7 +71,7 @@ class Change(Write):
         self._quota = QuotaAccounting(context)
         self._answers: dict[bytes, Any] = {}  # of webhooks, kept for when this write is planned again
 
-    # --- the two endings ---
+    # --- the two outcomes ---
 
     async def created(
         self, resource: Resource, document: Document, warnings: list[str], entries: list[Entry] | None = None
@@ -222,7 +223,7 @@ class Change(Write):
         allocation: Allocation = NOTHING,
         shown: conversion.Spliced | None = None,
     ) -> Plan:
-        """`shown`: what is answered where that is not what is stored."""
+        """`shown`: the document to return, if it differs from the stored one."""
         first = ops[0] if ops else None
 
         def answer(committed: Committed | None) -> pb.WriteResponse:
@@ -304,7 +305,7 @@ class Change(Write):
 
 
 def _validate(request: admission.Request, view: admission.View) -> None:
-    """Decide about the object as it will be stored, and note what the audit log is to say of it. Raises ApiError."""
+    """Validate the object as it will be stored, and add the audit annotations. Raises ApiError."""
     try:
         admission.validate(request, view)
     finally:
@@ -319,7 +320,7 @@ def require_stored(resource: Resource) -> None:
 
 
 def _taken(resource: Resource, name: str, existing: KeyValue) -> ApiError:
-    """The refusal of a name that an object has, perhaps one that is just going."""
+    """The error for a name that is taken, perhaps by an object that is being deleted."""
     error = already_exists(resource.plural, name, group=resource.group)
     if "deletionTimestamp" not in registry.decode_stored(existing.value)["metadata"]:
         return error
@@ -328,7 +329,7 @@ def _taken(resource: Resource, name: str, existing: KeyValue) -> ApiError:
 
 
 def _same(document: Document, old: Document, entries: list[Entry]) -> bool:
-    """Whether a write would store what is stored, but for the times of its owners."""
+    """Whether a write would store what is stored, except for the times in managedFields."""
     if document.keys() != old.keys() or any(document[key] != old[key] for key in old if key != "metadata"):
         return False
     new_metadata, old_metadata = document["metadata"], old["metadata"]
@@ -363,20 +364,20 @@ class Create(Change):
         caller: Caller,
         resource: Resource | None,
     ) -> None:
-        """`data`: the document; `resource`: what it is said to be of; None: the document tells."""
+        """`data`: the document; `resource`: the resource that the request names; None: take it from the document."""
         super().__init__(context, allocator, options, caller)
         self._data = data
         self._wanted = namespace
         self._resource = resource
         self._decoded: tuple[Resource, Document, list[str]] | None = None
         self._placed = ""
-        self._allowed_in: str | None = None  # the namespace in which the right was asked for already
+        self._allowed_in: str | None = None  # the namespace for which the request was already authorized
         self._generated = False
 
     def _decode(self) -> tuple[Resource, Document, list[str]]:
         data, resource, namespace = self._data, self._resource, self._wanted
         if resource is not None:
-            # Who may not create there is not told what is wrong with the body.
+            # A caller that may not create there must not learn what is wrong with the body.
             if namespace or not resource.namespaced:
                 self._context.require(self._caller, "create", resource, namespace)
                 self._allowed_in = namespace if resource.namespaced else ""
@@ -452,7 +453,7 @@ class Update(Change):
         self._named: tuple[Resource, str, str] | None = None
 
     def _target(self) -> tuple[Resource, str, str]:
-        """The resource, namespace and name that the request or the document tells; of a Scale, the typed fields name
+        """The resource, namespace and name that the request or the document names; for a Scale, the typed fields name
         the parent's kind.
         """
         if self._named is None and self._request.HasField("type"):
@@ -521,7 +522,7 @@ class Update(Change):
 
 
 def _name(document: Document, name: str) -> None:
-    """Raises ApiError 400 when the document is of another name than the one that is updated."""
+    """Raises ApiError 400 when the document has a different name from the object that is updated."""
     metadata = document["metadata"]
     found = metadata.get("name")
     if not found:
@@ -560,7 +561,7 @@ class Apply(Change):
 
     async def plan(self) -> Plan:
         resource, namespace, name = self._target()
-        # The right to patch first: whoever lacks it does not learn whether the object exists.
+        # Check the right to patch first, so that a caller without it does not learn whether the object exists.
         self._context.require(self._caller, "patch", resource, namespace, name)
         current = await self._context.store.get(resource.key(namespace, name))
         if current is None:
@@ -578,7 +579,7 @@ class Apply(Change):
 
 
 def answering_scale(resource: Resource, plan: Plan) -> Plan:
-    """The same plan, answered by the Scale instead of the whole object."""
+    """The same plan, returning the Scale instead of the whole object."""
     inner: Callable[[Committed | None], pb.WriteResponse] = plan.answer
 
     def answer(committed: Committed | None) -> pb.WriteResponse:

@@ -2,12 +2,12 @@
 exact.
 
 A key for each namespace, `/allocations/quotas/NAMESPACE`, orders quotas and what they count. Making, changing or
-removing a quota writes it; every write of something that quotas count expects it as it was seen. So no object comes
-into being unseen by a quota that is being made, and no two writes share the last of what there is. Where a quota is
-charged the key is written too: then writes of one batch take turns (`engine.Keys`), and writes of several plan again,
-each time one of them farther.
+removing a quota writes it; every write of something that quotas count expects it as it was seen. So no object is
+created unseen by a quota that is being made, and no two writes both take the last of a quota. Where a quota is charged
+the key is written too: then writes of one batch take turns (`engine.Keys`), and writes of several plan again, with one
+succeeding in each round.
 
-A namespace that never had a quota has no such key, and its writes pay for one look.
+A namespace that never had a quota has no such key, and its writes pay for one lookup.
 """
 
 from __future__ import annotations
@@ -101,9 +101,7 @@ class QuotaAccounting:
 
 
 def _same_usage(resource: Resource, before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
-    """Whether a change is clearly of nothing that quotas look at: most are, and are told so without adding anything
-    up.
-    """
+    """Whether a change clearly affects nothing that quotas count. Most changes do not, and this spares adding anything up."""
     if resource.qualified not in ("pods", "services", "persistentvolumeclaims", "resourcequotas"):
         return True
     phases = (one.get("status", {}).get("phase") for one in (before, after))
@@ -111,5 +109,5 @@ def _same_usage(resource: Resource, before: Mapping[str, Any], after: Mapping[st
 
 
 def _bounds(quota: Mapping[str, Any] | None) -> Any:
-    """What a quota is of, and how much."""
+    """What a quota limits, and to how much."""
     return None if quota is None else quota.get("spec", {})

@@ -1,9 +1,9 @@
-r"""Kubernetes' protobuf encoding of objects, read into the JSON that everything else works with, and made of it.
+r"""Kubernetes' protobuf encoding of objects, converted to and from the JSON that everything else works with.
 
-Go clients with typed interfaces send what they create in it; most take JSON answers, and some nothing but this. An
-encoded object is four bytes, `k8s\0`, and a `runtime.Unknown` message that names the kind and holds the object's own
-message. The field numbers are data (`messages.txt`); fields with unknown numbers are from newer clients and are passed
-over, as every protobuf reader does.
+Go clients with typed interfaces send what they create in it; most accept JSON responses, but some accept only protobuf.
+An encoded object is four bytes, `k8s\0`, and a `runtime.Unknown` message that names the kind and holds the object's own
+message. The field numbers are data (`messages.txt`); fields with unknown numbers are from newer clients and are
+skipped, as every protobuf reader does.
 
 Custom kinds have no messages, but their metadata alone has one.
 """

@@ -61,5 +61,5 @@ def message_of(api_version: str, kind: str) -> str | None:
 
 
 def knows(api_version: str, kind: str) -> bool:
-    """Whether objects of a kind can be told in protobuf."""
+    """Whether objects of a kind can be encoded in protobuf."""
     return message_of(api_version, kind) is not None

@@ -1,8 +1,8 @@
 """From protobuf to JSON.
 
-Protobuf of Go structs loses what JSON tells apart: a field that is no pointer is written even when it is empty. Such a
-value counts as unset and is left out, as Go's JSON encoder would; in a pointer field, zero was meant (`replicas: 0`). The
-registry knows which fields are pointers.
+Protobuf of Go structs loses a distinction that JSON makes: a field that is not a pointer is written even when it is
+empty. Such a value counts as unset and is left out, as Go's JSON encoder would; in a pointer field, zero was meant
+(`replicas: 0`). The registry knows which fields are pointers.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from steersman.clock import rfc3339, rfc3339_micro
 from steersman.errors import ApiError, bad_request
 
 MAGIC: Final = b"k8s\0"
-DEPTH: Final = 100  # of messages, as of YAML
+DEPTH: Final = 100  # nesting depth of messages, the same as for YAML
 _OPTIONS: Final = ("meta.v1.DeleteOptions", "meta.v1.Preconditions")  # all pointers; the registry knows objects' fields
 _EPOCH: Final = dt.datetime(1970, 1, 1, tzinfo=dt.UTC)
 _NO_TIME: Final = dt.datetime(1, 1, 1, tzinfo=dt.UTC)  # Go's zero
@@ -99,7 +99,7 @@ def _entry(kind: str, raw: int | bytes, depth: int) -> tuple[str, Any]:
 
 
 def _absent(kind: str) -> int | bytes:
-    """What an absent value of a map's entry is on the wire."""
+    """The wire value to assume when a map entry has none."""
     return 0 if kind in ("int", "bool") else b""
 
 
@@ -184,7 +184,7 @@ def _names(raw: int | bytes) -> list[str]:
 
 
 def _schema(alternative: str, data: bytes, depth: int) -> Any:
-    """A place of a JSON schema that takes a schema or something else: a boolean, schemas, names."""
+    """A JSON schema field that holds either a schema or something else: a boolean, schemas, names."""
     schema: Any = None
     others: list[Any] = []
     for number, raw in fields(data):

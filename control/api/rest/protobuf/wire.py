@@ -59,7 +59,7 @@ def double(number: int, value: bytes) -> bytes:
 
 
 def block(number: int, value: bytes) -> bytes:
-    """A field that holds a text, bytes or a message."""
+    """A field that holds a string, bytes or a message."""
     return _varint(number << 3 | 2) + _varint(len(value)) + value
 
 

@@ -39,7 +39,7 @@ def from_json(document: bytes) -> bytes:
 
 
 def event(kind: bytes, document: bytes) -> bytes:
-    """An event of a watch, behind its length."""
+    """A watch event, prefixed with its length."""
     event = block(1, kind) + block(2, block(1, from_json(document)))
     return struct.pack(">I", len(event)) + event
 

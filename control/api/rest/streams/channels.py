@@ -5,8 +5,8 @@ I/O.
     [v5.|v4.|]base64.channel.k8s.io      one digit, then the data in Base64
 
 In exec and attach 0 is standard input, 1 output, 2 errors, 3 how it ended, 4 the terminal's size. With v5 a message on
-channel 255 closes the stream that its one byte names. Before v4 channel 3 tells an error as text, and success by
-silence. A message for a channel that a client may not write to is passed over, as it is in Kubernetes.
+channel 255 closes the stream that its one byte names. Before v4 channel 3 reports an error as text, and sends nothing
+on success. A message for a channel that a client may not write to is ignored, as it is in Kubernetes.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ INPUT_CHUNK: Final = 32 << 10  # bytes of one frame to the agent
 
 
 class ChannelError(Exception):
-    """A message that is not of the protocol."""
+    """A message that violates the protocol."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class Channels:
 
     @property
     def sends_status(self) -> bool:
-        """Whether the end is told as a Status."""
+        """Whether the outcome is sent as a Status."""
         return self.protocol.startswith(("v4", "v5"))
 
     def encode(self, channel: int, data: bytes) -> bytes | str:
@@ -101,7 +101,7 @@ _size = msgspec.json.Decoder(_Size)
 
 
 def sizes(data: bytes) -> list[StreamFrame]:
-    """The terminal sizes in JSON documents, one after the other; what is not one is passed over."""
+    """The terminal sizes in a sequence of JSON documents; anything else is ignored."""
     found = []
     for part in data.replace(b"}", b"}\n").split(b"\n"):
         if not part.strip():

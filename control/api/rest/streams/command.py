@@ -1,9 +1,9 @@
 """exec and attach: a client's streams on one side, a stream to the agent on the other.
 
 The client's side is a WebSocket with channels or a SPDY connection with streams; both look the same from here
-(`CommandClient`). The streams end when the container's side has ended, and the client is told how; or when the client
-is gone, and then the agent is told by closing the stream: it kills what it ran for it. Data is carried piece by piece:
-whoever is slow makes the other wait.
+(`CommandClient`). The streams end when the container's side has ended, and the client is sent the outcome; or when the
+client is gone, and then closing the stream makes the agent kill what it ran for that client. Data is carried piece by
+piece: the slower side makes the other wait.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from steersman.v1.streams_pb2 import AttachStart, ExecStart, StreamFrame
 
 SPDY_PROTOCOLS: Final = ("v4.channel.k8s.io", "v3.channel.k8s.io", "v2.channel.k8s.io", "channel.k8s.io")
 CREATE_S: Final = 30.0  # for a SPDY client to open all of its streams
-# Go's client takes messages for streams it has not made yet for an error: it has made them by then.
+# Go's client treats messages for streams that it has not created yet as an error; it has created them by this time.
 GREETING_S: Final = 0.05
 PING_S: Final = 5.0  # between pings of a WebSocket, as Kubernetes' clients send them
 
@@ -47,11 +47,11 @@ class CommandClient(Protocol):
         ...
 
     async def send(self, frame: StreamFrame) -> None:
-        """Give it output. What a client that is gone gets is thrown away."""
+        """Send output. It is discarded if the client is gone."""
         ...
 
     async def finish(self, status: Document) -> None:
-        """Tell how it ended, and close."""
+        """Send the outcome and close."""
         ...
 
 
@@ -96,7 +96,7 @@ async def _up(client: CommandClient, duplex: Duplex) -> None:
 
 
 async def _down(client: CommandClient, duplex: Duplex) -> Document:
-    """Carry output; answers how it ended."""
+    """Relay output; return the outcome."""
     try:
         while (frame := await duplex.receive()) is not None:
             match frame.WhichOneof("frame"):
@@ -128,7 +128,7 @@ class SocketClient:
         self._greeted = False
 
     async def greet(self, after_s: float = 0.0) -> None:
-        """An empty message, by which clients know that the streams stand; no second one."""
+        """Send an empty message, only once, so that the client knows that the streams are established."""
         if after_s:
             await asyncio.sleep(after_s)
         if not self._greeted:
@@ -165,7 +165,7 @@ class SocketClient:
         await self._websocket.close()
 
     async def ping(self) -> None:
-        """Until cancelled, ask for signs of life."""
+        """Send pings until cancelled."""
         while not self._websocket.closed:
             await asyncio.sleep(PING_S)
             try:
@@ -185,7 +185,7 @@ class SocketClient:
 
 
 def _accepted(frame: StreamFrame, start: Start) -> bool:
-    """Input for a command that takes none, and sizes of no terminal, are passed over."""
+    """Ignore input for a command that takes none, and terminal sizes if there is no terminal."""
     return start.tty if frame.WhichOneof("frame") == "resize" else start.stdin
 
 

@@ -1,7 +1,7 @@
 """The connections below a stream: a raw one that was an HTTP request before, and a WebSocket that carries bytes.
 
 aiohttp hands the bytes after a request to whatever parser its connection is given: here an `InputBuffer`, which keeps a
-bounded amount and makes the kernel wait beyond.
+bounded amount and stops reading beyond that.
 
 A client that is slow is waited for, for hours if need be (a terminal that someone stopped); one that vanished is
 noticed. The kernel reports a client that closed its connection; while reading is paused, that shows at the next ping of the
@@ -24,9 +24,9 @@ from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
 from steersman.errors import ApiError, bad_request
 
 HELD: Final = 64 << 10  # bytes that wait for a reader before the transport is paused
-UNANSWERED: Final = 8  # repetitions by the kernel, each after twice the time: most of a minute
+UNANSWERED: Final = 8  # retransmissions by the kernel, each after twice the delay: most of a minute
 RESET: Final = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
-LISTEN_S: Final = 5.0  # between looks at that
+LISTEN_S: Final = 5.0  # between checks of that state
 KEEPALIVE: Final = (
     (socket.TCP_KEEPIDLE, 30),
     (socket.TCP_KEEPINTVL, 10),
@@ -61,7 +61,7 @@ class InputBuffer:
         self._changed.set()
 
     async def read(self) -> bytes:
-        """Some bytes; none at the end."""
+        """Read some bytes; empty at the end."""
         while not self._data:
             if self._ended:
                 return b""
@@ -74,7 +74,7 @@ class InputBuffer:
         return data
 
     def _pause(self, paused: bool) -> None:
-        """On the transport itself: aiohttp's own way holds for HTTP bodies only."""
+        """Pause the transport directly: aiohttp's flow control only covers HTTP bodies."""
         self._paused = paused
         transport: Any = self._transport  # of either event loop: they share no class
         if transport.is_closing():
@@ -154,7 +154,7 @@ class WebSocketConnection:
 
 @asynccontextmanager
 async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
-    """While this lasts, end the request's connection when its client's host answers no more."""
+    """While this runs, end the request's connection when its client's host stops responding."""
     transport = request.transport
     sock = transport.get_extra_info("socket") if transport is not None else None
     if sock is None or sock.family not in (socket.AF_INET, socket.AF_INET6):
@@ -200,7 +200,7 @@ async def accept_websocket(request: web.Request, served: tuple[str, ...]) -> web
 
 
 async def while_open(websocket: web.WebSocketResponse, work: Coroutine[Any, Any, T]) -> T | None:
-    """Do what only sends until it is done, or until the client closes (None); what the client says is passed over."""
+    """Run send-only work until it is done or the client closes (then return None). Messages from the client are ignored."""
     working = asyncio.ensure_future(work)
     leaving = asyncio.ensure_future(_left(websocket))
     try:
@@ -218,7 +218,7 @@ async def _left(websocket: web.WebSocketResponse) -> None:
 
 
 def subprotocols(request: web.Request) -> list[str]:
-    """The WebSocket subprotocols that a client offers, in its order; one that is a token in disguise is none."""
+    """The WebSocket subprotocols that a client offers, in its order; a bearer token sent as a subprotocol is left out."""
     return [
         word.strip()
         for line in request.headers.getall("Sec-WebSocket-Protocol", ())

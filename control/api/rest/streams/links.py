@@ -1,4 +1,4 @@
-"""Links in pages that pods answer through a proxy.
+"""Links in pages that pods serve through a proxy.
 
 A page knows nothing of the proxy's path: what it links to from the root (`/style.css`) would lead to the API server's
 own paths. Such links are made to begin with the proxy's path, as Kubernetes does; relative ones work as they are.
@@ -10,10 +10,10 @@ import re
 import zlib
 from typing import Final
 
-PAGE_MAX: Final = 4 << 20  # bytes of a page that is looked through; what is longer is handed on as it is
+PAGE_MAX: Final = 4 << 20  # bytes of a page that is rewritten; longer pages are passed on unchanged
 _GZIP: Final = 16 + zlib.MAX_WBITS
 
-# Comments, scripts and styles are passed over: what looks like a tag there is none.
+# Comments, scripts and styles are skipped: what looks like a tag in them is not one.
 _TAG: Final = re.compile(
     rb"<!--.*?-->|<(?P<raw>script|style)\b[^>]*>.*?(?=</(?P=raw)|\Z)|<[a-z][^>]*>", re.DOTALL | re.IGNORECASE
 )
@@ -43,7 +43,7 @@ def with_prefix(page: bytes, prefix: str) -> bytes:
 
 
 def with_prefix_encoded(page: bytes, encoding: str, prefix: str) -> bytes:
-    """The same of a page with a Content-Encoding; one that can't be read stays as it is."""
+    """Like `with_prefix`, for a page with a Content-Encoding; one that can't be decoded is left unchanged."""
     if encoding in ("", "identity"):
         return with_prefix(page, prefix)
     if encoding != "gzip":

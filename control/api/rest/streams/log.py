@@ -1,8 +1,8 @@
-"""pods/log: a container's output as the body of an answer.
+"""pods/log: a container's output as the body of a response.
 
 A request that cannot be served (no such container, not started, no previous instance) is refused before the response
-begins, with a Status. After that the body is the log, line by line; a follower's answer goes on until the container ends or
-the client leaves. Over a WebSocket the log comes in messages.
+begins, with a Status. After that the body is the log, line by line; with `follow` it continues until the container ends
+or the client leaves. Over a WebSocket the log comes in messages.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ async def serve_log(request: web.BaseRequest, duplex: Duplex) -> web.StreamRespo
 
 
 async def _carry(first: StreamFrame, duplex: Duplex, write: Callable[[bytes], Awaitable[None]]) -> bool:
-    """Hand on the log, piece by piece; answer whether it is whole."""
+    """Relay the log, piece by piece; return whether it was complete."""
     frame: StreamFrame | None = first
     while frame is not None and frame.WhichOneof("frame") == "stdout":
         if frame.stdout:
@@ -119,7 +119,7 @@ async def _carry(first: StreamFrame, duplex: Duplex, write: Callable[[bytes], Aw
 
 
 async def _in_messages(request: web.Request, first: StreamFrame, duplex: Duplex) -> web.StreamResponse:
-    """The log in the messages of a WebSocket: as it is, or in base64 for clients that can read texts only."""
+    """The log in the messages of a WebSocket: as it is, or in base64 for clients that can only read text."""
     websocket = await accept_websocket(request, PROTOCOLS)
 
     async def write(data: bytes) -> None:

@@ -1,8 +1,8 @@
 """nodes/proxy: the pages of a node's agent, over a stream that the agent opens. Nodes need no open port.
 
-    /api/v1/nodes/[SCHEME:]NAME[:PORT]/proxy/PATH        scheme and port are passed over: an agent has neither
+    /api/v1/nodes/[SCHEME:]NAME[:PORT]/proxy/PATH        scheme and port are ignored: an agent has neither
 
-Only reading is possible. Which right a page asks for: `control.api.authorization.kubelet`.
+Only reading is possible. Which right a page requires: `control.api.authorization.kubelet`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def page_start(target: Target, path: str, query: str) -> PageStart:
 
 
 def require_page(context: ApiContext, target: Target, start: PageStart) -> None:
-    """Raises ApiError Forbidden, in nodes/proxy's words, unless the caller may read a page."""
+    """Raises ApiError Forbidden, naming nodes/proxy, unless the caller may read a page."""
     refused: ApiError | None = None
     for subresource in rights(start.path):
         try:

@@ -1,10 +1,10 @@
 """Port-forward: connections of a client, each a stream of its own to the pod's agent.
 
-Three ways lead here. SPDY, raw or inside a WebSocket (`SPDY/3.1+portforward.k8s.io`): the client opens for each
+There are three transports. SPDY, raw or inside a WebSocket (`SPDY/3.1+portforward.k8s.io`): the client opens for each
 connection an error and a data stream, which share a `requestid` and name the `port`. And plain WebSocket
 (`v4.channel.k8s.io`): the ports are named in the URL, and each has one connection, on the channels 2i (data) and 2i+1
 (errors); both begin with the port, two bytes, low one first. An error of one connection is reported on its error stream and
-touches no other.
+affects no other.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ async def _connection(session: SpdySession, data: SpdyStream, error: SpdyStream,
 
 
 async def _forward_stream(data: SpdyStream, dial: Dial) -> str:
-    """Carry one connection; answers what went wrong with it."""
+    """Relay one connection; return its error, if any."""
     port = data.headers.get("port", "")
     if not port.isdecimal() or not 0 < int(port) < 65536:
         return f"unable to parse {port!r} as a port"
@@ -139,7 +139,7 @@ async def _joined(duplex: Duplex, up: Awaitable[None], write: Callable[[bytes], 
 
 
 async def _down(duplex: Duplex, write: Callable[[bytes], Awaitable[None]]) -> str:
-    """Carry what the pod says; answers what went wrong."""
+    """Relay the pod's data; return the error, if any."""
     try:
         while (frame := await duplex.receive()) is not None:
             match frame.WhichOneof("frame"):

@@ -1,10 +1,10 @@
-"""pods/proxy and services/proxy: a request handed on to a pod's port, over the stream that port-forward uses.
+"""pods/proxy and services/proxy: a request forwarded to a pod's port, over the stream that port-forward uses.
 
     …/pods/[SCHEME:]NAME[:PORT]/proxy/PATH          …/services/[SCHEME:]NAME[:PORT]/proxy/PATH
 
 Each request has a connection of its own, made by the pod's agent to the pod's address. Credentials of the cluster are
-not handed on. Redirects and links to the pod's own paths are written back to the proxy's, as Kubernetes does (`links`).
-Connections that the pod upgrades are carried on (`upgrade`).
+not forwarded. Redirects and links to the pod's own paths are rewritten to the proxy's, as Kubernetes does (`links`).
+Connections that the pod upgrades are relayed (`upgrade`).
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ def service_port(service: Service, port: str) -> str:
 
 
 class Proxy:
-    """Hands requests on. `client` reads pods, services and their endpoints."""
+    """Forwards requests. `client` reads pods, services and their endpoints."""
 
     def __init__(self, client: AsyncClient, dial: Dial, entropy: Entropy) -> None:
         self._client = client
@@ -105,13 +105,13 @@ class Proxy:
         self._entropy = entropy
 
     async def to_pod(self, request: web.Request, namespace: str, name: str, path: str) -> web.StreamResponse:
-        """Hand a request on to a pod. Raises ApiError."""
+        """Forward a request to a pod. Raises ApiError."""
         scheme, pod_name, port = split_name(name)
         pod = await self._client.get(Pod, pod_name, namespace)
         return await self._forward_request(request, scheme, namespace, pod_name, pod_port(pod, port), path)
 
     async def to_service(self, request: web.Request, namespace: str, name: str, path: str) -> web.StreamResponse:
-        """Hand a request on to one of a service's ready pods. Raises ApiError."""
+        """Forward a request to one of a service's ready pods. Raises ApiError."""
         scheme, service_name, port = split_name(name)
         service = await self._client.get(Service, service_name, namespace)
         wanted = service_port(service, port)
@@ -183,7 +183,7 @@ def _with_slash(request: web.Request, path: str) -> str | None:
 
 
 def _unchecked_tls() -> ssl.SSLContext:
-    """Pods' certificates are their own matter: nobody told us whom to trust, as in Kubernetes."""
+    """A TLS context that does not verify pods' certificates: no CA is configured for them, as in Kubernetes."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -221,7 +221,7 @@ def _headers(request: web.Request) -> list[tuple[str, str]]:
 
 
 class ForwardedResponse(web.StreamResponse):
-    """Another server's answer: aiohttp would make up a Content-Type where it has none."""
+    """Another server's response. Unlike aiohttp's default, it adds no Content-Type if there was none."""
 
     async def _prepare_headers(self) -> None:
         typed = "Content-Type" in self.headers

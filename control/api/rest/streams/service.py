@@ -34,7 +34,7 @@ class Streams:
     """The streams of one member.
 
     Args:
-        connect: opens a stream to a pod's agent for whoever may (`Gateway.connect`).
+        connect: opens a stream to a pod's agent for an authorized caller (`Gateway.connect`).
         client: reads what a proxy needs to know, as the member itself.
     """
 
@@ -178,7 +178,7 @@ class Streams:
         )
 
     def _require(self, target: Target, verb: str) -> None:
-        # Of a proxy the name is SCHEME:NAME:PORT as it was asked for: a role may allow one port of a Service and no
+        # For a proxy the name is SCHEME:NAME:PORT as requested: a role may allow one port of a Service and no
         # other.
         self._context.require(target.caller, verb, target.resource, target.namespace, target.name, target.subresource)
 

@@ -16,7 +16,7 @@ from typing import Protocol
 from control.api.rest.streams.spdy import Data, GoAway, Opened, Reset, Spdy, SpdyError, Window
 
 BUFFERED = 256 << 10  # bytes that all streams of a connection may hold unread
-PING_S = 5.0  # how soon a client is noticed that went while its reading was held back
+PING_S = 5.0  # how soon a disconnect is noticed while reading is paused
 LINGER_S = 5.0  # for the client to take what was sent last and to close
 
 
@@ -24,7 +24,7 @@ class ByteStream(Protocol):
     """The connection below."""
 
     async def read(self) -> bytes:
-        """Some bytes; none at the end."""
+        """Read some bytes; empty at the end."""
         ...
 
     async def write(self, data: bytes) -> None:
@@ -43,7 +43,7 @@ class SpdyStream:
         self._session = session
         self._chunks: deque[bytes] = deque()
         self._ended = False
-        self.reset = False  # the client gave it up, in both directions
+        self.reset = False  # the client reset it, in both directions
         self._changed = asyncio.Event()
 
     def feed(self, data: bytes, *, fin: bool) -> None:
@@ -60,7 +60,7 @@ class SpdyStream:
         return sum(map(len, self._chunks))
 
     async def read(self) -> bytes:
-        """The next bytes; none when the client has ended its half, or is gone."""
+        """The next bytes; empty when the client has ended its half, or is gone."""
         while not self._chunks:
             if self._ended or self._session.gone:
                 return b""
@@ -71,7 +71,7 @@ class SpdyStream:
         return data
 
     async def write(self, data: bytes) -> None:
-        """Send bytes; what a stream that is over gets is thrown away."""
+        """Send bytes; they are discarded if the stream has ended."""
         spdy = self._session.spdy
         view = memoryview(data)
         while view and not self._session.gone and spdy.is_open(self.number):
@@ -90,7 +90,7 @@ class SpdyStream:
         await self._session.flush()
 
     async def cancel(self) -> None:
-        """Give the stream up in both directions."""
+        """Reset the stream in both directions."""
         self._session.drop(self.number)
         self._session.spdy.cancel(self.number)
         await self._session.flush()
@@ -132,7 +132,7 @@ class SpdySession:
             self._lost()
 
     async def close(self, reader: asyncio.Task[None]) -> None:
-        """Say that it is over and wait, a little, until the client has taken everything; `reader` is the task of
+        """End the session and wait briefly until the client has read everything; `reader` is the task of
         `run`.
         """
         self.spdy.go_away()
@@ -147,7 +147,7 @@ class SpdySession:
     # --- what streams ask ---
 
     async def flush(self) -> None:
-        """Send what the framing has to say. A connection that is gone is told to everybody, not raised."""
+        """Send the framing layer's pending bytes. A lost connection is signalled to all streams, not raised."""
         async with self._writing:
             data = self.spdy.take()
             if not data or self.gone:

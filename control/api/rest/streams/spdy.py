@@ -3,15 +3,15 @@
 Kubernetes' clients speak SPDY for exec, attach and port-forward (kubectl up to 1.30 always, later ones when WebSocket
 is refused, and inside a WebSocket for port-forward). Source: draft-mbelshe-httpbis-spdy-00 with 3.1's session window.
 
-What is kept to
----------------
+Protocol rules
+--------------
 - Headers are compressed in one zlib stream for each direction, so every header block is read, also those of frames that
   lead to nothing; one that is larger than `MAX_HEADERS` when unpacked, or is not zlib, ends the connection.
-- A stream is opened by the client with an odd, rising number. Data for a stream that never was is answered with
-  RST_STREAM; for one that is over, passed over: it was under way when it ended.
-- The client library of Kubernetes (Go's spdystream) knows no windows: it neither sends nor heeds WINDOW_UPDATE. So a
-  peer's window binds us only once the peer has shown that it keeps one; until then, and for what we receive, the pace
-  is TCP's.
+- A stream is opened by the client with an odd, rising number. Data for a stream that was never opened is answered with
+  RST_STREAM; data for one that has ended is ignored, since it was in flight at the time.
+- The client library of Kubernetes (Go's spdystream) has no flow-control windows: it neither sends nor heeds
+  WINDOW_UPDATE. So a peer's window binds us only once the peer has shown that it keeps one; until then, and for what we
+  receive, TCP does the flow control.
 - A malformed frame is a `SpdyError`: the caller sends what is left in `take()` (a GOAWAY) and closes.
 """
 
@@ -60,14 +60,14 @@ class Data:
 
 @dataclass(frozen=True, slots=True)
 class Reset:
-    """The client gave a stream up."""
+    """The client reset a stream."""
 
     stream: int
 
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """The peer takes more: of one stream, or (0) of all."""
+    """The peer's window grew: for one stream, or (0) for the whole connection."""
 
     stream: int
 
@@ -186,7 +186,7 @@ class Spdy:
                 _at_least(body, 8)
                 self._widen(_number(body), int.from_bytes(body[4:8], "big") & 0x7FFFFFFF, events)
             case _:
-                pass  # unknown frames are passed over, as the protocol asks
+                pass  # unknown frames are ignored, as the protocol asks
 
     def _open(self, flags: int, body: bytes, events: list[Event]) -> None:
         _at_least(body, 10)
@@ -275,7 +275,7 @@ class Spdy:
         return stream is not None and stream.writing
 
     def send(self, number: int, data: bytes, *, fin: bool = False) -> None:
-        """Send bytes, at most `writable`, and perhaps the end of our half. A stream that is over passes them over."""
+        """Send bytes, at most `writable`, and perhaps the end of our half. They are discarded if the stream has ended."""
         stream = self._streams.get(number)
         if stream is None or not stream.writing:
             return
@@ -290,19 +290,19 @@ class Spdy:
                 del self._streams[number]
 
     def consumed(self, number: int, count: int) -> None:
-        """Tell the peer that so many bytes of a stream were taken."""
+        """Notify the peer that bytes of a stream were consumed."""
         if count and number in self._streams:
             self._out += _control_frame(WINDOW_UPDATE, 0, number.to_bytes(4, "big") + count.to_bytes(4, "big"))
         if count:
             self._out += _control_frame(WINDOW_UPDATE, 0, bytes(4) + count.to_bytes(4, "big"))
 
     def cancel(self, number: int) -> None:
-        """Give a stream up."""
+        """Reset a stream."""
         if self._streams.pop(number, None) is not None:
             self._reset(number, CANCEL)
 
     def ping(self, number: int) -> None:
-        """Ask the peer for a sign of life; `number` is even."""
+        """Send a ping; `number` is even."""
         self._out += _control_frame(PING, 0, number.to_bytes(4, "big"))
 
     def go_away(self, status: int = 0) -> None:

@@ -19,7 +19,7 @@ _CONNECTION: Final = frozenset(("connection", "keep-alive", "transfer-encoding",
 
 
 def upgrade_headers(headers: Mapping[str, str]) -> list[tuple[str, str]]:
-    """What another server must be told for a request to be upgraded there; nothing: it asks for no upgrade.
+    """The headers that another server needs to upgrade a request; empty if it asks for no upgrade.
 
     >>> upgrade_headers({"Connection": "keep-alive, Upgrade", "Upgrade": "websocket"})
     [('Connection', 'Upgrade'), ('Upgrade', 'websocket')]
@@ -31,7 +31,7 @@ def upgrade_headers(headers: Mapping[str, str]) -> list[tuple[str, str]]:
 
 
 async def join(request: web.Request, answer: aiohttp.ClientResponse) -> web.StreamResponse:
-    """Tell the client that its connection is upgraded, and carry both ways until one side has ended."""
+    """Confirm the upgrade to the client, and relay in both directions until one side has ended."""
     headers = {name: value for name, value in answer.headers.items() if name.lower() not in _CONNECTION}
     response, client = await UpgradedConnection.take_over(request, headers)
     server = UpgradedConnection.answered(answer)

@@ -13,7 +13,7 @@ async def settle() -> None:
 
 
 class Rounds:
-    """Barriers that end when told to; their results count them."""
+    """Barriers that end on demand; their results count them."""
 
     def __init__(self) -> None:
         self.begun: list[asyncio.Future[int]] = []

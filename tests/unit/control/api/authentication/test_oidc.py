@@ -100,7 +100,7 @@ async def test_keys_are_fetched_once_and_again_for_an_unknown_one_but_not_for_ev
     login.clock.advance(REFETCH_S)
     with pytest.raises(OidcError, match="could not be fetched"):
         await login.caller(ServiceAccountKeys(rsa.generate_private_key(65537, 2048)))
-    await login.caller(SECOND)  # what is known goes on counting
+    await login.caller(SECOND)  # known keys stay valid
 
 
 async def test_a_forged_signature_and_an_algorithm_that_is_not_allowed_are_refused():

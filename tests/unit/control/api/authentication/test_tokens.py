@@ -1,4 +1,4 @@
-"""Whose token is it: service accounts', join tokens, a static file's; and what makes one count no more."""
+"""Who owns a token (service account, join token, static file), and what makes one invalid."""
 
 from __future__ import annotations
 
@@ -146,7 +146,8 @@ async def test_only_tokens_of_our_keys_and_issuers_count(world):
         "",
     ):
         await world.refused(token)
-    await world.authenticator.token(KEYS.sign({**claims, "iss": "https://old"}))  # a former issuer's still count
+    # a former issuer's tokens are still valid
+    await world.authenticator.token(KEYS.sign({**claims, "iss": "https://old"}))
 
 
 async def test_a_legacy_token_counts_while_its_secret_holds_it(world):
@@ -166,7 +167,7 @@ async def test_a_legacy_token_counts_while_its_secret_holds_it(world):
 
 async def test_join_tokens_and_static_tokens_name_their_holders(world):
     joining = (await world.join.create(uses=1)).token
-    for _ in range(2):  # showing it is no use of it
+    for _ in range(2):  # authenticating with it does not count as a use
         caller = await world.authenticator.of_token(joining)
     assert (caller.user, caller.groups) == (f"system:bootstrap:{joining[:6]}", {"system:bootstrappers", AUTHENTICATED})
     world.clock.advance(25 * 3600)

@@ -1,4 +1,4 @@
-"""Who may do what, and in which words others are refused."""
+"""Who may do what, and with which messages others are refused."""
 
 from __future__ import annotations
 

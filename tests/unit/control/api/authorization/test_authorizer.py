@@ -98,7 +98,7 @@ async def test_what_is_only_answered_is_never_stored(api, write):
 
 @pytest.mark.parametrize("subresource", ["binding", "eviction"])
 async def test_a_document_posted_to_a_pod_may_not_name_another(api, subresource):
-    """The audit log tells the request's pod: the document's must be the same."""
+    """The audit log records the request's pod: the document's must be the same."""
     await api.namespace("other")
     await api.pod("a")
     document = {"apiVersion": "v1", "kind": "Binding", "target": {"name": "n1"}}

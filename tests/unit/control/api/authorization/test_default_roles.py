@@ -1,4 +1,4 @@
-"""The roles that every cluster has: made, mended, gathered."""
+"""The roles that every cluster has: created, repaired, aggregated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ComponentStatus tells how the control plane is when it is asked."""
+"""ComponentStatus reports the control plane's health at the time of the request."""
 
 from __future__ import annotations
 

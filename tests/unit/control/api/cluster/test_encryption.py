@@ -51,7 +51,7 @@ class Raft:
 
 
 class Kept:
-    """A keeper with a file, a disk, and what it told."""
+    """A keeper with a file, a disk, and what it reported."""
 
     def __init__(self, folder: Path) -> None:
         self.clock, self.folder = ManualClock(), folder

@@ -133,7 +133,7 @@ class Cluster:
         )
 
     async def define(self, document: dict[str, Any]) -> dict[str, Any]:
-        """Create a definition, and wait until it is settled and, if so, served."""
+        """Create a definition, and wait until its names are decided and, if it is Established, it is served."""
         changed = self.context.registry.changed
         await self.client.create(document)
         async with asyncio.timeout(PATIENCE_S):

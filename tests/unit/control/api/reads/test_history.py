@@ -11,7 +11,7 @@ from tests.unit.control.api.conftest import ApiUnderTest
 
 
 async def changed_twice(api: ApiUnderTest) -> list[str]:
-    """A ConfigMap in three states, a minute apart; answers their times."""
+    """A ConfigMap in three states, a minute apart; returns their times."""
     times = []
     for value in ("1", "2", "3"):
         api.clock.advance(60)

@@ -53,7 +53,7 @@ class Successor(asyncio.Protocol):
 
 
 class Served:
-    """A connection whose requests are answered with what they said; `held` ones when told to."""
+    """A connection that echoes its requests; `held` ones are answered only when released."""
 
     def __init__(self) -> None:
         self.wire, self.successor = Wire(), Successor()

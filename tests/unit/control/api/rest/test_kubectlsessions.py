@@ -1,4 +1,4 @@
-"""The writes of one kubectl session name its first one, whatever form that was answered in."""
+"""The writes of one kubectl session name its first one, whatever the representation of its response."""
 
 from control.api.rest.kubectlsessions import KubectlSessions
 from control.identity import Caller

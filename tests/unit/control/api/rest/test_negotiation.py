@@ -1,4 +1,4 @@
-"""The form of an answer, from Accept."""
+"""The representation of a response, from Accept."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The protobuf form of OpenAPI, read back by the wire's own rules, and versions in their order."""
+"""The protobuf representation of OpenAPI, read back by the wire's own rules, and versions in their order."""
 
 from __future__ import annotations
 

@@ -295,7 +295,9 @@ async def test_a_match_condition_that_fails_loses_to_one_that_is_false(api: Any)
 
 
 async def test_a_configuration_counts_for_the_very_next_write(api: Any) -> None:
-    """Also for one that is planned before anybody was told of it: on a member that starts, or that just gained leadership."""
+    """Also for one that is planned before any watch has reported the configuration: on a member that starts, or that
+    just gained leadership.
+    """
     webhook = Answering()
     webhook.allowed = False
     api.context.dynamic_admission.append(WebhooksAndPolicies(api.context, webhook))  # type: ignore[arg-type]
@@ -367,7 +369,7 @@ async def test_a_policy_asks_what_the_caller_may(api: Any) -> None:
 
 
 def seeing(api: Any, resource: str, **more: Any) -> list[dict[str, Any]]:
-    """Let a webhook see the requests about a resource; answers their list."""
+    """Let a webhook see the requests about a resource; return their list."""
     seen: list[dict[str, Any]] = []
 
     class Seeing(Mutating):

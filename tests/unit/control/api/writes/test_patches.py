@@ -42,7 +42,7 @@ CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "cm"
 
 
 class Cluster:
-    """The API with short words."""
+    """Shorthands for the API."""
 
     def __init__(self, api: Any) -> None:
         self.api = api
@@ -206,7 +206,7 @@ async def test_an_update_takes_fields_from_their_appliers(cluster: Any) -> None:
     changed = await cluster.patch({"spec": {"replicas": 7}}, "strategic", "hand")
     assert owners(changed)["hand", "Update"] == {"f:spec": {"f:replicas": {}}}
     assert "f:replicas" not in owners(changed)["m", "Apply"]["f:spec"]
-    # Not applying the field any more does not take it from who has it now.
+    # Not applying the field any more does not take it from its current owner.
     config = copy.deepcopy(DEPLOYMENT)
     del config["spec"]["replicas"]
     assert (await cluster.apply(config))["spec"]["replicas"] == 7

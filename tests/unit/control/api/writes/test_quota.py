@@ -46,7 +46,7 @@ async def test_many_creations_at_once_stop_at_the_bound(api: Api, monkeypatch: p
     )
     refused = [one for one in made if isinstance(one, ApiError)]
     assert len(refused) == 20
-    assert tries > 40  # many lost the race, more often than a write may otherwise be planned anew
+    assert tries > 40  # many lost the race, more often than a write may otherwise be planned again
     assert all(
         "exceeded quota: q, requested: configmaps=1, used: configmaps=20, limited: configmaps=20" in one.message
         for one in refused
