@@ -5,7 +5,7 @@
     validate(request, view)     # decides about the document as it will be stored
 
 In between, webhooks and policies are asked about the same `Request` (`control.api.webhooks`). `MUTATING` and `VALIDATING`
-are the steps in their order. Two things are no steps: addresses and ranges are allocated, and quotas counted, in the
+are the steps in their order. Two things are not steps: addresses and ranges are allocated, and quotas counted, in the
 transaction that stores the object (`control.api.writes`).
 """
 
@@ -59,7 +59,7 @@ MUTATING: Final[tuple[Step, ...]] = (
     defaultingressclass.admit,
     limitranger.admit,
 )
-# Decided about the document as it shall be stored: after the chain and the webhooks, which might have changed what it looked at.
+# Run on the document as it will be stored: after the chain and the webhooks, which might have changed it.
 VALIDATING: Final[tuple[Step, ...]] = (
     noderestriction.admit,
     serviceaccount.validate,
@@ -69,8 +69,8 @@ VALIDATING: Final[tuple[Step, ...]] = (
 )
 
 
-# Steps that are about some resources only, by plural and group: others are not put before them, for most writes
-# concern few steps.
+# Steps that apply to some resources only, by plural and group. They are skipped for other resources, since most writes
+# need few steps.
 _PODS = ("pods", "")
 _CLAIMS = ("persistentvolumeclaims", "")
 ABOUT: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
@@ -96,7 +96,7 @@ ABOUT: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
 def _about(
     steps: tuple[Step, ...], operation: str, plural: str, group: str, subresource: str, by_agent: bool
 ) -> tuple[Step, ...]:
-    """Those of the steps that have something to decide about such requests."""
+    """The steps that apply to such requests."""
     if (plural, group, subresource) == (*_PODS, "status"):
         return (noderestriction.admit,) if by_agent else ()
     idle = set() if by_agent else {noderestriction.admit}
@@ -108,7 +108,7 @@ def _about(
 def concerned(
     steps: tuple[Step, ...], operation: str, resource: Resource, user: str, subresource: str = ""
 ) -> tuple[Step, ...]:
-    """The steps of `MUTATING` or `VALIDATING` that a user's request is put before: of most writes, one or none."""
+    """The steps of `MUTATING` or `VALIDATING` that apply to a user's request: for most writes, one or none."""
     return _about(steps, operation, resource.plural, resource.group, subresource, user.startswith(NODE_PREFIX))
 
 
@@ -126,7 +126,7 @@ def admit(request: Request, view: View) -> None:
 
 
 def validate(request: Request, view: View) -> None:
-    """Decide about the object as it will be stored.
+    """Validate the object as it will be stored.
 
     Raises:
         ApiError: the first refusal.

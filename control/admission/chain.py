@@ -2,7 +2,7 @@
 
 A step is a pure function `(request, view) -> ApiError | None`. It may complete `request.document` in place; it reads
 nothing but its arguments. The API reads beforehand what `View` holds, in the state that the write is planned on, and lets
-the write depend on it (`store.Check`), so that no decision is overtaken.
+the write depend on it (`store.Check`), so that no decision rests on stale state.
 
 `Request` is also what webhooks and policies are asked about (`control.api.webhooks`): they run after the mutating steps,
 and once more after the validating ones.
@@ -103,10 +103,10 @@ class Request(msgspec.Struct):
 class Config:
     """What an operator sets by flags.
 
-    The two tolerations say how long a pod stays bound to a node that is not ready or not heard of, unless the pod says
-    otherwise. A node that says itself that it is not ready still looks after its pods, which mostly run on: Kubernetes'
-    300 s. Of one that is silent nobody knows, and only pods that may run twice are replaced: to wait would cost
-    availability.
+    The two tolerations say how long a pod stays bound to a node that is not ready or unreachable, unless the pod says
+    otherwise. A node that itself reports that it is not ready still looks after its pods, which mostly run on:
+    Kubernetes' 300 s. The state of an unreachable node is unknown, and only pods that may run twice are replaced:
+    waiting would cost availability.
     """
 
     not_ready_seconds: int = 300

@@ -27,7 +27,7 @@ def admit(request: Request, view: View) -> ApiError | None:
 
 
 def validate(request: Request, view: View) -> ApiError | None:
-    """Hold the bounds, of what webhooks made of the object too."""
+    """Enforce the bounds, also on changes made by webhooks."""
     if request.operation == DELETE or request.subresource not in ("", "resize"):
         return None
     pods = request.concerns("pods")

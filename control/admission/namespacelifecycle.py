@@ -1,4 +1,4 @@
-"""Namespace life cycle: nothing new in a namespace that is missing or going; some namespaces stay."""
+"""Namespace life cycle: nothing new in a namespace that is missing or terminating; some namespaces cannot be deleted."""
 
 from __future__ import annotations
 

@@ -1,12 +1,12 @@
 """NodeRestriction: an agent writes what is its own, and nothing else.
 
-The node authorizer let the request through by its resource; here its content is seen. An agent's own are: its Node (not the
-taints and labels that keep pods away from it), the status, removal and eviction of pods bound to it, mirror pods of
-static ones, its Lease and CSINode, tokens for pods bound to it, capacity and conditions of volume claims. So whoever
-takes a node over cannot draw sensitive pods there, or read more than its pods may.
+The node authorizer let the request through by its resource; here its content is checked. An agent's own are: its Node
+(not the taints and labels that keep pods away from it), the status, removal and eviction of pods bound to it, mirror
+pods of static ones, its Lease and CSINode, tokens for pods bound to it, capacity and conditions of volume claims. So an
+attacker who takes over a node cannot attract sensitive pods there, or read more than its pods may.
 
 An agent is known by the name in its certificate. What it may write beyond this (events, reviews, its certificate requests) is
-for authorization alone. Source: Kubernetes' NodeRestriction (KEP-279), words included.
+for authorization alone. Source: Kubernetes' NodeRestriction (KEP-279), messages included.
 """
 
 from __future__ import annotations
@@ -192,9 +192,7 @@ def _node(request: Request, node: str) -> str | None:
 
 
 def may_label(key: str) -> bool:
-    """Whether an agent may set a label of this key on its Node: any of its own making, and those of Kubernetes that
-    tell of the host.
-    """
+    """Whether an agent may set a label of this key on its Node: any custom key, and Kubernetes' keys that describe the host."""
     namespace = key.partition("/")[0] if "/" in key else ""
     if _within(namespace, RESTRICTED):
         return False

@@ -1,9 +1,9 @@
 """The PodSecurity admission step: applies a namespace's policy to a write.
 
-Pods that are created, or changed in what matters, are checked against all three modes. Workloads (whatever has a pod
-template) are only audited and warned of: it is their pods that are refused. A namespace whose labels begin to refuse
-more is accepted, with a warning for each way in which pods that already run there break the new level; nothing is
-done to these. Exempt are the users, namespaces and runtime classes that the operator named.
+Pods that are created, or changed in a relevant way, are checked against all three modes. Workloads (whatever has a pod
+template) are only audited and warned about: it is their pods that are refused. A namespace whose labels become stricter
+is accepted, with a warning for each way in which pods that already run there break the new level; nothing is done to
+these. Exempt are the users, namespaces and runtime classes that the operator named.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ def _check_pod(request: Request, view: View, pod: Mapping[str, Any], *, enforce:
 
 
 def _exempt(request: Request, config: PodSecurityConfig, spec: Mapping[str, Any]) -> str:
-    """By what a request is exempt; empty: by nothing."""
+    """The reason why a request is exempt; empty if it is not."""
     if request.namespace in config.namespaces:
         return "namespace"
     if request.user in config.usernames:

@@ -1,9 +1,9 @@
 """ResourceQuota: what objects count for, and whether a namespace has room for them.
 
 Pure: the API (`control.api.writes.quota`) keeps each quota's `status.used` in the very transaction that writes what
-it counts, so that concurrent creations never use more than there is, and what is removed is given back at once. What
-stands in `status.used` is therefore exact, not an estimate. Events are not counted. Source: Kubernetes' quota
-evaluators and their words.
+it counts, so that concurrent creations never use more than there is, and what is removed is given back at once. The
+value in `status.used` is therefore exact, not an estimate. Events are not counted. Source: Kubernetes' quota evaluators
+and their messages.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ ONE: Final = Decimal(1)
 
 
 def is_counted(resource: Resource) -> bool:
-    """Whether quotas can be about objects of this resource."""
+    """Whether quotas can count objects of this resource."""
     return resource.namespaced and not resource.virtual and resource.kind != "Event"
 
 
 def usage(resource: Resource, document: Mapping[str, Any]) -> Amounts:
-    """What one object takes of everything that a quota can be of."""
+    """One object's usage of every resource that a quota can limit."""
     counted = {f"count/{resource.qualified}": ONE}
     if not resource.group and resource.plural in LEGACY:
         counted[resource.plural] = ONE
@@ -167,7 +167,7 @@ def counted(quota: Mapping[str, Any], resources: Iterable[Resource], objects: Ob
 
 
 def _may_count(resource: Resource, hard: Mapping[str, Any]) -> bool:
-    """Whether objects of this resource can count for any of these names: spares looking at the others."""
+    """Whether objects of this resource can count towards any of these names, so that other resources can be skipped."""
     if f"count/{resource.qualified}" in hard:
         return True
     if resource.qualified == "pods":
@@ -228,7 +228,7 @@ def _of(
 
 
 def _unspecified(quota: Mapping[str, Any], resource: Resource, document: Mapping[str, Any]) -> str | None:
-    """What a pod must say so that a quota can count it."""
+    """The resources that a pod must specify for a quota to count it, but does not."""
     if resource.qualified != "pods" or not concerns(quota, resource, document):
         return None
     hard, missing = quota["spec"].get("hard", {}), []

@@ -1,4 +1,4 @@
-"""Service accounts: whom a pod runs as, and the token by which it shows that to the API.
+"""Service accounts: whom a pod runs as, and the token with which it authenticates.
 
 A pod that names no account runs as its namespace's `default`; the account must exist. Unless pod or account say no, every
 container gets, at the path where clients look for it, a projected volume of a token (fetched and renewed by the
@@ -20,7 +20,7 @@ DEFAULT_ACCOUNT: Final = "default"
 ROOT_CA: Final = "kube-root-ca.crt"  # the ConfigMap
 VOLUME_PREFIX: Final = "kube-api-access-"
 MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
-TOKEN_SECONDS: Final = 3607  # an hour, and seven seconds that tell these tokens from those that somebody asked for
+TOKEN_SECONDS: Final = 3607  # an hour, plus seven seconds that distinguish these tokens from explicitly requested ones
 
 
 def admit(request: Request, view: View) -> ApiError | None:
@@ -76,7 +76,7 @@ def key(namespace: str, spec: Mapping[str, Any]) -> str:
 
 
 def _mounts_token(spec: Mapping[str, Any], account: Mapping[str, Any]) -> bool:
-    """The pod's word counts before the account's."""
+    """The pod's setting overrides the account's."""
     for holder in (spec, account):
         if holder.get("automountServiceAccountToken") is not None:
             return bool(holder["automountServiceAccountToken"])

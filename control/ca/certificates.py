@@ -4,7 +4,7 @@ A certificate is an identity: its common name is the user, its organisations the
 signed for whom is decided here and nowhere else: of a request only the public key is used, never its subject or
 extensions.
 
-Lives are chosen so that what is stolen ages fast and what is switched off for a while still comes back:
+Lifetimes are chosen so that a stolen certificate expires soon, yet a host that was off for a while can still come back:
 the CA ten years (replacing it touches every host), members and users a year, nodes a week.
 """
 
@@ -51,7 +51,7 @@ class CertificatePair:
 
 
 class CertificateAuthority:
-    """Signs. Holds the CA's private key in memory."""
+    """Signs certificates. Holds the CA's private key in memory."""
 
     def __init__(self, certificate_pem: bytes, key_pem: bytes, clock: Clock) -> None:
         """Raises CertificateError when the two are not a CA's."""
@@ -114,7 +114,8 @@ class CertificateAuthority:
         return self._sign(_requested_key(csr_pem), NODE_PREFIX + node, (NODES,), NODE_LIFE)
 
     def sign_mesh(self, csr_pem: bytes, identity: str) -> bytes:
-        """A certificate for the mesh, which says who its holder is by a URI and nothing else: to the API he is nobody.
+        """A certificate for the mesh, which says who its holder is by a URI and nothing else: the API does not accept
+        it as an identity.
 
         Raises:
             CertificateError: as `sign_node`.
@@ -133,7 +134,7 @@ class CertificateAuthority:
         """A certificate of just what a PKCS#10 request asks: its subject, its names, for `usages` (as
         certificates.k8s.io calls them).
 
-        Whether it may have that was decided before, by whoever approved it and by its signer's rules.
+        Whether it may have that was decided before, by its approver and by its signer's rules.
 
         Raises:
             CertificateError: the request is not one, is not signed by its key, or asks for what no certificate here
@@ -164,7 +165,7 @@ class CertificateAuthority:
     def _leaf(
         self, subject: x509.Name, key: ec.EllipticCurvePublicKey | rsa.RSAPublicKey, life: dt.timedelta
     ) -> x509.CertificateBuilder:
-        """What every certificate says that is no CA's, to be completed and signed."""
+        """The fields common to all non-CA certificates, to be completed and signed."""
         now = self._clock.now()
         return (
             x509.CertificateBuilder()
@@ -293,7 +294,7 @@ def load_certificate(pem: bytes, what: str) -> x509.Certificate:
 
 
 def is_past_half(certificate_pem: bytes, clock: Clock) -> bool:
-    """Whether half of a certificate's life is over: time to renew it."""
+    """Whether half of a certificate's lifetime has passed: time to renew it."""
     certificate = load_certificate(certificate_pem, "the certificate")
     start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
     return clock.now() >= start + (end - start) / 2

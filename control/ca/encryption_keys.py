@@ -34,7 +34,7 @@ class _File(msgspec.Struct, frozen=True):
 
 
 def new_key() -> EncryptionKey:
-    """A key of chance."""
+    """A random key."""
     return EncryptionKey(AESGCM.generate_key(8 * KEY_BYTES))
 
 
@@ -60,12 +60,12 @@ def decode(content: bytes, name: str) -> list[EncryptionKey]:
 
 
 def rotated(keys: Sequence[EncryptionKey]) -> list[EncryptionKey]:
-    """With a new key before them."""
+    """The keys with a new one first."""
     return [new_key(), *keys]
 
 
 def without(keys: Sequence[EncryptionKey], identity: str) -> list[EncryptionKey]:
-    """Without one. Raises CertificateError when it is not there, or is the one that encrypts."""
+    """The keys without the given one. Raises CertificateError when it is not there, or is the one that encrypts."""
     if identity not in (key.id for key in keys):
         raise CertificateError(f"there is no key {identity}: there are {', '.join(key.id for key in keys)}")
     if keys[0].id == identity:

@@ -1,4 +1,4 @@
-"""Where keys and certificates lie: a folder of a host, readable by its owner only.
+"""Where keys and certificates are kept: a folder of a host, readable by its owner only.
 
     ca.crt ca.key            the CA; members hold its key too, so that any leader can sign for nodes
     member.crt member.key    of a control-plane member; member.crt is followed by the CA's certificate, so that the chain
@@ -7,7 +7,7 @@
     service-account-keys.pem what service-account tokens are signed with, once that was rotated (see `service_account_keys`)
     NAME.crt NAME.key        of a user
 
-Files are never overwritten by commands (but the encryption keys, to which a rotation adds one): a lost key cannot be
+Files are never overwritten by commands (except the encryption keys, to which a rotation adds one): a lost key cannot be
 made again. Renewal keeps the key and replaces the certificate's file whole, so that a crash leaves a usable pair.
 """
 
@@ -112,7 +112,7 @@ def renew_member(files: PkiFolder, name: str, addresses: Sequence[str], clock: C
 
 
 def write_new(contents: dict[Path, bytes]) -> None:
-    """Write files that must not exist yet, all or none, for the owner's eyes only. Raises CertificateError."""
+    """Write files that must not exist yet, all or none, readable only by the owner. Raises CertificateError."""
     present = [str(path) for path in contents if path.exists()]
     if present:
         raise CertificateError(f"{', '.join(present)}: already there, and never overwritten: choose another folder")
@@ -152,7 +152,7 @@ def change_keys(folder: Path, copies: Sequence[Path], *, rotate: bool = False, d
 
 
 def change_account_keys(folder: Path, copies: Sequence[Path], *, rotate: bool = False) -> list[str]:
-    """Rotate the keys of service-account tokens and write the same file to `copies`; answers their ids. Raises
+    """Rotate the keys of service-account tokens and write the same file to `copies`; return their ids. Raises
     CertificateError.
     """
     path = folder / service_account_keys.FILE

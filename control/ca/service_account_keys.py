@@ -1,14 +1,15 @@
 """The keys that service-account tokens are signed with.
 
-Every member must sign and verify alike. What all members share already is the CA's key, and who holds that can make
-itself any identity there is; so the cluster's first token key is derived from it (HKDF, RFC 5869), the same on every
-member, with no file to carry about. Keys of one's own lie in `service-account-keys.pem` of the PKI folder: the first
-private key in it signs, every key in it (a public one is enough) verifies, and so does the derived one, so that a
-rotation ends no token early:
+Every member must sign and verify alike. What all members share already is the CA's key, and its holder can assume any
+identity anyway; so the cluster's first token key is derived from it (HKDF, RFC 5869), the same on every member, with no
+file to distribute. Custom keys are kept in `service-account-keys.pem` of the PKI folder: the first private key in it
+signs, every key in it (a public one is enough) verifies, and so does the derived one, so that a rotation invalidates no
+token early:
 
     steer-control pki service-account-key --dir PKI --rotate --copy-to OTHER-MEMBERS-PKI …
 
-Members read the file again when it changes (`KeyRing`), also one that sees a token by a key that it does not know yet.
+Members read the file again when it changes (`KeyRing`), and also when they see a token signed by a key that it does not
+know yet.
 
 A key's id is the hash of its public half, as Kubernetes makes it (KEP-1393), so clients find the key of a token in the
 JWKS.
@@ -47,7 +48,7 @@ PublicKey = ec.EllipticCurvePublicKey | rsa.RSAPublicKey
 
 
 class UnknownKeyError(Exception):
-    """A token is not signed by a key that counts here."""
+    """A token is not signed by any accepted key."""
 
 
 class ServiceAccountKeys:
@@ -55,7 +56,7 @@ class ServiceAccountKeys:
 
     Args:
         signing: the key of new tokens.
-        verifying: further keys whose tokens count.
+        verifying: further keys whose tokens are accepted.
     """
 
     def __init__(self, signing: PrivateKey, verifying: Sequence[PublicKey] = ()) -> None:
@@ -70,7 +71,8 @@ class ServiceAccountKeys:
         )
 
     def verified(self, token: str) -> dict[str, Any]:
-        """The claims of a token. Only its signature is checked: times, issuer and audience are the caller's to judge.
+        """The claims of a token. Only its signature is checked: times, issuer and audience are for the caller to
+        validate.
 
         Raises:
             UnknownKeyError: no key here signed it.
@@ -89,12 +91,12 @@ class ServiceAccountKeys:
         raise UnknownKeyError("it is signed by a key that is not of this cluster")
 
     def jwks(self) -> dict[str, Any]:
-        """The public keys as RFC 7517 writes them, for whoever verifies tokens elsewhere."""
+        """The public keys as RFC 7517 writes them, for external token verifiers."""
         return {"keys": [_jwk(kid, key) for kid, key in self._public.items()]}
 
     @property
     def algorithms(self) -> list[str]:
-        """What tokens are signed by."""
+        """The algorithms that tokens are signed with."""
         return sorted({algorithm(key) for key in self._public.values()})
 
 
@@ -208,7 +210,7 @@ def key_id(key: PublicKey) -> str:
 
 
 def algorithm(key: PublicKey) -> str:
-    """What a key signs by (RFC 7518)."""
+    """A key's signing algorithm (RFC 7518)."""
     return "RS256" if isinstance(key, rsa.RSAPublicKey) else _ALGORITHMS[key.curve.name]
 
 

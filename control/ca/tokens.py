@@ -1,7 +1,7 @@
 """Join tokens, by which a host becomes a node.
 
-A token is `ID.SECRET`. The store keeps, at `/bootstrap/tokens/ID`, the secret's SHA-256, when it ends, and how many
-uses are left; the secret is shown once, to whoever made it, and has 80 random bits, so a plain hash is enough. A use
+A token is `ID.SECRET`. The store keeps, at `/bootstrap/tokens/ID`, the secret's SHA-256, when it expires, and how many
+uses are left; the secret is shown once, to its creator, and has 80 random bits, so a plain hash is enough. A use
 is counted by a compare-and-put: of two nodes that race for the last use, one is refused.
 """
 
@@ -29,7 +29,7 @@ DEFAULT_TTL_S: Final = 24 * 3600
 MAX_TTL_S: Final = 10 * 365 * 24 * 3600
 INSTALLERS_TTL_S: Final = (
     365 * 24 * 3600
-)  # of a token in a file: it lies beside the CA's key, who reads one has the other
+)  # for a token in a file: it is stored beside the CA's key, so anyone who can read one has the other
 UNLIMITED: Final = -1
 ID_LENGTH, SECRET_LENGTH = 6, 16
 RACES: Final = 16  # lost compare-and-puts before giving up: so many nodes at once with one token
@@ -75,7 +75,7 @@ class JoinTokens:
         self._entropy = entropy
 
     async def create(self, *, ttl_s: int = 0, uses: int = 0, description: str = "", actor: str = "") -> TokenInfo:
-        """Make a token. Raises TokenError for a life or a number of uses that cannot be."""
+        """Make a token. Raises TokenError for an invalid lifetime or number of uses."""
         if not 0 <= ttl_s <= MAX_TTL_S:
             raise TokenError(f"ttl_seconds must be between 0 (24 h) and {MAX_TTL_S}: {ttl_s}")
         if uses < 0:
@@ -86,15 +86,15 @@ class JoinTokens:
         stored = _Stored(_hash(secret), expires, uses or UNLIMITED, description)
         put = Put(PREFIX + identity, msgspec.json.encode(stored), expect=0)
         (result,) = await self._store.commit([Txn((put,), Cause(0, actor))])
-        if isinstance(result, Conflicted):  # two ids alike among 2 billion
+        if isinstance(result, Conflicted):  # an id collision, one in 2 billion
             return await self.create(ttl_s=ttl_s, uses=uses, description=description, actor=actor)
         return TokenInfo(identity, token, expires, stored.uses_left, description)
 
     async def adopt(self, token: str, ttl_s: int, description: str) -> bool:
-        """Accept a token that was made elsewhere (by whoever installs the cluster), unless it is known; answers whether
+        """Accept a token that was made elsewhere (by the installer), unless it is known; return whether
         it was new.
 
-        Raises TokenError when it has not the form.
+        Raises TokenError when it is malformed.
         """
         match = _PATTERN.fullmatch(token)
         if match is None:
@@ -116,7 +116,7 @@ class JoinTokens:
             log.warning("no initial join token: %s: %s", path, error)
 
     async def list(self) -> list[TokenInfo]:
-        """The tokens that have not ended, without their secrets."""
+        """The tokens that have not expired, without their secrets."""
         found = []
         for kv in (await self._store.range(PREFIX)).kvs:
             stored, identity = _decoder.decode(kv.value), kv.key.removeprefix(PREFIX)
@@ -125,7 +125,7 @@ class JoinTokens:
         return found
 
     async def revoke(self, identity: str, actor: str = "") -> bool:
-        """Forget a token; answers whether there was one."""
+        """Remove a token; return whether it existed."""
         kv = await self._store.get(PREFIX + identity)
         if kv is None:
             return False
@@ -133,7 +133,7 @@ class JoinTokens:
         return True
 
     async def forget_ended(self) -> int:
-        """Remove the tokens that have ended; answers how many there were."""
+        """Remove the expired tokens; return how many there were."""
         ended = [kv for kv in (await self._store.range(PREFIX)).kvs if self._has_ended(_decoder.decode(kv.value))]
         if ended:
             ops = tuple(Delete(kv.key, expect=kv.mod_revision) for kv in ended)
@@ -145,7 +145,7 @@ class JoinTokens:
         await self._present(token)
 
     async def use(self, token: str, user: str) -> None:
-        """Count one use of a token for `user`. Raises TokenError: it is unknown, wrong, ended or used up."""
+        """Count one use of a token for `user`. Raises TokenError: it is unknown, wrong, expired or used up."""
         for _ in range(RACES):
             kv, stored = await self._present(token)
             if stored.uses_left == UNLIMITED:

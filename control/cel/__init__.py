@@ -3,8 +3,8 @@
     program = compile_expression("self.min <= self.max", {"self": type_of_the_object}, BOOL)    # CompileError
     program.run({"self": document}, budget)                                                     # EvaluationError
 
-Expressions are checked against types when they are compiled, so that a typing error is reported to whoever writes the rule,
-not to whoever it is applied to. A run has a budget of steps. Why this is our own: docs/decisions.
+Expressions are checked against types when they are compiled, so that a typing error is reported to the rule's author,
+not to the users it is applied to. A run has a budget of steps. Why we implement it ourselves: docs/decisions.
 """
 
 from __future__ import annotations

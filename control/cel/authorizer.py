@@ -4,7 +4,7 @@
     authorizer.path('/healthz').check('get').reason()
     authorizer.serviceAccount('a', 'default').requestResource.check('get')…
 
-Each step makes a new value; only `check` asks. Who answers is handed in by whoever runs the expression.
+Each step makes a new value; only `check` asks. The code that runs the expression supplies the authorizer.
 """
 
 from __future__ import annotations
@@ -19,9 +19,10 @@ from control.cel.types import BOOL, STRING, Type
 
 @dataclass(frozen=True, slots=True)
 class ResourceAttributes:
-    """What is asked: the words are those of authorization.k8s.io's ResourceAttributes; with `path`, about no resource.
+    """What is asked: the field names are those of authorization.k8s.io's ResourceAttributes; with `path`, a
+    non-resource request.
 
-    `account`: the service account it is asked of, as (namespace, name); None: whoever makes the request.
+    `account`: the service account to check, as (namespace, name); None: the request's caller.
     """
 
     account: tuple[str, str] | None = None
@@ -40,7 +41,7 @@ Authorize = Callable[
 
 @dataclass(frozen=True, slots=True)
 class AccessCheck:
-    """A value on its way to a check."""
+    """An access check that is being built."""
 
     ask: Authorize
     check: ResourceAttributes
@@ -49,7 +50,7 @@ class AccessCheck:
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """What `check` answers."""
+    """What `check` returns."""
 
     refusal: str | None
     CEL = "object"
@@ -59,7 +60,7 @@ class Authorizer:
     """The variable's value.
 
     Args:
-        ask: who answers.
+        ask: the function that decides.
         request: the check of the resource that is written, which `requestResource` stands for.
     """
 
@@ -120,5 +121,5 @@ for _kind in (_PATH, _RESOURCE):
     _method("check", (_kind, STRING), _DECISION, _checked)
 _method("allowed", (_DECISION,), BOOL, lambda decision: decision.refusal is None)
 _method("reason", (_DECISION,), STRING, lambda decision: decision.refusal or "")
-_method("errored", (_DECISION,), BOOL, lambda _: False)  # who answers here never fails
+_method("errored", (_DECISION,), BOOL, lambda _: False)  # this authorizer never fails
 _method("error", (_DECISION,), STRING, lambda _: "")

@@ -80,7 +80,7 @@ def sorted_by(keyed: list[tuple[Any, Any]]) -> list[Any]:
 
 
 def entries(maps: Iterable[dict[Any, Any]]) -> dict[Any, Any]:
-    """One map of many."""
+    """Merge several maps into one."""
     out: dict[Any, Any] = {}
     for one in maps:
         for key, value in one.items():

@@ -9,7 +9,7 @@ work can multiply: each round of a comprehension costs the size of its body, eac
 strings and lists it goes through. So the bound holds for any expression on any object, however they multiply, and
 nothing here needs a timer.
 
-Every part of the grammar is checked and compiled in the same breath: split, each half would need the other's cases.
+Every part of the grammar is checked and compiled together: if they were split, each half would need the other's cases.
 
 `&&`, `||`, `all` and `exists` absorb errors as the specification asks: a side that decides makes the other's error moot.
 """
@@ -84,7 +84,7 @@ class Program:
     Attributes:
         type: its result's.
         names: the variables that it uses.
-        cost: the most steps that it may take, by cel-go's estimate; 0: nobody asked.
+        cost: the most steps that it may take, by cel-go's estimate; 0: not estimated.
     """
 
     source: str
@@ -112,7 +112,7 @@ class Program:
         except RecursionError:
             raise EvaluationError("the value is nested too deep") from None
         except (TypeError, KeyError, AttributeError, ValueError, OverflowError) as error:
-            # A value that is of another type than its schema says: nothing else leads here.
+            # Only a value whose type differs from its schema's can lead here.
             raise EvaluationError(f"no such overload: {error}") from None
         finally:
             if budget is not None:
@@ -147,7 +147,7 @@ def compile_expression(
 
 
 class ResultTypeError(CompileError):
-    """An expression whose result is of another type than its place asks for."""
+    """An expression whose result does not have the required type."""
 
     def __init__(self, source: str, why: str) -> None:
         super().__init__(source, 0, why)
@@ -221,7 +221,7 @@ class _Compiler:
         match holder.kind:
             case "object":
                 if key not in holder.fields and f"__{key}__" in holder.fields:
-                    key = f"__{key}__"  # a reserved word may stand as it is where only a field can
+                    key = f"__{key}__"  # a reserved word needs no escaping where only a field can appear
                 if key not in holder.fields:
                     raise self.error(tree, f"undefined field '{key}'")
                 field = holder.fields[key]
@@ -300,7 +300,7 @@ class _Compiler:
         return map_of(key or DYN, value or DYN), run
 
     def struct(self, tree: StructExpression) -> tuple[Type, Code]:
-        """An object of a constructible type. Below an open one, a field's type is called as the way to it:
+        """An object of a constructible type. Below an open one, a field's type is named after its path:
         `Object.spec` at `spec`.
         """
         root = self.constructs.get(tree.name.partition(".")[0])
@@ -521,7 +521,7 @@ class _Compiler:
         slot = self.next_slot
         self.next_slot += 1
         shadowed = self.slots.get(tree.name)
-        # Values of comprehensions are in CEL's form already.
+        # Values of comprehensions are in CEL's representation already.
         self.slots[tree.name] = slot, kind
         return tree.name, slot, shadowed
 

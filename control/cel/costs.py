@@ -2,10 +2,10 @@
 
 Kubernetes refuses definitions whose rules might take too long, by an estimate that cel-go makes (checker/cost.go) with costs
 for Kubernetes' own functions (k8s.io/apiserver, cel/library/cost.go). This is the upper half of that estimate: steps for
-each part of the expression, and for what is done again and again the size of the lists, maps and texts that it may work on.
-Sizes come from whoever knows the variables (`SizeOf`), by the way to a value: ("self", "spec", "ports", "@items").
+each part of the expression, and for what is done again and again the size of the lists, maps and strings that it may
+work on. Sizes come from the caller (`SizeOf`), by a value's path: ("self", "spec", "ports", "@items").
 
-Quirks of the estimate are kept, for they decide which definitions are taken.
+Quirks of the estimate are kept, because they decide which definitions are accepted.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from control.cel.syntax import Call, ListExpression, Literal, MapExpression, Nam
 from control.cel.types import Type
 
 UNKNOWN: Final = (1 << 64) - 1  # a size of which nothing is known
-TRAVERSAL: Final = 0.1  # of a text, for each character
+TRAVERSAL: Final = 0.1  # of a string, for each character
 REGEX: Final = 0.25  # for each character of the expression
 LIST, MAP, STRUCT = 10, 30, 40  # to make one
 NAME_FORMAT: Final = 128  # characters of the longest expression of a named format
@@ -197,7 +197,7 @@ class _Estimate:
         return size * (1 + (_part(self.member_size(target), TRAVERSAL) if texts else 0))
 
     def replaced(self, size: int, old: Tree, old_size: int, new_size: int) -> int:
-        """The longest text that can come of replacing one in another."""
+        """The longest string that a replacement can produce."""
         least = old_size if isinstance(old, Literal) else 0
         if least == 0:
             return min((size + 1) * new_size + size, UNKNOWN)

@@ -18,7 +18,7 @@ _NAME = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """A format: why a text is not of it, or None."""
+    """A format: returns why a string does not match it, or None."""
 
     name: str
     problem: Callable[[str], str | None]

@@ -1,4 +1,4 @@
-"""Names of properties as expressions say them: what is no identifier, or a reserved word, is escaped."""
+"""Property names as written in expressions: reserved words and names that are not identifiers are escaped."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ _WORDS: Final = frozenset(
 
 
 def escaped(name: str) -> str | None:
-    """A property's name as expressions say it, or None when they can't: `__dot__` and its kin, reserved words in underscores."""
+    """A property's name as written in expressions (`__dot__` and the like; reserved words in underscores); None if it
+    can't be.
+    """
     if name in ("true", "false", "null", "in") or name in _WORDS:
         return f"__{name}__"
     out = (

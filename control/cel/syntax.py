@@ -4,7 +4,7 @@ A recursive-descent parser, one function for each level of precedence. Macros (`
 the compiler knows them. Optional syntax (`a.?b`, `a[?b]`, `[?a]`, `{?k: v}`) is always on, as in Kubernetes.
 
 Bounds: a source has at most `SOURCE_LIMIT` characters and nests at most `DEPTH_LIMIT` deep, so that neither this parser nor the
-compiler's recursion can be driven into the ground.
+compiler's recursion can be exhausted.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class Call:
 @dataclass(frozen=True, slots=True)
 class ListExpression:
     position: int
-    items: tuple[tuple[Tree, bool], ...]  # the value, and whether it is an optional to take if there
+    items: tuple[tuple[Tree, bool], ...]  # the value, and whether it is an optional, included only if present
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +106,8 @@ class StructExpression:
 
     position: int
     name: str
-    fields: tuple[tuple[str, Tree, bool], ...]  # the field, its value, and whether that is an optional to take if there
+    # the field, its value, and whether that is an optional, included only if present
+    fields: tuple[tuple[str, Tree, bool], ...]
 
 
 Tree = Literal | Name | Select | Call | ListExpression | MapExpression | StructExpression

@@ -1,8 +1,8 @@
 """CEL's types, as far as they are known before a rule runs.
 
-`DYN` fits everything. A type of objects knows its fields; what a document holds at a place of a declared type may be
-spelt otherwise in JSON than CEL sees it (a time is a string there, a double may look like an integer): `adapter` answers
-the function that brings a value into CEL's form when it is read.
+`DYN` fits everything. A type of objects knows its fields; a value of a declared type may be represented differently in
+JSON and in CEL (a time is a string in JSON, a double may look like an integer): `adapter` returns the function that
+converts a value to CEL's representation when it is read.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ class Type:
     """Attributes:
     kind: "int", "string", …, "list", "map", "object", "optional", "dyn", "type", or a type parameter ("T", "K", "V").
     args: of a list or an optional the item's type; of a map the key's and the value's.
-    name: how messages call a type of objects.
+    name: what messages call a type of objects.
     fields: of a type of objects.
     list_type, list_keys: x-kubernetes-list-type and its keys: sets are equal in any order, maps by their keys.
     """
@@ -72,7 +72,7 @@ def optional_of(item: Type) -> Type:
 
 
 def fits(wanted: Type, given: Type, bound: dict[str, Type]) -> bool:
-    """Whether a value of type `given` may stand where `wanted` is; binds type parameters."""
+    """Whether a value of type `given` may be used where `wanted` is expected; binds type parameters."""
     if wanted.kind in PARAMETERS:
         known = bound.get(wanted.kind)
         if known is None or known.kind == "dyn":
@@ -99,14 +99,14 @@ def bind(result: Type, bound: Mapping[str, Type]) -> Type:
 
 
 def joined(one: Type, other: Type) -> Type:
-    """The type of what is of either type."""
+    """The type of a value that has either of two types."""
     if one.kind == "dyn" or other.kind == "dyn" or not fits(one, other, {}):
         return other if one.kind == "null" else one if other.kind == "null" else DYN
     return one
 
 
 def type_of(value: Any) -> Type:
-    """The type of a value that runs."""
+    """The type of a run-time value."""
     match value:
         case None:
             return NULL
@@ -152,13 +152,13 @@ _KINDS: Final[dict[type, str]] = {
 
 
 def kind_of(value: Any) -> str:
-    """The kind of a value that runs, by its Python type."""
+    """The kind of a run-time value, by its Python type."""
     kind = _KINDS.get(type(value))
     return kind if kind is not None else getattr(value, "CEL", "dyn")
 
 
 def is_of(wanted: Type, value: Any) -> bool:
-    """Whether a value that runs is of a type, as far as overloads are told apart."""
+    """Whether a run-time value has a type, as far as overload resolution needs to know."""
     if wanted.kind == "dyn" or wanted.kind in PARAMETERS:
         return True
     kind = kind_of(value)
@@ -166,7 +166,7 @@ def is_of(wanted: Type, value: Any) -> bool:
 
 
 def adapter(declared: Type) -> Callable[[Any], Any] | None:
-    """What brings a JSON value of a declared type into CEL's form; None: it is in it already."""
+    """The function that converts a JSON value of a declared type to CEL's representation; None: no conversion is needed."""
     match declared.kind:
         case "double":
             return lambda value: float(value) if type(value) is int else value

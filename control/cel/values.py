@@ -1,6 +1,6 @@
 """What values CEL knows beyond JSON's, and how values compare.
 
-Booleans are no numbers in CEL (in Python they are), numbers of different types compare by value, and values of types
+Booleans are not numbers in CEL (in Python they are), numbers of different types compare by value, and values of types
 that have nothing to do with each other are unequal, never an error.
 """
 
@@ -98,7 +98,7 @@ _SEMVER: Final = re.compile(
 
 
 def parse_semver(text: str, *, normalize: bool = False) -> Semver:
-    """A version; `normalize`: a leading "v", zeros in front and missing parts are let pass. Raises EvaluationError."""
+    """A version; `normalize`: a leading "v", leading zeros and missing parts are accepted. Raises EvaluationError."""
     if normalize:
         core, mark, rest = re.fullmatch(r"v?([^-+]*)([-+]?)(.*)", text, re.DOTALL).groups()  # type: ignore[union-attr]
         parts = [part.lstrip("0") or "0" if part else "" for part in core.split(".")]
@@ -245,7 +245,7 @@ def timestamp_text(value: dt.datetime) -> str:
 
 
 def to_json(value: Any) -> Any:
-    """A result as JSON has it. Raises EvaluationError: it has no such form."""
+    """A result as JSON has it. Raises EvaluationError: it has no JSON representation."""
     match value:
         case dict():
             return {str(key): to_json(one) for key, one in value.items()}

@@ -1,9 +1,9 @@
 """Contents by their digests: files in the member's data folder.
 
     sha256/HEX       whole and checked
-    arriving/ID      what is still coming; gone when the member starts
+    arriving/ID      uploads in progress; removed when the member starts
 
-A file gets its place by renaming, once its bytes are on the disk and have the digest that was promised. Nothing here runs
+A file is renamed into place, once its bytes are on the disk and have the expected digest. Nothing here runs
 long on the event loop: reading, writing and hashing happen in threads, a piece at a time.
 """
 
@@ -22,13 +22,13 @@ from steersman.clock import Clock, Entropy
 
 PIECE: Final = 256 << 10  # bytes: TLS encrypts one in a fraction of a millisecond
 RESERVE: Final = 1 << 30  # bytes of the disk that stay free: the member's log is on it
-YOUNG_S: Final = 3600.0  # contents come before the name that keeps them: for so long they may wait for it
+YOUNG_S: Final = 3600.0  # contents arrive before the name that keeps them, and may wait this long for it
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 
 
 class ContentError(Exception):
-    """Contents can't be taken; the message says why."""
+    """Contents can't be accepted; the message says why."""
 
 
 class NoRoomError(ContentError):
@@ -36,7 +36,7 @@ class NoRoomError(ContentError):
 
 
 class DigestError(ContentError):
-    """The bytes are others than was promised."""
+    """The bytes do not have the expected digest."""
 
 
 def is_digest(text: str) -> bool:
@@ -78,7 +78,7 @@ class Contents:
         return (await self._known()).get(digest)
 
     async def used(self) -> int:
-        """Bytes that all contents take, also those that are coming."""
+        """Bytes that all contents take, also those still being uploaded."""
         return sum((await self._known()).values()) + sum(arrival.size for arrival in self._coming.values())
 
     async def read(self, digest: str, offset: int = 0) -> AsyncIterator[bytes]:
@@ -106,11 +106,11 @@ class Contents:
         return arrival
 
     def arriving(self, identity: str) -> Arrival | None:
-        """An arrival under way, by its id."""
+        """An upload in progress, by its id."""
         return self._coming.get(identity)
 
     async def check_room(self, more: int) -> None:
-        """Raises NoRoomError unless there is room for so many bytes more."""
+        """Raises NoRoomError unless there is room for this many more bytes."""
         used = await self.used()
         if used + more > self._limit:
             raise NoRoomError(
@@ -124,7 +124,7 @@ class Contents:
             )
 
     def arrived(self, arrival: Arrival, digest: str) -> None:
-        """Give contents their place. In a thread."""
+        """Move uploaded contents into place. Runs in a thread."""
         arrival.path.replace(self._path(digest))
         folder = os.open(self._whole, os.O_RDONLY)
         try:
@@ -133,13 +133,13 @@ class Contents:
             os.close(folder)
 
     def settle(self, arrival: Arrival, digest: str = "") -> None:
-        """An arrival has ended: contents are here under their digest, or nothing is."""
+        """Record the end of an upload, which either stored contents under their digest or stored nothing."""
         self._coming.pop(arrival.id, None)
         if digest and self._sizes is not None:
             self._sizes[digest] = arrival.size
 
     async def sweep(self, kept: Collection[str]) -> int:
-        """Remove what is not among `kept`, but for what came lately; bytes that this made free."""
+        """Remove contents that are not in `kept`, except recent ones; return the bytes freed."""
         known = await self._known()
         unused = [digest for digest in known if digest not in kept]
         removed = await asyncio.to_thread(self._remove_old, unused)
@@ -171,7 +171,7 @@ class Contents:
 
 
 class Arrival:
-    """Contents on their way in: `add` their pieces, then `finish`, or `give_up`."""
+    """An upload in progress: `add` its pieces, then `finish`, or `give_up`."""
 
     def __init__(self, contents: Contents, path: Path) -> None:
         self._contents = contents
@@ -195,7 +195,7 @@ class Arrival:
         self._file.write(piece)
 
     async def finish(self, digest: str = "") -> str:
-        """All has come; its digest. Raises DigestError when it is not the one that was promised."""
+        """Complete the upload and return its digest. Raises DigestError if that is not the expected one."""
         found = f"sha256:{self._hash.hexdigest()}"
         if digest and found != digest:
             await self.give_up()
@@ -215,7 +215,7 @@ class Arrival:
         self._contents.arrived(self, digest)
 
     async def give_up(self) -> None:
-        """Forget what has come."""
+        """Discard the upload."""
         self._file.close()
         self.path.unlink(missing_ok=True)
         self._contents.settle(self)

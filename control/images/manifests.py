@@ -15,7 +15,7 @@ LIMIT: Final = 4 << 20  # bytes of one, as other registries have it
 
 
 class ManifestError(Exception):
-    """It is no manifest; the message says why."""
+    """A manifest is invalid; the message says why."""
 
 
 class Manifest(NamedTuple):
@@ -24,7 +24,7 @@ class Manifest(NamedTuple):
     manifests: digests of the platforms' manifests, where it is an index.
     blobs: digests of configuration and layers.
     size: bytes of the blobs.
-    platforms: as linux/amd64, where an index tells them.
+    platforms: as linux/amd64, where an index lists them.
     """
 
     media_type: str
@@ -57,6 +57,6 @@ def _digests(descriptors: list[dict[str, Any]]) -> tuple[str, ...]:
 
 def _platform(descriptor: dict[str, Any]) -> str:
     platform = descriptor.get("platform") or {}
-    if platform.get("os") in (None, "unknown"):  # the proof of how an image was built, say
+    if platform.get("os") in (None, "unknown"):  # a build attestation, for example
         return ""
     return "/".join(filter(None, (platform["os"], platform.get("architecture", ""), platform.get("variant", ""))))

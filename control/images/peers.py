@@ -20,14 +20,14 @@ from control.images.contents import ContentError, Contents
 
 log = logging.getLogger("control.images")
 
-CONTENTS_PATH: Final = "/v2/_contents/"  # + digest: a GET answers it, for members
+CONTENTS_PATH: Final = "/v2/_contents/"  # + digest: a GET returns the contents, for members
 COPIES_PATH: Final = "/v2/_copies"  # a POST has a member copy contents from the one that asks
 CONNECT_S: Final = 3.0
-SILENT_S: Final = 20.0  # a member that sends nothing for so long is given up
+SILENT_S: Final = 20.0  # a member that sends nothing for this long is given up on
 
 
 class Addresses(Protocol):
-    """Where a member's interfaces answer."""
+    """The addresses of a member's interfaces."""
 
     @property
     def rest(self) -> str: ...
@@ -41,7 +41,7 @@ class Directory(Protocol):
 
 
 class Peers:
-    """The members but for this one, `name`."""
+    """All members except this one, `name`."""
 
     def __init__(self, name: str, members: Directory, pki: PkiFolder) -> None:
         self._name = name
@@ -57,7 +57,7 @@ class Peers:
     async def request(
         self, member: str, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None
     ) -> AsyncIterator[aiohttp.ClientResponse]:
-        """A member's answer. Raises OSError, aiohttp.ClientError, TimeoutError."""
+        """Send a request to a member and yield its response. Raises OSError, aiohttp.ClientError, TimeoutError."""
         address = self._members.announced.get(member)
         if address is None:
             raise OSError(f"it is not known where member {member} answers")
@@ -103,7 +103,7 @@ class Peers:
         return False
 
     async def copied(self, digests: Sequence[str]) -> list[str]:
-        """Have every other member copy contents from this one; those that have them all."""
+        """Have every other member copy contents from this one; return those that now have them all."""
 
         async def copy(member: str) -> bool:
             request = {"from": self._name, "digests": list(digests)}

@@ -1,8 +1,8 @@
 """The registry as one member has it: names from the store, contents from its disk or another member's.
 
 An image is pushed in three steps: its contents, its manifest, its name. The name is written last, by the leader, once a
-majority of the members have everything that the name stands for. So whoever was told that a push has succeeded finds the
-image later, also when a member's disk is lost. Contents that no name stands for are removed after an hour.
+majority of the members have everything that the name stands for. So an image whose push succeeded is still there later,
+even if a member's disk is lost. Contents that no name stands for are removed after an hour.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ REMEMBERED: Final = 10_000  # manifests that are not read again
 
 
 class MissingContentError(Exception):
-    """Contents are nowhere; `digest` says which."""
+    """No member has the contents; `digest` says which."""
 
     def __init__(self, digest: str) -> None:
         super().__init__(f"no member has the content {digest}")
@@ -66,7 +66,7 @@ class ImageRegistry:
     # --- pushing ---
 
     async def put_manifest(self, data: bytes, media_type: str, digest: str = "") -> str:
-        """Keep a manifest, of which all parts must have come; its digest.
+        """Store a manifest, all of whose parts must have been uploaded; return its digest.
 
         Raises ManifestError, MissingContentError, DigestError, NoRoomError.
         """
@@ -116,7 +116,7 @@ class ImageRegistry:
         return parts
 
     async def copy(self, member: str, digests: Iterable[str]) -> None:
-        """Have contents here that `member` has. Raises MissingContentError, NoRoomError."""
+        """Copy contents from `member` unless they are here already. Raises MissingContentError, NoRoomError."""
         for digest in digests:
             if not is_digest(digest) or (
                 await self.contents.size(digest) is None
@@ -155,7 +155,7 @@ class ImageRegistry:
             log.info("%d MiB of images that no name stands for were removed", freed >> 20)
 
     async def _kept(self) -> set[str] | None:
-        """Everything that names stand for; None: it can't be told now, so nothing may go."""
+        """Everything that names stand for; None: that can't be determined now, so nothing may be removed."""
         kept: set[str] = set()
         for image in self.names.list():
             try:

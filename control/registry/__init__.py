@@ -1,7 +1,7 @@
 """Kinds: what an object may look like, how it changes, how it is shown.
 
 Everything here is a pure function of its arguments; time, identities and the present state are passed in. A document is
-a parsed JSON object (`dict`). Functions may change the document they are given as theirs (the caller has just decoded
+a parsed JSON object (`dict`). Functions may modify the document they are given (the caller has just decoded
 it and hands it over) and never the ones called `old` or `current`. Every refusal is a `steersman.errors.ApiError`.
 
 A write goes through these functions, in this order:

@@ -1,8 +1,8 @@
 """Bytes to documents and back.
 
-In: JSON only (clients turn YAML into it), of bounded size and depth, so that nothing after this module needs to fear a
-document's shape. Out: the bytes that the store keeps and every reader gets; they begin with
-`{"metadata":{"resourceVersion":"","uid":"UID"`, and the store writes the revision in there when it applies the write.
+In: JSON only (clients turn YAML into it), of bounded size and depth, so that later code can rely on both limits. Out:
+the bytes that the store keeps and every reader gets; they begin with `{"metadata":{"resourceVersion":"","uid":"UID"`,
+and the store writes the revision in there when it applies the write.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 def parse(data: bytes, mode: str = STRICT) -> tuple[dict[str, Any], list[str]]:
-    """Parse a JSON object; answer it and the warnings.
+    """Parse a JSON object; return it and the warnings.
 
     Raises:
         ApiError: 400 for what is not a JSON object, is nested too deep, or (Strict) repeats a key; 413 when too large.
@@ -52,7 +52,7 @@ def parse_value(data: bytes, mode: str = STRICT) -> tuple[Any, list[str]]:
     if data.count(b"{") + data.count(b"[") > DEPTH_LIMIT and _deeper_than(value, DEPTH_LIMIT):
         raise _too_deep()
     # A compact body without repeated keys is as long as its own encoding, which costs a microsecond to find out. Only where the
-    # lengths differ (white space, escapes, repeated keys) it is parsed again with an eye on keys.
+    # lengths differ (white space, escapes, repeated keys) is it parsed again to check the keys.
     if mode == IGNORE or len(_encode(value)) == len(data):
         return value, []
     messages = [f'duplicate field "{path}"' for path in duplicate_fields(data)]
@@ -76,10 +76,10 @@ _decode_head = msgspec.json.Decoder(_Head).decode
 
 
 def identity(data: bytes) -> dict[str, Any]:
-    """Of a document's bytes, as much of it as tells which object it is: apiVersion, kind, metadata.name and .namespace.
+    """Parse only the fields that identify a document: apiVersion, kind, metadata.name and .namespace.
 
-    In a tenth of the time of parsing it all. What it passes over is not checked: whoever then parses it all does that. What
-    cannot be read so far is refused as by `parse`.
+    This takes a tenth of the time of a full parse. Skipped fields are not checked; the later full parse does that. A
+    document that cannot be read even this far is refused as by `parse`.
     """
     if len(data) <= REQUEST_LIMIT:
         try:

@@ -1,8 +1,8 @@
 """Write what Go always writes: structs that are kept by value, and fields whose empty value is not left out.
 
 A container without `resources` is stored with `resources: {}`, a StatefulSet without a service with `serviceName: ""`.
-Which fields these are is the schema's to say (`Field.emptiness`). Of each definition the way to them is worked out once, so
-that a document costs a look at the few places where something may have to be written.
+The schema says which fields these are (`Field.emptiness`). For each definition the paths to them are worked out once,
+so that a document costs a look at the few places where something may have to be written.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def _is_completed(schema: Schema, seen: set[str]) -> bool:
 
 
 def zero_of(schema: Schema) -> dict[str, Any]:
-    """A struct of which nothing was said."""
+    """The zero value of a struct."""
     return {
         name: zero_of(field.schema) if field.schema.type == "object" else field.zero
         for name, field in schema.fields.items()

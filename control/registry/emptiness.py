@@ -1,10 +1,10 @@
 """What becomes of a field that is empty: Kubernetes' objects are Go structs, and Go's encoder of JSON follows their tags.
 
-The published schemas tell which fields are required, and for most fields that says it: one that is not required is left
-out when it is empty, the others are always written. They do not tell a value from a pointer to one: a pointer may be nil,
-so a zero that it points to was meant (`replicas: 0`), while the zero of a value means that nothing was said (`hostPort: 0`).
-Which fields are pointers, and which are written although nobody has to give them, stands here, by the fields' names; where
-the same name is the one in some structs and the other elsewhere, the fewer ones are named with their struct.
+The published schemas say which fields are required, and for most fields that decides it: one that is not required is
+left out when it is empty, the others are always written. They do not distinguish a value from a pointer to one: a
+pointer may be nil, so a zero that it points to was meant (`replicas: 0`), while the zero of a value means that nothing
+was set (`hostPort: 0`). This module lists, by name, the fields that are pointers and the optional fields that are
+always written. Where a name differs between structs, the less common case is listed with its struct.
 
 Source: the types of k8s.io/api, k8s.io/apimachinery and k8s.io/apiextensions-apiserver.
 """
@@ -18,7 +18,7 @@ from typing import Any, Final
 class Emptiness(Enum):
     """What becomes of a field when it is empty."""
 
-    KEPT = "as given"  # a pointer: its zero was meant, and what nobody gave is not there
+    KEPT = "as given"  # a pointer: a zero is deliberate, and an unset field is absent
     OMITTED = "left out"  # a value: zero is the same as nothing
     WRITTEN = "always there"  # with its zero, if need be
 
@@ -95,7 +95,7 @@ _NO_STRUCTS: Final = _names("""
     WebhookConversion.clientConfig
 """)
 
-# Written though nobody has to give them. (An EndpointSlice's lists belong here, too: see docs/kubernetes-answers.md.)
+# Always written, though optional. (An EndpointSlice's lists belong here, too: see docs/kubernetes-answers.md.)
 _WRITTEN: Final = _names("""
     AzureFilePersistentVolumeSource.secretNamespace CSINodeDriver.topologyKeys ClusterRole.rules
     ControllerRevision.revision Event.reportingComponent Event.reportingInstance FlowSchemaSpec.matchingPrecedence

@@ -1,6 +1,6 @@
-"""Which values a field of text may have, as far as they are a closed list: told in OpenAPI, for `kubectl explain` and editors.
+"""The allowed values of enum fields, published in OpenAPI for `kubectl explain` and editors.
 
-The schemas that Kubernetes publishes as JSON leave them out. What refuses others is each kind's validation.
+The schemas that Kubernetes publishes as JSON leave them out. Each kind's validation refuses other values.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""What is wrong with an object, gathered field by field and told at once.
+"""What is wrong with an object, gathered field by field and reported together.
 
-The words are Kubernetes' (k8s.io/apimachinery/pkg/util/validation/field), because programs and people look for them:
+The messages are Kubernetes' (k8s.io/apimachinery/pkg/util/validation/field), because programs and people look for them:
 "Required value", "Invalid value", …. Paths are written as in `spec.template.spec.containers[0].image`.
 """
 
@@ -98,7 +98,7 @@ class ErrorList:
             self.invalid(path, value, f"must be between {low} and {high}, inclusive")
 
     def format(self, path: str, value: Any, why: str | None) -> None:
-        """Report what a format function (see `formats`) answered."""
+        """Report what a format function (see `formats`) returned."""
         if why is not None:
             self.invalid(path, value, why)
 

@@ -1,6 +1,6 @@
 """Selectable fields: what a field selector may ask of a kind, and their values in a document.
 
-Every kind answers to metadata.name and metadata.namespace; each `Resource` lists its further ones.
+Every kind supports metadata.name and metadata.namespace; each `Resource` lists its further ones.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from control.registry.resources import Resource
 from steersman.errors import bad_request
 from steersman.selectors import Selector, parse_fields
 
-# Fields whose value is not simply what stands at their path.
+# Fields whose value is not simply the value at their path.
 _ELSEWHERE: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("Event", "source"): ("source", "component"),
 }

@@ -1,4 +1,4 @@
-"""The forms of names and other strings: each function answers why a value is not of the form, or None when it is.
+"""Formats of names and other strings: each function returns why a value is invalid, or None if it is valid.
 
 Sources: RFC 1123 and RFC 1035 labels as narrowed by k8s.io/apimachinery/pkg/util/validation.
 """

@@ -35,11 +35,11 @@ def apply_patch(
     form: str,
     mode: str = STRICT,
 ) -> tuple[Document, list[str]]:
-    """Apply a patch to an object; answer the changed document, ready for `prepare_update`, and the warnings.
+    """Apply a patch to an object; return the changed document, ready for `prepare_update`, and the warnings.
 
     Raises:
         ApiError: 400, the patch is malformed; 413, it has too many operations; 415, this kind has no schema for a patch
-            of this form; 422, it can't be applied to this object, or its result does not fit the schema.
+            of this format; 422, it can't be applied to this object, or its result does not fit the schema.
     """
     if form == STRATEGIC and resource.is_custom:
         raise ApiError("UnsupportedMediaType", NOT_STRATEGIC)
@@ -85,7 +85,7 @@ def apply_patch(
 
 
 def _check_type(resource: Resource, result: Document) -> None:
-    """Raises ApiError 400 when a patch would make another kind of an object."""
+    """Raises ApiError 400 when a patch would change an object's kind."""
     expected = resource.api_version, resource.kind
     if (result.get("apiVersion", expected[0]), result.get("kind", expected[1])) != expected:
         raise bad_request(
@@ -94,7 +94,7 @@ def _check_type(resource: Resource, result: Document) -> None:
 
 
 def _unfit(patch: bytes, why: str) -> ApiError:
-    """A patch whose result is no object of the kind."""
+    """The error for a patch whose result is not an object of the kind."""
     text = patch[: SHOWN_VALUE_LIMIT + 1].decode(errors="replace")
     message = text if len(text) <= SHOWN_VALUE_LIMIT else text[:SHOWN_VALUE_LIMIT] + "…"
     return ApiError(
@@ -107,7 +107,7 @@ def _unfit(patch: bytes, why: str) -> ApiError:
 def three_way_apply(
     resource: Resource, current: Mapping[str, Any] | None, manifest: Document, mode: str = STRICT
 ) -> tuple[Document, list[str]]:
-    """Make the object what a manifest asks for; answer the document, ready for `prepare_update` or (current is None)
+    """Make the object what a manifest asks for; return the document, ready for `prepare_update` or (current is None)
     `prepare_create`, and the warnings.
 
     `manifest` is a parsed body (`codec.parse`) with its namespace in place.

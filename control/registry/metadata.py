@@ -78,7 +78,7 @@ def fill_for_update(metadata: dict[str, Any], old: Mapping[str, Any]) -> None:
 
 
 def dedup_owner_references(metadata: dict[str, Any]) -> list[str]:
-    """Take out owners that are told twice; answer the warnings."""
+    """Remove duplicate owner references; return the warnings."""
     owners = metadata.get("ownerReferences") or ()
     kept = {frozenset(owner.items()): owner for owner in owners}
     if len(kept) == len(owners):

@@ -34,7 +34,7 @@ def merge_patch(target: Any, patch: Any) -> Any:
 
 
 def json_patch(document: Any, operations: Any) -> Any:
-    """Apply a JSON patch to `document`, in place where possible; answer the result.
+    """Apply a JSON patch to `document`, in place where possible; return the result.
 
     Raises:
         ApiError: 400, it is not a JSON patch; 413, it has too many operations; 422, an operation can't be done or a
@@ -87,7 +87,7 @@ def _operate(document: Any, operation: Any) -> tuple[Any, int]:
 
 
 def _value(operation: dict[str, Any]) -> Any:
-    """Null where there is none, as Kubernetes has it: Go's clients leave out an empty one."""
+    """An operation's value; null if it has none, as in Kubernetes, since Go's clients omit an empty one."""
     return operation.get("value")
 
 
@@ -135,7 +135,7 @@ def _find(document: Any, path: list[str]) -> Any:
 
 
 def _find_member(document: Any, path: list[str]) -> Any:
-    """What stands at a path; None for an object's field that is not there."""
+    """The value at a path; None for an object's field that is not there."""
     holder = _find(document, path[:-1])
     return holder.get(path[-1]) if path and isinstance(holder, dict) else _find(holder, path[-1:])
 

@@ -52,17 +52,17 @@ def _all_valid(_: Document, __: ErrorList) -> None:
 
 
 def _no_warnings(_document: Document, _old: Document | None) -> list[str]:
-    """Kinds of which nothing is allowed but rarely meant."""
+    """Kinds without warnings."""
     return []
 
 
 def _all_updates_valid(_new: Document, _old: Document, _problems: ErrorList) -> None:
-    """Kinds of which everything may change."""
+    """Kinds in which every field may change."""
 
 
 @dataclass(frozen=True, slots=True)
 class ScalePaths:
-    """Where the numbers of a Scale stand in a document; `selector` holds a label selector as text."""
+    """Where the numbers of a Scale are in a document; `selector` holds a label selector as text."""
 
     spec: tuple[str, ...]
     status: tuple[str, ...]
@@ -81,11 +81,11 @@ class Conversion(Protocol):
         ...
 
     async def from_storage(self, documents: list[Document]) -> list[Document]:
-        """Stored documents in the form of this version. Raises ApiError."""
+        """Stored documents in the representation of this version. Raises ApiError."""
         ...
 
     async def to_storage(self, document: Document) -> Document:
-        """A document of this version in the form that is stored. Raises ApiError."""
+        """A document of this version in the stored representation. Raises ApiError."""
         ...
 
 
@@ -94,7 +94,8 @@ class SubresourceUpdate:
     """A subresource by which a part of an object is updated.
 
     Attributes:
-        prepare: what is stored, of what was sent, the old object and the time (RFC 3339); it may change the first.
+        prepare: builds what is stored from the sent document, the old object and the time (RFC 3339); it may modify the
+            sent document.
         validate: checks of the result against the old object.
     """
 
@@ -113,7 +114,7 @@ class Resource:
         validate: semantic checks of a whole object (structure and metadata are checked before).
         validate_update: checks of what may change.
         validate_status: checks of a status update.
-        warn: what the writer of a valid object is warned of; with the old one when its spec changed, None when it is new.
+        warn: the warnings about a valid object; gets the old one when its spec changed, None when it is new.
         subresource_updates: subresources that update a part of the object, other than a plain `status`.
         columns, row: the table that `get` prints: cells in the order of the columns, given the document and the time.
         selectable: dotted paths that field selectors may name, beyond metadata.name and metadata.namespace, and the value
@@ -161,9 +162,9 @@ class Resource:
     status_is_data: bool = False  # whether status is written like any field: custom kinds without the subresource
     ratchets: bool = False  # whether `validate_update` checks the whole object, sparing what stays as it was
     strategic: bool = True  # whether strategic merge patches are understood
-    scale_paths: ScalePaths | None = None  # where a Scale's numbers stand, if not at the usual places
+    scale_paths: ScalePaths | None = None  # where a Scale's numbers are, if not at the usual paths
     before_delete: Callable[[Document, str], None] = field(default=lambda _document, _timestamp: None)
-    deprecation: str = ""  # what whoever asks for this version by REST, or writes it, is warned of
+    deprecation: str = ""  # the warning for clients that request this version over REST, or write it
     virtual: bool = False  # whether nothing is stored: `control.api.virtual` answers
 
     # What follows from the fields is worked out once: every request asks for it, many times.
@@ -228,7 +229,7 @@ class Resource:
         return managedfields.Kind(self.api_version, self.shape, self.has_status, self.status_metadata)
 
     def decode(self, data: bytes, mode: str = STRICT) -> tuple[Document, list[str]]:
-        """Parse a body of this kind, bring it into its form, fill in defaults; answer it with the warnings.
+        """Parse a body of this kind, normalize it, fill in defaults; return it with the warnings.
 
         Raises:
             ApiError: 400 or 413, as `codec.parse` and `normalize_and_default`; another kind's document is a 400.
@@ -242,7 +243,7 @@ class Resource:
         return document, self.normalize_parsed(document, mode, messages)
 
     def normalize_parsed(self, document: Document, mode: str, messages: list[str]) -> list[str]:
-        """As `normalize_and_default`, with what parsing found (repeated fields), so that one refusal tells all."""
+        """As `normalize_and_default`, with what parsing found (repeated fields), so that one refusal lists every problem."""
         unknown = self.normalize_and_default(document, WARN if mode == STRICT else mode)
         messages = [*messages, *sorted(unknown)] if self.is_custom else [*unknown, *messages]
         if messages and mode == STRICT:
@@ -253,7 +254,7 @@ class Resource:
         return messages
 
     def normalize_and_default(self, document: Document, mode: str = STRICT) -> list[str]:
-        """Check the structure, prune, and fill in defaults, in place; answer the warnings.
+        """Check the structure, prune, and fill in defaults, in place; return the warnings.
 
         Raises:
             ApiError: 400, naming the first field that has the wrong type, or (Strict) all unknown fields.
@@ -264,15 +265,15 @@ class Resource:
             if name in metadata and not metadata[name]:
                 del metadata[name]
         if metadata.get("resourceVersion") == "0":
-            del metadata["resourceVersion"]  # Go's zero: whoever sends it names no revision
+            del metadata["resourceVersion"]  # Go's zero: it names no revision
         self.default(document)
         if self.completion is not None:
-            self.completion.complete(document, but="status")  # a status that is not there is not this writer's to begin
+            self.completion.complete(document, but="status")  # a missing status is not for this writer to create
         return warnings
 
     @cached_property
     def completion(self) -> Completion | None:
-        """What has to be written in documents that do not say it; None: nothing is, of custom kinds."""
+        """The fields to write into documents that omit them; None for custom kinds, which have none."""
         return None if self.is_custom else completion_of(self.schema)
 
     def empty_status(self) -> Document:
@@ -290,10 +291,10 @@ class Resource:
             ) from None
 
     def set_namespace(self, document: Document, namespace: str) -> None:
-        """Settle the namespace: the request's where the document names none.
+        """Set the namespace: the request's where the document names none.
 
         Raises:
-            ApiError: 400, the document names another one than the request.
+            ApiError: 400, the document names a different one from the request.
         """
         metadata = document["metadata"]
         if not self.namespaced:
@@ -313,7 +314,7 @@ def shown_kind(api_version: Any, kind: Any) -> str:
 
 
 def spec_of(document: Document) -> Document:
-    """Everything that is a client's wish: all but metadata and status."""
+    """The desired state: everything except metadata and status."""
     return {key: value for key, value in document.items() if key not in ("metadata", "status", "apiVersion", "kind")}
 
 
@@ -321,8 +322,8 @@ class Registry:
     """The kinds that are served: the built-in ones, and custom ones that come and go (`set_custom`).
 
     Attributes:
-        generation: grows with each change of `resources`; whoever derives something from them (discovery, OpenAPI) keeps
-            it beside what it derived.
+        generation: grows with each change of `resources`; code that derives something from them (discovery, OpenAPI)
+            stores it with the result.
     """
 
     def __init__(self, resources: Iterable[Resource]) -> None:
@@ -339,7 +340,7 @@ class Registry:
     def set_custom(self, resources: Iterable[Resource]) -> None:
         """Serve these custom kinds beside the built-in ones, instead of the custom kinds served so far.
 
-        Of several kinds that answer to a name, built-in ones go first, then custom ones in the order given. A group and
+        Of several kinds that match a name, built-in ones go first, then custom ones in the order given. A group and
         kind that is built in can't be replaced.
         """
         taken = {(r.group, r.plural) for r in self._builtin}
@@ -396,7 +397,7 @@ class Registry:
         raise ApiError("NotFound", what, kind=kind or name)
 
     def decode(self, data: bytes, mode: str = STRICT) -> tuple[Resource, Document, list[str]]:
-        """Parse a body whose kind is told by itself; otherwise as `Resource.decode`."""
+        """Parse a body that names its own kind; otherwise as `Resource.decode`."""
         document, messages = codec.parse(data, WARN if mode == STRICT else mode)
         api_version, kind = document.get("apiVersion"), document.get("kind")
         for name, value in (("apiVersion", api_version), ("kind", kind)):

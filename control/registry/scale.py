@@ -93,7 +93,7 @@ def from_scale(resource: Resource, current: Mapping[str, Any], scale: Mapping[st
 
     Raises:
         ApiError: 400, it is not a Scale; 404, the kind can't be scaled; 409, it was made from another state; 422, the
-            number is not one.
+            number is invalid.
     """
     _require_scale(resource)
     meta, spec = scale.get("metadata") or {}, scale.get("spec") or {}

@@ -5,13 +5,13 @@ splits it into 862 undecoded definitions (5 ms, 2 MB); a definition is decoded w
 definition two things are made:
 
 - a `Schema`: the tree that pruning, strategic merge and `explain` walk;
-- for whole kinds, a compiled *check* (jsonschema-rs) that answers in a microsecond or two whether a document is already in
-  its final form: known fields, right types, no nulls, no empty lists or maps that the API leaves out, quantities,
-  times and base64 in canonical spelling. Nearly all documents pass and are done; the others are walked
-  (`structure`), which either mends them or says what is wrong. So the check may be narrower than the API, never wider.
+- for whole kinds, a compiled *check* (jsonschema-rs) that decides in a microsecond or two whether a document is already
+  in its final form: known fields, right types, no nulls, no empty lists or maps that the API leaves out, quantities,
+  times and base64 in canonical spelling. Nearly all documents pass and are done; the others are walked (`structure`),
+  which either repairs them or says what is wrong. So the check may be narrower than the API, never wider.
 
-The published schemas do not tell Go's pointers from its values and mark as required what is merely always written; which
-fields an object must have is therefore the business of each kind's validation, not of the schema.
+The published schemas do not distinguish Go's pointers from its values and mark as required what is merely always
+written; which fields an object must have is therefore the business of each kind's validation, not of the schema.
 """
 
 from __future__ import annotations
@@ -48,12 +48,12 @@ _SPECIAL = {
 
 @dataclass(slots=True, eq=False)
 class Schema:
-    """One place in a kind's tree.
+    """One node in a kind's tree.
 
     Attributes:
         type: "object" (has `fields`), "map" and "array" (have `item`), "string", "integer", "number", "boolean", "bytes",
             "time", "microtime", "quantity", "int-or-string", or "any".
-        definition: the definition's full name, empty for places inside one.
+        definition: the definition's full name, empty for nodes inside one.
         merge_key, list_keys: by which keys the members of a list are told apart when it is merged.
         list_type: how server-side apply treats a list: "map" (members told apart by `list_keys`), "set", or as one value.
         atomic: whether an object or map is owned as one value.
@@ -90,7 +90,7 @@ class Field:
         strategy: how a strategic patch treats it: "merge", "replace", "retainKeys".
         emptiness: what becomes of it when it is empty.
         zero: of one that is always written: its value when nobody gave one.
-        required: whether the published schema has it so.
+        required: whether the published schema marks it as required.
     """
 
     schema: Schema

@@ -4,8 +4,8 @@ The schema says of each field how it merges (x-kubernetes-patch-strategy, -merge
 map in disguise, its members told apart by the merge key; every other list is one value. Where the schema knows a fuller
 key (x-kubernetes-list-map-keys: a port's number and its protocol), that one counts, so that 53/UDP and 53/TCP stay two; a
 patch that gives only the merge key means the one member that has it. kubectl knows merge keys alone, and names one in
-`$setElementOrder` as often as the list shall have it: by that count its patches are read (`_merge_counted`). A patch may hold
-directives:
+`$setElementOrder` as often as the list shall have it: its patches are interpreted by that count (`_merge_counted`). A
+patch may hold directives:
 
     $patch: delete | replace | merge          in an object or a list's member: remove it, or take the patch as it is
     $retainKeys: [a, b]                       of the object's fields only these survive (unions: one of many sources)
@@ -178,7 +178,7 @@ def _merge_list(schema: Schema, original: list[Any], patch: list[Any], path: str
 
 
 def _is_counted(schema: Schema, order: list[Any]) -> bool:
-    """Whether a list's members have further keys, which `$setElementOrder` does not tell."""
+    """Whether a list's members have further keys, which `$setElementOrder` does not list."""
     key, keys = schema.merge_key, schema.list_keys
     if key not in keys or not all(isinstance(member, dict) and key in member for member in order):
         return False
@@ -191,8 +191,8 @@ Placed = tuple[int | None, Any]  # a member, and where it was before; None: it i
 def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: str, order: list[Any]) -> list[Any]:
     """Merge a list by a patch that knows merge keys alone, of which several members may have the same.
 
-    Of those that there are with a merge key, the last are deleted, as many as the patch says; the others are changed in their
-    order. What `order` has beyond them is new, and is what the patch names last.
+    Among the existing members with a merge key, the last are deleted, as many as the patch says; the others are changed
+    in order. Any further entries in `order` are new members, and are the ones that the patch names last.
     """
     assert schema.item is not None
     key = schema.merge_key
@@ -252,7 +252,7 @@ def _interleaved(ours: list[Placed], others: list[Placed]) -> list[Any]:
 
 
 def apply_three_way(schema: Schema, last: Dict, wanted: Dict, current: Dict) -> Dict:
-    """The object that applying `wanted` makes of `current`, when `last` was applied before. No argument changes."""
+    """The result of applying `wanted` to `current`, when `last` was applied before. No argument is modified."""
     result = dict(current)
     for key in last:
         if key not in wanted:
@@ -285,7 +285,7 @@ def _apply_list(field: Field, last: list[Any], wanted: list[Any], current: list[
     identity = _identity(schema, path, current, wanted)
     before, now = {identity(m): m for m in last}, {identity(m): m for m in current}
     ours = {identity(m) for m in wanted}
-    if len(ours) < len(wanted):  # members that can't be told apart: taken as they are, for validation to judge
+    if len(ours) < len(wanted):  # members that can't be told apart are taken as they are, and left to validation
         others = [member for name, member in now.items() if name not in ours and name not in before]
         return [_plain(member) for member in wanted] + others
     merged = {name: member for name, member in now.items() if name in ours or name not in before}

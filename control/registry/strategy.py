@@ -3,13 +3,13 @@
 A kind's own part is in its `Resource`. The order is Kubernetes' (registry/rest): system fields, the kind's resets,
 validation; on update first what is carried over from the stored object, then validation of the whole, then of the change.
 
-Status has another writer than spec. So a plain update keeps the stored status, whatever the document says, and a
+Status and spec have different writers. So a plain update keeps the stored status, whatever the document says, and a
 status update keeps everything but status and, of most kinds, labels and annotations. `metadata.generation` counts
 changes of the spec.
 
 Deletion is a decision (`Deletion`): an object that something holds (finalizers, a pod's containers) is marked with
 deletionTimestamp and stays; one that nothing holds goes at once. The update that removes the last hold must then
-remove the object: `should_delete_during_update` tells.
+remove the object: see `should_delete_during_update`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from control.registry.resources import Document, Resource, spec_of
 from steersman.clock import parse_time, rfc3339
 from steersman.errors import ApiError, Cause, bad_request, conflict
 
-ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"  # finalizers that the garbage collector answers to
+ORPHAN, FOREGROUND = "orphan", "foregroundDeletion"  # finalizers that the garbage collector acts on
 PROPAGATION: Final = {"Orphan": (ORPHAN,), "Foreground": (FOREGROUND,), "Background": ()}
 ORPHANING: Final = (
     "child pods are preserved by default when {plural} are deleted; set propagationPolicy=Background to remove them or set "
@@ -45,7 +45,7 @@ class Deletion:
     Attributes:
         document: the object's last state (remove) or its next one (stay).
         remove: whether the object goes at once.
-        reason: what holds an object that stays, for the answer and the log; empty when it goes.
+        reason: what holds an object that stays, for the response and the log; empty when it goes.
         warning: what the client may not expect; empty: nothing.
     """
 
@@ -56,7 +56,7 @@ class Deletion:
 
 
 def prepare_create(resource: Resource, document: Document, context: Context) -> list[str]:
-    """Make a decoded document ready to be stored, in place; answer the warnings.
+    """Make a decoded document ready to be stored, in place; return the warnings.
 
     Raises:
         ApiError: 422, with every field that is wrong.
@@ -86,7 +86,7 @@ def prepare_update(
     context: Context,
     subresource: str = "",
 ) -> list[str]:
-    """Make a decoded document ready to replace `old`, in place; answer the warnings.
+    """Make a decoded document ready to replace `old`, in place; return the warnings.
 
     After it `document == old` means that the update changes nothing and need not be written.
 
@@ -163,7 +163,7 @@ def _faults(resource: Resource, document: Document) -> list[Cause]:
 
 
 def _faults_of_stored(resource: Resource, stored: Document) -> list[Cause]:
-    """What an earlier version took and the rules of today refuse: it may stay as it is while other fields change."""
+    """Errors in a stored object that an earlier version accepted; those fields may stay as they are while others change."""
     present = copy(stored)
     try:
         resource.normalize_and_default(present, IGNORE)
@@ -173,7 +173,8 @@ def _faults_of_stored(resource: Resource, stored: Document) -> list[Cause]:
 
 
 def _in_present_form(resource: Resource, document: Document, old: Document) -> Document:
-    """The stored object as it would be stored today; what `document` leaves as it is, it gets in the words that are stored.
+    """The stored object as it would be stored today; fields that `document` leaves unchanged keep their stored
+    representation.
 
     An earlier version may have written what is left out now (`hostPort: 0`), or the other way round. That is no change: no
     rule may refuse it, and no Deployment may replace its pods for it.
@@ -258,7 +259,7 @@ def prepare_delete(
 ) -> Deletion:
     """Decide what deleting an object leads to.
 
-    `grace` is the seconds that the client grants (None: the object's own wish); only graceful kinds heed it.
+    `grace` is the seconds that the client grants (None: the object's own setting); only graceful kinds heed it.
     `propagation` is "Background", "Foreground" or "Orphan": what happens to the objects that this one owns; empty: as
     the object's finalizers say, else as is usual for its kind.
 
@@ -295,7 +296,7 @@ def _grace(resource: Resource, document: Document, asked: int | None) -> int:
     if not resource.graceful:
         return 0
     meta = document["metadata"]
-    if "deletionTimestamp" in meta:  # a second request may only hurry it
+    if "deletionTimestamp" in meta:  # a second request may only shorten the grace period
         under_way = int(meta.get("deletionGracePeriodSeconds", 0))
         return under_way if asked is None else min(under_way, grace_period(document, asked))
     return grace_period(document, asked)

@@ -1,8 +1,8 @@
-"""Bring a document into the form of its schema, or say where it does not fit.
+"""Normalize a document to its schema, or say where it does not fit.
 
 Two outcomes are told apart, as Kubernetes does: a value of the wrong type refuses the whole document (400, the first one
 found), while unknown fields are an error, a warning or silence as the client chose (`mode`), and are pruned
-where they are no error.
+where they are not an error.
 
 What else the walk does is what a trip through Go's structs would do to a document: nulls go, empty lists and maps of
 optional fields go, quantities, times and base64 get their canonical spelling. The result passes the compiled check, so
@@ -34,7 +34,7 @@ class DecodingError(ValueError):
 def normalize(
     schema: Schema, check: jsonschema_rs.Draft4Validator, document: dict[str, Any], mode: str, *, partial: bool = False
 ) -> list[str]:
-    """Bring `document` into the schema's form, in place; answer the warnings.
+    """Normalize `document` to the schema, in place; return the warnings.
 
     A partial document is about some fields alone, as an applied configuration: required ones that it leaves out stay out.
 
@@ -43,7 +43,7 @@ def normalize(
     """
     metadata = document.get("metadata")
     if isinstance(metadata, dict) and metadata.get("managedFields") == []:
-        metadata["managedFields"] = [{}]  # the other way to say "forget all owners"; an empty list would be as none
+        metadata["managedFields"] = [{}]  # the other way to reset all owners; an empty list would be treated as absent
     if check.is_valid(document):
         return []
     unknown: list[str] = []
@@ -73,7 +73,7 @@ class _Walk:
         self.partial = partial
 
     def value(self, schema: Schema, value: Any, path: str) -> Any:
-        """The value in the schema's form."""
+        """The value, normalized to the schema."""
         match schema.type:
             case "object":
                 return self.object(schema, value, path)
@@ -175,7 +175,7 @@ def _time(schema: Schema, text: str, path: str) -> str:
 
 
 def _misfit(schema: Schema, value: Any, path: str) -> DecodingError:
-    """Say it as Go's decoder does, whose paths have no indexes; the exact place follows."""
+    """Word the error as Go's decoder does, whose paths have no indexes; the exact path follows."""
     plain = "".join(part.partition("]")[2] if index else part for index, part in enumerate(path.split("[")))
     exact = f" (at {path})" if plain != path else ""
     return DecodingError(

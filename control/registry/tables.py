@@ -20,7 +20,7 @@ MINUTE, HOUR, DAY, YEAR = 60, 3600, 86400, 365 * 86400  # seconds
 
 
 def human_duration(seconds: float) -> str:
-    """A duration in at most two units, the second one only while it tells something.
+    """A duration in at most two units, the second one only while it is significant.
 
     >>> [human_duration(s) for s in (5, 119, 120, 185, 601, 4 * 3600 + 120, 3 * 86400 + 4 * 3600, 800 * 86400)]
     ['5s', '119s', '2m', '3m5s', '10m', '4h2m', '3d4h', '2y70d']
@@ -53,7 +53,7 @@ def _two(whole: int, large: int, large_name: str, small: int, small_name: str) -
 
 
 def age(timestamp: str | None, now: dt.datetime) -> str:
-    """How long ago an RFC 3339 time was; "<unknown>" where none is told."""
+    """How long ago an RFC 3339 time was; "<unknown>" if there is none."""
     return human_duration((now - parse_time(timestamp)).total_seconds()) if timestamp else UNKNOWN
 
 

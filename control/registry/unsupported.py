@@ -1,11 +1,12 @@
 """What is kept but not acted on yet: valid fields of Kubernetes' API whose effect is still to be built.
 
-They round-trip unchanged; who writes one is told by a warning. A path names a field that is set, `[]` stands for every
-member of a list, and `=value` narrows it to one value. A pod's host ports are named only where it has a network of its
-own: in the host's they need nobody's help. The list is meant to shrink: remove an entry with the commit that acts on its
-field.
+They round-trip unchanged; a client that writes one gets a warning. A path names a field that is set, `[]` stands for
+every member of a list, and `=value` narrows it to one value. A pod's host ports are named only where it has a network
+of its own: in the host's they need nobody's help. The list is meant to shrink: remove an entry with the commit that
+acts on its field.
 
-Of whole kinds that nobody acts on yet the creation says so, unless it is a dry run, which leaves nothing to be acted on.
+Creating an object of a kind that nothing acts on yet also gets a warning, unless it is a dry run, which leaves nothing
+to be acted on.
 """
 
 from __future__ import annotations
@@ -66,7 +67,7 @@ WITHOUT_CONTROLLER: Final = frozenset(
     (
         ("certificates.k8s.io", "ClusterTrustBundle"),
         ("networking.k8s.io", "IPAddress"),
-        ("networking.k8s.io", "ServiceCIDR"),  # but the one that tells --service-cidr
+        ("networking.k8s.io", "ServiceCIDR"),  # except the one that reflects --service-cidr
         ("resource.k8s.io", "DeviceClass"),
         ("resource.k8s.io", "DeviceTaintRule"),
         ("resource.k8s.io", "ResourceClaim"),
@@ -78,14 +79,14 @@ WITHOUT_CONTROLLER: Final = frozenset(
 
 
 def without_controller(resource: Resource) -> list[str]:
-    """What is told to whoever makes an object that nobody acts on yet."""
+    """The warning for creating an object that nothing acts on yet."""
     if (resource.group, resource.kind) in WITHOUT_CONTROLLER:
         return [f"{resource.kind} ({resource.api_version}) is kept but nothing acts on it yet"]
     return []
 
 
 class _Place:
-    """Where listed fields stand in a document: their paths as a tree, so that only what a document has is looked at.
+    """Where listed fields are in a document: their paths as a tree, so that only what a document has is looked at.
 
     Attributes:
         listed: the entries of `NOT_ACTED_ON` that end here: their number in the list, and the value that is meant (empty: any).
@@ -135,7 +136,7 @@ def _warning(entry: str) -> str:
 
 
 def _find(place: _Place, holder: Any, found: set[int]) -> None:
-    """Gather the numbers of the listed fields that are set in what stands at a place."""
+    """Collect the numbers of the listed fields that are set in a value."""
     if holder in (None, "", [], {}):
         return
     for number, value in place.listed:

@@ -2,7 +2,7 @@
 
 `version_of` makes a `Resource` of another version out of the stored one's and two pure functions between their
 documents. What the stored version's functions do (defaults, validation, what an update carries over, table cells) is
-done for the other by a trip there and back, so that a rule is written once. The functions must lose nothing:
+done for the other by converting there and back, so that a rule is written once. The functions must lose nothing:
 `from_hub(to_hub(d)) == d` for documents with their defaults, and the other way round, if need be by keeping in
 annotations what one version cannot say (as autoscaling/v1 does).
 
@@ -31,22 +31,22 @@ class PureConversion:
         self._from_hub = from_hub
 
     def is_stored_as_served(self, value: bytes) -> bool:  # noqa: ARG002 - of no document of a second version
-        """Never: the stored version's name stands in every document."""
+        """Never: every document contains the stored version's name."""
         return False
 
     async def from_storage(self, documents: list[Document]) -> list[Document]:
-        """Stored documents in this version's form."""
+        """Stored documents in this version's representation."""
         return [self._from_hub(document) for document in documents]
 
     async def to_storage(self, document: Document) -> Document:
-        """A document of this version in the stored one's form."""
+        """A document of this version in the stored one's representation."""
         return self._to_hub(document)
 
 
 def version_of(hub: Resource, version: str, to_hub: Convert, from_hub: Convert, **own: Any) -> Resource:
     """The kind of `hub` at another version (or, by `group=…`, in another group).
 
-    `to_hub` and `from_hub` convert the content of a document they may change and answer it; apiVersion and kind are set
+    `to_hub` and `from_hub` convert the content of a document they may change and return it; apiVersion and kind are set
     here. `own` replaces further attributes of the Resource (columns and row, selectable, …); `row` of this version gets
     documents of this version, while an inherited one gets the hub's.
     """

@@ -5,5 +5,5 @@
 
 The admission step that applies them is `control.admission.podsecurity`.
 
-Source: Kubernetes' Pod Security Standards and Pod Security Admission (KEP-2579), words included.
+Source: Kubernetes' Pod Security Standards and Pod Security Admission (KEP-2579), messages included.
 """

@@ -1,8 +1,8 @@
 """What a namespace demands: a level and a version for each of the three modes, from its labels and the configuration.
 
-`enforce` refuses pods, `audit` notes them in the audit log, `warn` tells their writer. What a namespace does not say,
-the operator's configuration says (`--admission-control-config-file`, as for Kubernetes' API server); where that is
-silent too, all is allowed.
+`enforce` refuses pods, `audit` notes them in the audit log, `warn` warns the client. Anything that a namespace leaves
+unset comes from the operator's configuration (`--admission-control-config-file`, as for Kubernetes' API server); where
+that is silent too, all is allowed.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from steersman import goyaml
 
 PREFIX: Final = "pod-security.kubernetes.io/"
 MODES: Final = ("enforce", "audit", "warn")
-LEVELS: Final = (PRIVILEGED, BASELINE, RESTRICTED)  # from the least confined on
+LEVELS: Final = (PRIVILEGED, BASELINE, RESTRICTED)  # from least to most restrictive
 _VERSION = re.compile(r"v1\.(0|[1-9][0-9]*)")
 
 Problem = tuple[str, str, str]  # label, its value, what is wrong
@@ -63,9 +63,11 @@ class PodSecurityConfig:
 
 
 def policy_of(labels: Mapping[str, str], defaults: Policy) -> tuple[Policy, list[Problem]]:
-    """A namespace's policy, and what is wrong with its labels: what cannot be read refuses the most and tells nothing.
+    """A namespace's policy, and the errors in its labels. An invalid level means `restricted` for enforce, and
+    `privileged` for audit and warn.
 
-    Who says what is refused, and not what is warned of, is warned of as much: so writers of workloads hear of it too.
+    If a namespace sets `enforce` but not `warn`, it warns at that level too (if stricter than the default), so that
+    authors of workloads are warned.
     """
     errors: list[Problem] = []
     demands: dict[str, LevelVersion] = {}
@@ -102,7 +104,7 @@ def read_config(text: str) -> PodSecurityConfig:
     """The configuration of PodSecurity in an AdmissionConfiguration (or alone), as YAML.
 
     Raises:
-        ValueError: it is none, or holds something unknown; the message says what.
+        ValueError: it is not such a configuration, or holds something unknown; the message says what.
     """
     try:
         document = goyaml.load(text) or {}

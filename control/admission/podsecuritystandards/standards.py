@@ -1,8 +1,8 @@
 """The Pod Security Standards: every check, from a pod's metadata and spec to what is wrong.
 
-A check answers None, or its reason and the detail ("privileged", 'container "c" must not set …'). It belongs to a
+A check returns None, or its reason and the detail ("privileged", 'container "c" must not set …'). It belongs to a
 level; `restricted` runs the checks of both levels, but where one of its own goes further it overrides the baseline's.
-A check may be younger than the version that a namespace pins, or have looked at less then: `since` and `version` say
+A check may be newer than the version that a namespace pins, or have looked at less then: `since` and `version` say
 so (minor versions; `LATEST` is the newest).
 
 Containers are looked at in this order: init, ordinary, ephemeral. The relaxations for pods with a user namespace of
@@ -70,7 +70,7 @@ def _is_windows(spec: Spec) -> bool:
 def _setters(
     spec: Spec, wrong: Callable[[Mapping[str, Any]], bool], *, pod_too: bool = True
 ) -> tuple[list[str], list[str]]:
-    """Who sets something wrong, as messages name them ("pod", 'container "a"'), and the containers' names alone."""
+    """Where a forbidden value is set, as messages name it ("pod", 'container "a"'), and the containers' names alone."""
     containers = [str(one.get("name", "")) for one in _containers(spec) if wrong(_security(one))]
     setters = ["pod"] if pod_too and wrong(_security(spec)) else []
     if containers:
@@ -128,7 +128,7 @@ _DEFAULT_CAPABILITIES: Final = frozenset(
 
 
 def _added(spec: Spec, allowed: frozenset[str]) -> tuple[list[str], list[str]]:
-    """Containers that add capabilities beyond `allowed`, and these."""
+    """Containers that add capabilities beyond `allowed`, and those capabilities."""
     names, extra = [], set()
     for container in _containers(spec):
         more = set((_security(container).get("capabilities") or {}).get("add") or ()) - allowed
@@ -422,7 +422,7 @@ CHECKS: Final = (  # each level's in the order in which messages list them
 
 
 def violations(level: str, version: int, metadata: Metadata, spec: Spec) -> list[tuple[str, str]]:
-    """What a pod does against a level, as it was at a minor version: reasons and details."""
+    """A pod's violations of a level, as it was at a minor version: reasons and details."""
     if level == PRIVILEGED:
         return []
     checks = [one for one in CHECKS if one.since <= version and (level == RESTRICTED or one.level == BASELINE)]

@@ -1,4 +1,4 @@
-"""Sizes, and conversions between types, with Go's words where a text is no number."""
+"""Sizes, and conversions between types, with Go's messages for a string that is not a number."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ CHARACTERS_A_STEP: Final = 10  # of a string that a function goes through
 
 @dataclass(frozen=True, slots=True)
 class Overload:
-    """One form of a function.
+    """One overload of a function.
 
     Attributes:
         method: whether it is called on its first parameter.

@@ -1,7 +1,8 @@
-"""Whether a schema's rules can become too expensive: reported to whoever writes them, not to those whose objects are large.
+"""Whether a schema's rules can become too expensive: reported to the rules' author, not later to users with large
+objects.
 
-A rule costs what its expression may (`control.cel.costs`), as often as its place may occur in an object. The limits and
-the estimate are Kubernetes', so that a definition is taken here when it is taken there.
+A rule costs its expression's worst case (`control.cel.costs`), times how often its field may occur in an object. The
+limits and the estimate are Kubernetes', so that a definition is accepted here if it is accepted there.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ def _factor(cost: int, budget: int) -> str:
 
 
 def _costs(rules: Rules, path: str, times: int | None) -> Iterator[tuple[str, int]]:
-    """Where each rule here and below stands, and its cost. `times`: how often the place may occur; None: no bound."""
+    """The path and cost of each rule here and below. `times`: how often the field may occur; None: no bound."""
     schema = rules.schema
     often = REQUEST_BYTES // (least(schema) + 1) if times is None else times
     for rule in rules.own:

@@ -27,7 +27,7 @@ CLEANUP: Final = "customresourcecleanup.apiextensions.k8s.io"
 COLUMN_TYPES: Final = ("boolean", "date", "integer", "number", "string")
 COLUMN_FORMATS: Final = ("int32", "int64", "float", "double", "byte", "date", "date-time", "password")
 SELECTABLE_MAX: Final = 8
-CONVERSION_REVIEWS: Final = ("v1", "v1beta1")  # versions of ConversionReview that are spoken
+CONVERSION_REVIEWS: Final = ("v1", "v1beta1")  # supported versions of ConversionReview
 APPROVED: Final = "api-approved.kubernetes.io"
 
 

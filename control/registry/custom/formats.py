@@ -1,5 +1,5 @@
-"""The formats of texts that Kubernetes checks in custom objects. It passes over all others that a schema may name; those
-of numbers are with the numbers' other bounds in `keywords`.
+"""The string formats that Kubernetes checks in custom objects. It ignores all others that a schema may name; number
+formats are checked with the other numeric bounds in `keywords`.
 
 Sources: k8s.io/apiextensions-apiserver (which formats), k8s.io/kube-openapi/pkg/validation/strfmt (what fits them).
 """
@@ -24,7 +24,7 @@ Check = Callable[[str], bool]
 
 
 def fits(format_name: str, text: str) -> bool:
-    """Whether a text is of a format; any is of one that is not checked."""
+    """Whether a string matches a format; always true for a format that is not checked."""
     check = _FORMATS.get(format_name.replace("-", ""))
     return check is None or check(text)
 
@@ -60,11 +60,11 @@ def _date_time(text: str) -> bool:
     return _date(date) and _is_time(time)
 
 
-# --- places in a network ---
+# --- network addresses ---
 
 
 def _address(separator: str) -> Check:
-    """An address whose text has that in it: so one of IPv4 within IPv6 is of both kinds."""
+    """A check for an IP address that contains `separator`; an IPv4 address within IPv6 therefore counts as both."""
     parses = _parses(ipaddress.ip_address)
     return lambda text: separator in text and "%" not in text and parses(text)
 
@@ -97,7 +97,7 @@ _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 
 
 def _uri(text: str) -> bool:
-    """What may stand in the first line of an HTTP request: a path from the root on, or a URI with its scheme."""
+    """What may appear in the first line of an HTTP request: an absolute path, or a URI with its scheme."""
     if not text or _CONTROL.search(text):
         return False
     scheme, colon, rest = text.partition(":")

@@ -1,7 +1,7 @@
 """JSONPath as far as printer columns, scale paths and selectable fields use it (k8s.io/client-go/util/jsonpath).
 
 `.spec.replicas`, `['a.b']`, `[0]`, `[-1]`, `[1:3]`, `[*]`, `..name`, `[?(@.type=="Ready")].status`. A path finds any number of
-values; what is not there is no error.
+values; a missing field is not an error.
 """
 
 from __future__ import annotations

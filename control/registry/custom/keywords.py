@@ -1,4 +1,4 @@
-"""What one place of a schema says of a value, keyword by keyword, in the words of kube-openapi's validation.
+"""Checks a value against one schema node, keyword by keyword, with kube-openapi's messages.
 
 Failures of `allOf`, `anyOf`, `oneOf` and `not` are reported as in Kubernetes: one message for the whole, without a field,
 and the errors of the alternative that comes nearest.
@@ -21,7 +21,7 @@ FLOAT_MAX: Final = 3.4028234663852886e38  # of the format float
 
 
 def check(raw: Json, value: Any, path: str, errors: ErrorList) -> bool:
-    """Check a value against a place's own keywords; answers whether it makes sense to look at what is below."""
+    """Check a value against a node's own keywords; return whether its children are worth checking."""
     body = f"{path} in body" if path else "in body"
     types = _types(raw)
     right = value is not None and (not types or any(_is_of(one, value) for one in types))
@@ -94,7 +94,7 @@ def _matches(pattern: str, value: str) -> bool:
 
 
 def _object(raw: Json, value: dict[str, Any], path: str, body: str, errors: ErrorList) -> bool:
-    """Whether a map has as many members as it may; only then its fields are looked at."""
+    """Whether a map has an allowed number of members; only then are its fields checked."""
     if (least := raw.get("minProperties")) is not None and len(value) < least:
         errors.invalid(path, value, f"{body} should have at least {least} properties")
         return False
@@ -119,7 +119,7 @@ def _array(raw: Json, value: list[Any], path: str, body: str, errors: ErrorList)
 
 def _number(raw: Json, value: float, path: str, body: str, errors: ErrorList) -> None:
     low, high, step = raw.get("minimum"), raw.get("maximum"), raw.get("multipleOf")
-    # A schema's own bounds have to be of the format, too: `maximum: 4294967295` of an int32 refuses whatever is written there.
+    # A schema's own bounds must fit the format too: `maximum: 4294967295` on an int32 refuses every value.
     for what, number in (
         ("Checked", value),
         ("MultipleOf", step),
@@ -144,7 +144,7 @@ def _number(raw: Json, value: float, path: str, body: str, errors: ErrorList) ->
 
 
 def _in_range(raw: Json, number: float) -> bool:
-    """Whether a number is one of the place's type and format."""
+    """Whether a number fits the node's type and format."""
     if raw.get("type") == "integer":
         bits = INTEGER_BITS.get(str(raw.get("format")), 63)
         return number == int(number) and -(1 << bits) <= number < 1 << bits
@@ -221,7 +221,7 @@ def _nearest(alternatives: Sequence[Any], found: Sequence[ErrorList], value: Any
 
 
 def _extent(raw: Any, value: Any) -> int:
-    """How many places of a schema say something about a value; a right type counts once more."""
+    """How many nodes of a schema apply to a value; a matching type counts once more."""
     if not isinstance(raw, dict) or value is None:
         return 0
     types = _types(raw)

@@ -1,12 +1,12 @@
 """Custom kinds: a served version of a CustomResourceDefinition as a `Resource`.
 
-Beside what every Resource has, documents are normalised by the version's own schema: metadata by Kubernetes',
+In addition to what every Resource does, documents are normalised by the version's own schema: metadata by Kubernetes',
 unknown fields pruned (or refused, or warned of), defaults filled in, then values and CEL rules checked. A CRD that
 was accepted always makes its kinds; nothing here can fail on one.
 
 What is read from the store passes pruning and defaulting again, since the schema may have changed after it was
-written. A document that needs neither is handed on as bytes; which ones those are is remembered by value, so that
-looking costs once.
+written. A document that needs neither is handed on as bytes; which ones those are is remembered by value, so that each
+is checked only once.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ AGE_COLUMN: Final = {
     "description": "CreationTimestamp is a timestamp representing the server time when this object was created.",
 }
 REMEMBERED: Final = 20_000  # values known to need no work: as many objects as are listed again and again
-# After one of these the rules' types do not hold: they are not run, and that is told.
+# After one of these errors the rules' types do not hold, so the rules are not run, and the error says so.
 UNFIT: Final = frozenset(
     f"FieldValue{why}" for why in ("NotSupported", "Required", "TooLong", "TooMany", "TypeInvalid")
 )
@@ -73,7 +73,7 @@ class CustomKind(Resource):
 
     @cached_property
     def is_custom(self) -> bool:
-        """It is, whatever its group is called."""
+        """Always true, whatever the group is called."""
         return True
 
     @cached_property
@@ -88,7 +88,7 @@ class CustomKind(Resource):
         return _ENVELOPE_CHECK
 
     def normalize(self, document: Document, mode: str = STRICT, *, partial: bool = False) -> list[str]:
-        """Check metadata's structure and prune, in place; answer the warnings. Raises ApiError 400."""
+        """Check metadata's structure and prune, in place; return the warnings. Raises ApiError 400."""
         envelope: Document = {name: document[name] for name in ("apiVersion", "kind", "metadata") if name in document}
         try:
             warnings = structure.normalize(_ENVELOPE, _ENVELOPE_CHECK, envelope, mode, partial=partial)
@@ -116,7 +116,7 @@ class CustomKind(Resource):
         return warnings
 
     def normalize_parsed(self, document: Document, mode: str, messages: list[str]) -> list[str]:
-        """As `Resource.normalize_parsed`; who writes a deprecated version is told so."""
+        """As `Resource.normalize_parsed`; writing a deprecated version adds a warning."""
         warnings = super().normalize_parsed(document, mode, messages)
         return [self.deprecation, *warnings] if self.deprecation and mode != IGNORE else warnings
 
@@ -149,7 +149,7 @@ class CustomConversion:
         return True
 
     async def from_storage(self, documents: list[Document]) -> list[Document]:
-        """Stored documents in this version's form. Raises ApiError."""
+        """Stored documents in this version's representation. Raises ApiError."""
         kind = self._kind()
         shown = await self._to(documents, kind.api_version)
         for document in shown:
@@ -158,7 +158,7 @@ class CustomConversion:
         return shown
 
     async def to_storage(self, document: Document) -> Document:
-        """A document of this version in the form that is stored. Raises ApiError."""
+        """A document of this version in the stored representation. Raises ApiError."""
         (stored,) = await self._to([document], self._stored_version)
         return stored
 

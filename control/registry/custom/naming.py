@@ -16,7 +16,7 @@ from control.registry.resources import Document
 
 
 def accepted(crd: Mapping[str, Any], others: Iterable[Mapping[str, Any]], timestamp: str) -> Document:
-    """The definition with its names and conditions settled; the same as before when nothing changed.
+    """The definition with its names and conditions decided; the same as before when nothing changed.
 
     `others`: those of its group, at least. All but the status is shared with `crd`, which may be large.
     """

@@ -1,9 +1,9 @@
 """x-kubernetes-validations: CEL rules of a schema, compiled with it and run on objects that fit it.
 
 Rules are compiled once, when a CRD is validated or its kind is served, against types made from the schema; a rule that can't work
-refuses the CRD. On an object each rule sees the value at its place as `self`; a rule that names `oldSelf` compares with
-the value before and runs on updates only, unless it says `optionalOldSelf`. A rule that does not look back is not run
-again on a value that stays as it was. All rules of one object share a budget of steps.
+refuses the CRD. On an object each rule sees the value at its schema node as `self`; a rule that names `oldSelf`
+compares with the value before and runs on updates only, unless it says `optionalOldSelf`. A rule that does not use
+`oldSelf` is not run again on a value that stays as it was. All rules of one object share a budget of steps.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _ABSENT: Final = object()
 
 
 def type_of(schema: StructuralSchema, name: str, *, root: bool = False) -> types.Type:
-    """The CEL type of the values at a place."""
+    """The CEL type of the values at a schema node."""
     if schema.int_or_string:
         return types.DYN
     match schema.type:
@@ -74,7 +74,7 @@ def _object(schema: StructuralSchema, name: str, *, root: bool) -> types.Type:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One compiled rule; `index`: which of its place's it is."""
+    """One compiled rule; `index`: its position among its schema node's rules."""
 
     index: int
     text: str
@@ -89,7 +89,7 @@ class Rule:
 
 @dataclass(eq=False)
 class Rules:
-    """The rules of a schema's place and of all below it; places without any are left out."""
+    """The rules of a schema node and of all below it; nodes without any are left out."""
 
     schema: StructuralSchema
     own: list[Rule] = field(default_factory=list)
@@ -102,7 +102,7 @@ class Rules:
         self.run_all(value, old, "", errors, [OBJECT_BUDGET])
 
     def run_all(self, value: Any, old: Any, path: str, errors: ErrorList, budget: list[int]) -> bool:
-        """Run the rules on the value at a path; answer whether there is budget for more."""
+        """Run the rules on the value at a path; return whether there is budget for more."""
         if value is None:
             return True
         for rule in self.own:
@@ -133,7 +133,7 @@ def _key(member: Any, keys: tuple[str, ...]) -> tuple[str, ...]:
 def _run(
     rule: Rule, schema: StructuralSchema, value: Any, old: Any, path: str, errors: ErrorList, budget: list[int]
 ) -> bool:
-    """Run one rule; answer whether there is budget for more."""
+    """Run one rule; return whether there is budget for more."""
     values = {"self": value}
     if rule.looks_back:
         if rule.optional_old:
@@ -162,7 +162,7 @@ def _run(
             result = rule.message_program.run(values, budget)
             text = result.strip() if isinstance(result, str) and result.strip() and "\n" not in result else text
         except cel.EvaluationError:
-            pass  # the rule's own message stands
+            pass  # fall back to the rule's own message
     where = path
     for part in rule.field_path:
         where = at(where, part)
@@ -188,7 +188,7 @@ def compile_rules(
     correlated: bool = True,
     costed: bool = False,
 ) -> Rules | None:
-    """Compile the rules of a structural schema; what can't be is reported. None: it has no rules.
+    """Compile the rules of a structural schema; those that do not compile are reported. None: it has no rules.
 
     `costed`: their programs say what they may cost (`check_costs`).
     """
@@ -240,7 +240,7 @@ def compile_rules(
 
 @dataclass(frozen=True, slots=True)
 class _RuleCompiler:
-    """What compiles the rules of one place."""
+    """Compiles the rules of one schema node."""
 
     schema: StructuralSchema
     type: types.Type

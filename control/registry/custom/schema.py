@@ -1,12 +1,12 @@
 """Structural schemas: the trees by which custom resources are pruned, filled in and checked.
 
-A CRD's schema is OpenAPI v3 with a rule that makes it walkable (KEP 1979): each place says its type once, outside of
+A CRD's schema is OpenAPI v3 with a rule that makes it walkable (KEP 1979): each node declares its type once, outside of
 allOf, anyOf, oneOf and not, which may only narrow values. `StructuralSchema.of` reads one; `structural_problems` says
 where one breaks the rule.
 
 Pruning drops what the schema does not know, defaulting fills in what is left out (and replaces a null where null is
-not allowed); both change a document in place and tell whether they did, so that stored documents, which mostly need neither, can
-be handed on as bytes.
+not allowed); both change a document in place and return whether they did, so that stored documents, which mostly need
+neither, can be handed on as bytes.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ IMPLICIT: Final = frozenset(("apiVersion", "kind", "metadata"))  # of a resource
 
 @dataclass(eq=False)
 class StructuralSchema:
-    """One place of a structural schema.
+    """One node of a structural schema.
 
     Attributes:
-        raw: the place as the CRD has it.
+        raw: the node as the CRD has it.
         extra: of maps the members' schema; True: any members.
     """
 
@@ -92,7 +92,7 @@ class StructuralSchema:
         return list(self.raw.get("x-kubernetes-validations") or ())
 
     def below(self) -> Iterator[StructuralSchema]:
-        """The places right under this one."""
+        """The node's direct children."""
         yield from self.properties.values()
         if self.items is not None:
             yield self.items
@@ -114,7 +114,7 @@ class StructuralSchema:
     def prune(self, value: Any, path: str, unknown: list[str], *, root: bool = False, keep: bool = False) -> bool:
         """Drop unknown fields, whose paths go to `unknown`, and nulls where none is allowed, in place.
 
-        `keep`: the list around preserves what is unknown in its members. Answers whether anything was dropped.
+        `keep`: the enclosing list preserves unknown fields in its members. Returns whether anything was dropped.
         """
         keep = keep or self.preserves
         changed = False
@@ -139,7 +139,7 @@ class StructuralSchema:
         return changed
 
     def fill(self, value: Any) -> bool:
-        """Fill in defaults, in place; answer whether anything changed."""
+        """Fill in defaults, in place; return whether anything changed."""
         if not self.has_defaults:
             return False
         changed = False
@@ -176,7 +176,7 @@ class StructuralSchema:
     # --- the tree that merging and ownership walk ---
 
     def to_schema(self, definition: str = "") -> Schema:
-        """The place as a `Schema`."""
+        """The node as a `Schema`."""
         if self.int_or_string:
             return Schema("int-or-string")
         if self.type == "array":

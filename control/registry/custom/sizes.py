@@ -1,4 +1,4 @@
-"""How large the values at a place of a schema may be, in a request: what the estimate of rules' costs goes by.
+"""How large the values of a schema node can be in a request, for estimating the cost of rules.
 
 Source: Kubernetes' SchemaDeclType (k8s.io/apiserver, cel/common/schemas.go). Where the schema sets no bound, the size of a
 request does: as many members, each as short as can be.
@@ -15,7 +15,7 @@ from control.registry.custom.schema import StructuralSchema
 
 REQUEST_BYTES: Final = 3 << 20  # what Kubernetes takes at most; ours is no larger
 CHARACTER_BYTES: Final = 4  # at most, of one character
-# Bytes of a text in JSON, of formats that say what it looks like: fewest and most.
+# The minimum and maximum JSON size in bytes of strings with a known format.
 _FORMATS: Final = {"duration": (3, 32), "date": (12, 12), "date-time": (21, 32)}
 _LEAST: Final = {"string": 2, "boolean": 4, "integer": 1, "number": 1, "array": 2}
 
@@ -36,7 +36,7 @@ def least(schema: StructuralSchema) -> int:
 
 
 def most(schema: StructuralSchema) -> int:
-    """The most members or characters of a value; 0 of what has none."""
+    """The most members or characters of a value; 0 for other types."""
     raw, format_name = schema.raw, str(schema.raw.get("format"))
     if schema.int_or_string or schema.type == "string":
         if format_name in _FORMATS and not schema.int_or_string:
@@ -61,7 +61,7 @@ _IMPLICIT: Final = {"apiVersion": _TEXT, "kind": _TEXT, "metadata": _NAMES}
 
 
 def size_of(schema: StructuralSchema, *, root: bool) -> Callable[[tuple[str, ...]], int | None]:
-    """What finds the size of a value by the way to it; the way begins with the variable's name."""
+    """A function that finds a value's size by its path, which begins with the variable's name."""
 
     def find(path: tuple[str, ...]) -> int | None:
         place, whole = schema, root or schema.embedded

@@ -1,7 +1,8 @@
 """Whether a schema is structural, so that custom resources can be pruned, filled in and checked by it.
 
-Each place says its type once, outside of allOf, anyOf, oneOf and not, which may only narrow values (KEP 1979). The rules and
-their words are Kubernetes' (apiextensions-apiserver: schema/validation.go and validation.go beside the types).
+Each node declares its type once, outside of allOf, anyOf, oneOf and not, which may only narrow values (KEP 1979). The
+rules and their messages are Kubernetes' (apiextensions-apiserver: schema/validation.go and validation.go beside the
+types).
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ def structural_problems(raw: Any, path: str, errors: ErrorList, *, has_status: b
         why = f"{beside[0]} is not allowed at the root of the schema if the status subresource is enabled"
         errors.invalid(path, ", ".join(beside), why)
     _place(raw, path, errors, 0, "at the root")
-    for where, inner in _narrowing(raw, path):  # Kubernetes asks this of the root's only
+    for where, inner in _narrowing(raw, path):  # Kubernetes requires this only at the root
         _known(inner, where, errors, raw, path)
 
 
@@ -86,7 +87,7 @@ def _place(raw: Any, path: str, errors: ErrorList, depth: int, where: str) -> No
 
 
 def _extensions(raw: Json, path: str, errors: ErrorList, where: str) -> None:
-    """Check what a place says of its values' kind: a type, or one of Kubernetes' extensions."""
+    """Check how a node declares its values' kind: by a type, or by one of Kubernetes' extensions."""
     kind, embedded = raw.get("type"), raw.get("x-kubernetes-embedded-resource") is True
     int_or_string = raw.get("x-kubernetes-int-or-string") is True
     preserves = raw.get("x-kubernetes-preserve-unknown-fields")
@@ -118,7 +119,7 @@ def _extensions(raw: Json, path: str, errors: ErrorList, where: str) -> None:
 
 
 def _supported(raw: Json, path: str, errors: ErrorList) -> None:
-    """Check for parts of JSON Schema that Kubernetes has no use for, and for patterns that are none."""
+    """Check for parts of JSON Schema that Kubernetes does not support, and for invalid patterns."""
     for name in _UNSUPPORTED:
         if raw.get(name):
             errors.forbidden(f"{path}.{name}", f"{name} is not supported")
@@ -160,7 +161,7 @@ def _junctors(raw: Json, path: str, errors: ErrorList, depth: int) -> None:
 
 
 def _narrowing(raw: Json, path: str) -> Iterator[tuple[str, Any]]:
-    """The schemas in allOf and its kin, and where they stand."""
+    """The schemas in allOf, anyOf, oneOf and not, with their paths."""
     for junctor in _JUNCTORS:
         parts = raw.get(junctor) or ()
         if junctor != "anyOf" or parts != _INT_OR_STRING:
@@ -190,7 +191,7 @@ def _narrower(raw: Any, path: str, errors: ErrorList, depth: int) -> None:
 
 
 def _known(raw: Any, path: str, errors: ErrorList, outer: Any, outer_path: str) -> None:
-    """Check that all places of a narrowing schema stand outside of it too."""
+    """Check that every field in a narrowing schema is also declared outside of it."""
     if outer is None:
         errors.required(outer_path, f"because it is defined in {path}")
         return

@@ -1,8 +1,8 @@
 """Validates a custom object's values against its schema, with Kubernetes' messages.
 
-The words are those of kube-openapi's validation ("spec.replicas in body should be less than or equal to 10"), the paths
-Kubernetes'. What an update leaves as it was is not checked again (validation ratcheting, KEP 4008): a schema that was
-tightened does not hold up changes elsewhere in objects that are older than it.
+The messages are those of kube-openapi's validation ("spec.replicas in body should be less than or equal to 10"), the
+paths Kubernetes'. What an update leaves as it was is not checked again (validation ratcheting, KEP 4008): a schema that
+was tightened does not hold up changes elsewhere in objects that are older than it.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def validate(schema: StructuralSchema, value: Any, path: str, errors: ErrorList,
 
 
 def _correlated(schema: StructuralSchema, old: Any) -> Callable[[int, Any], Any]:
-    """What finds the old member that a new one stands for: by the keys of a list that is a map; otherwise there is none."""
+    """A function that finds the old member for a new one, by the keys of a map-type list; other lists have no correlation."""
     if schema.list_type != "map" or not isinstance(old, list):
         return lambda _index, _member: ABSENT
     keys = schema.list_keys

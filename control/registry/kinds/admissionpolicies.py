@@ -1,6 +1,4 @@
-"""Policies that others put before writes, of admissionregistration.k8s.io/v1: those that refuse and those that
-change, with their bindings.
-"""
+"""Validating and mutating admission policies of admissionregistration.k8s.io/v1, with their bindings."""
 
 from __future__ import annotations
 
@@ -47,7 +45,7 @@ def _match(match: Mapping[str, Any], path: str, errors: ErrorList) -> None:
 
 
 def _validate_common(spec: Mapping[str, Any], errors: ErrorList) -> None:
-    """What policies of both kinds say: what they are about, and their expressions."""
+    """Check what both kinds of policy have: what they match, and their expressions."""
     errors.one_of("spec.failurePolicy", spec.get("failurePolicy"), ("Fail", "Ignore"))
     match = spec.get("matchConstraints")
     if match is None:
@@ -119,7 +117,7 @@ def _validate_binding(document: Document, errors: ErrorList) -> None:
 
 
 def _validate_bound(spec: Mapping[str, Any], errors: ErrorList) -> None:
-    """What bindings of both kinds say."""
+    """Check what both kinds of binding have."""
     if not spec.get("policyName"):
         errors.required("spec.policyName")
     if isinstance(spec.get("matchResources"), dict):

@@ -1,4 +1,4 @@
-"""Webhooks that others put before writes, of admissionregistration.k8s.io/v1; its policies stand in `admissionpolicies`."""
+"""Webhook configurations of admissionregistration.k8s.io/v1; the group's policies are in `admissionpolicies`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from control.registry.tables import created
 
 OPERATIONS: Final = ("*", "CREATE", "UPDATE", "DELETE", "CONNECT")
 SIDE_EFFECTS: Final = ("None", "NoneOnDryRun")
-REVIEW_VERSIONS: Final = frozenset(("v1", "v1beta1"))  # of the question that webhooks are asked
+REVIEW_VERSIONS: Final = frozenset(("v1", "v1beta1"))  # supported versions of AdmissionReview
 TIMEOUT_MAX: Final = 30  # seconds
 CONDITIONS_MAX: Final = 64
 GROUP: Final = "admissionregistration.k8s.io"

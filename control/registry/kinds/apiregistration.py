@@ -21,7 +21,7 @@ VERSION_PRIORITY_MAX: Final = 1_000
 
 
 def _name(value: str) -> str | None:
-    """The core group's is "v1.", which is no DNS name."""
+    """The core group's is "v1.", which is not a DNS name."""
     return "may not contain '/' or '%'" if "/" in value or "%" in value else None
 
 

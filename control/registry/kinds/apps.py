@@ -75,7 +75,7 @@ def validate_pod_owner(spec: Mapping[str, Any], kind: str, errors: ErrorList) ->
 
 
 def immutable_selector(new: Document, old: Document, errors: ErrorList) -> None:
-    """Refuse a change of which pods are whose."""
+    """Refuse a change of the selector."""
     errors.immutable("spec.selector", new["spec"].get("selector"), old["spec"].get("selector"))
 
 
@@ -103,7 +103,7 @@ COPIES_COLUMNS = (
 
 
 def copies_row(document: Document, selector: Any, now: dt.datetime) -> list[Any]:
-    """The cells of `COPIES_COLUMNS`: of what keeps copies of a pod, found by a label selector."""
+    """The cells of `COPIES_COLUMNS`: for kinds that keep replicas of a pod, found by a label selector."""
     spec, status = document["spec"], document.get("status", {})
     return [
         document["metadata"]["name"],

@@ -1,8 +1,8 @@
 """The group autoscaling: HorizontalPodAutoscaler, v2 (stored) and v1.
 
 v1 knows one target, the average use of cpu. What else a v2 object says travels through v1 in annotations
-(autoscaling.alpha.kubernetes.io/…, JSON in the shapes of the old alpha), so that a v1 client that writes back what it read
-loses nothing. Source: Kubernetes' autoscaling defaulting, validation and conversion.
+(autoscaling.alpha.kubernetes.io/…, JSON in the old alpha representation), so that a v1 client that writes back what it
+read loses nothing. Source: Kubernetes' autoscaling defaulting, validation and conversion.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from steersman import quantity
 CPU_TARGET: Final = 80  # per cent of the request, by default
 STABILIZATION_MAX: Final = 3600  # seconds
 PERIOD_MAX: Final = 1800  # seconds
-SHOWN: Final = 2  # metrics that the table names before it counts
+SHOWN: Final = 2  # metrics that the table lists; the rest are only counted
 METRICS: Final[Mapping[str, str]] = {
     "ContainerResource": "containerResource",
     "External": "external",
@@ -68,7 +68,7 @@ def _default(document: Document) -> None:
                     rules.setdefault(key, value)
     status = document.setdefault("status", {})
     status.setdefault("desiredReplicas", 0)
-    status.setdefault("currentMetrics", None)  # as Kubernetes writes it: its absence is told
+    status.setdefault("currentMetrics", None)  # Kubernetes writes null when it is absent
 
 
 def _validate(document: Document, errors: ErrorList) -> None:
@@ -212,7 +212,7 @@ def _validate_status(new: Document, _old: Document, errors: ErrorList) -> None:
 
 
 def _target_text(spec: Mapping[str, Any], now: Mapping[str, Any]) -> str:
-    """One metric as TARGETS shows it: what is, and what should be."""
+    """One metric as TARGETS shows it: the current value and the target."""
     kind = spec.get("type", "")
     source, current = spec.get(METRICS.get(kind, ""), {}), now.get(METRICS.get(kind, ""), {}).get("current", {})
     target, unknown = source.get("target", {}), "<unknown>"
@@ -293,7 +293,7 @@ def _pick(source: Mapping[str, Any], names: Mapping[str, str]) -> Document:
 
 
 def _old_metric(metric: Mapping[str, Any]) -> Document:
-    """A metric (or, with `current`, its state) in the shape of v1's annotations."""
+    """A metric (or, with `current`, its state) in the representation of v1's annotations."""
     kind = metric["type"]
     if kind not in METRICS:
         return dict(metric)  # the state of a metric that was not measured

@@ -64,7 +64,7 @@ def _default_job(document: Document) -> None:
 
 
 def _take_labels(document: Document) -> None:
-    """A Job without labels has its template's: the very same ones, also those that it gets when it is made."""
+    """A Job without labels gets its template's, including those that are added when it is created."""
     labels = document["spec"]["template"]["metadata"].get("labels")
     if labels and not document["metadata"].get("labels"):
         document["metadata"]["labels"] = labels
@@ -114,7 +114,7 @@ def _made_labels(meta: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _validate_job_spec(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """What Jobs and the Jobs of a CronJob must keep to."""
+    """The rules for the spec of a Job, and of a CronJob's Job template."""
     for name in _COUNTS:
         errors.at_least(f"{path}.{name}", spec.get(name), 0)
     if spec.get("managedBy"):
@@ -203,7 +203,7 @@ def _validate_policies(spec: Mapping[str, Any], indexed: bool, path: str, errors
 
 
 def _indexes_problem(text: str, completions: int) -> str | None:
-    """Why a text names no set of indexes ("0,2-4"): they must rise, and be below the completions."""
+    """Why a string is not a valid set of indexes ("0,2-4"): they must increase, and be below the completions."""
     last = -1
     for part in text.split(","):
         first, dash, end = part.partition("-")
@@ -281,7 +281,7 @@ def _validate_job_update(new: Document, old: Document, errors: ErrorList) -> Non
 
 
 def _is_suspended(job: Document) -> bool:
-    """Whether a Job was told to pause and has done so, or never began."""
+    """Whether a Job is set to be suspended and has stopped, or never started."""
     status = job.get("status", {})
     paused = "startTime" not in status or "Suspended" in _true_conditions(status)
     return bool(job["spec"].get("suspend")) and paused and not status.get("active")

@@ -1,6 +1,6 @@
 """The group certificates.k8s.io/v1: CertificateSigningRequest.
 
-Its spec says what is asked and by whom (`username`, `groups`, … are filled in by admission from whoever creates it) and never
+Its spec says what is asked and by whom (`username`, `groups`, … are filled in by admission from its creator) and never
 changes. Its conditions have two writers: an approver sets Approved or Denied by the `approval` subresource, once and for all; the
 signer sets Failed, or the certificate, by `status`. Source: Kubernetes' pkg/apis/certificates/validation and KEP-1513.
 """

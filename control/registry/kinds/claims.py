@@ -27,7 +27,7 @@ def modes_text(modes: Any) -> str:
 
 
 def default_claim_spec(spec: dict[str, Any]) -> None:
-    """What a claim, or a template of one, is when its author left things out."""
+    """Fill in the defaults of a claim or a claim template."""
     spec.setdefault("volumeMode", "Filesystem")
 
 

@@ -14,7 +14,7 @@ from control.registry.resources import Column, Document, Resource
 from control.registry.tables import created
 
 BUNDLE_LIMIT: Final = 1 << 20  # bytes
-# No block holds another's mark: so a text is read once, however many blocks in it never end.
+# A block cannot contain another block's marker, so the text is scanned once, however many blocks are unterminated.
 _BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\n[^-]*(?:-(?!----)[^-]*)*-----END \1-----")
 
 

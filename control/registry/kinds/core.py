@@ -112,7 +112,7 @@ def _validate_node_update(new: Document, old: Document, errors: ErrorList) -> No
 
 
 def _validate_node_status(new: Document, old: Document, _problems: ErrorList) -> None:
-    """Of what people advertise by hand, as "example.com/dongle", all is allocatable, unless they say otherwise."""
+    """Resources advertised by hand, such as "example.com/dongle", are fully allocatable unless specified otherwise."""
     status, before = new["status"], old.get("status", {})
     capacity, had = status.get("capacity", {}), before.get("capacity", {})
     for name in [name for name in {**had, **capacity} if "/" in name and capacity.get(name) != had.get(name)]:

@@ -17,7 +17,7 @@ ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
 ENDPOINTS_MAX: Final = 1000
 ADDRESSES_MAX: Final = 100  # of one endpoint
 PORTS_MAX: Final = 20_000
-SHOWN: Final = 3  # ports and endpoints that the table names before it counts
+SHOWN: Final = 3  # ports and endpoints that the table lists; the rest are only counted
 
 
 def _default(document: Document) -> None:

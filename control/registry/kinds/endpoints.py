@@ -15,7 +15,7 @@ from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.resources import Column, Document, Resource
 from control.registry.tables import NONE, created
 
-SHOWN: Final = 3  # endpoints that the table names before it counts
+SHOWN: Final = 3  # endpoints that the table lists; the rest are only counted
 
 
 def _default(document: Document) -> None:

@@ -1,6 +1,6 @@
 """Event, and ComponentStatus, which nobody stores.
 
-An Event of the core group is stored; events.k8s.io names the same fields anew. Events are recorded with either
+An Event of the core group is stored; events.k8s.io has other names for the same fields. Events are recorded with either
 group's client, and read by either. Those of the new group must say when, who and what was done; the core group asks
 that only of events that have an eventTime. Source: Kubernetes' events validation and conversion.
 """
@@ -19,7 +19,7 @@ from control.registry.tables import age
 from control.registry.versions import version_of
 
 REASON_MAX: Final = 128  # characters of reason, action and reportingInstance
-NOTE_MAX: Final = 1024  # bytes of an event's sentence
+NOTE_MAX: Final = 1024  # bytes of an event's message
 
 # --- Event ----------------------------------------------------------------------------------------------------------
 
@@ -40,7 +40,7 @@ def _validate_event(document: Document, errors: ErrorList) -> None:
 
 
 def _validate_recorder(document: Document, errors: ErrorList) -> None:
-    """What is asked of events in the new style: who saw it, and what was done."""
+    """Check the fields that new-style events require: the reporter and the action."""
     controller = document.get("reportingComponent", "")
     if not controller:
         errors.required("reportingController")
@@ -141,7 +141,7 @@ def from_core(document: Document) -> Document:
     converted = {_CORE_NAMES.get(key, key): value for key, value in document.items()}
     if not converted.get("regarding"):
         converted.pop("regarding", None)
-    converted.setdefault("eventTime", None)  # as Kubernetes writes it: its absence is told
+    converted.setdefault("eventTime", None)  # Kubernetes writes null when it is absent
     return converted
 
 
@@ -179,7 +179,7 @@ def _validate_series(document: Document, errors: ErrorList) -> None:
 
 
 def _validate_new_update(new: Document, old: Document, errors: ErrorList) -> None:
-    """An event is what happened: only how often it did may change."""
+    """An event records what happened, so only its series may change."""
     for name in sorted((new.keys() | old.keys()) - {"apiVersion", "kind", "metadata", "series"}):
         errors.immutable(name, new.get(name), old.get(name))
     if new.get("series") != old.get("series"):

@@ -22,7 +22,7 @@ QUEUES_MAX: Final = 10_000_000
 HAND_BITS_MAX: Final = 60  # of the number from which a flow's queues are dealt
 ANY: Final = "*"
 
-# What a subject of each kind is told by, and the parts that must be there.
+# The field that identifies a subject of each kind, and its required parts.
 _SUBJECTS: Final = {
     "User": ("user", ("name",)),
     "Group": ("group", ("name",)),

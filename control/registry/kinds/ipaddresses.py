@@ -17,7 +17,7 @@ CIDRS_MAX: Final = 2  # one of each family
 
 
 def _canonical_address(value: str) -> str | None:
-    """An IPAddress is called as it is: in the one form that an address is written in."""
+    """An IPAddress's name must be the address in canonical form."""
     if why := formats.ip_address(value):
         return why
     canonical = str(ipaddress.ip_address(value))

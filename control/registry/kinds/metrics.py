@@ -1,8 +1,8 @@
 """The group metrics.k8s.io/v1beta1: what nodes and pods use, for `kubectl top` and autoscalers, and how full claims
 are. Measured, never stored.
 
-The group is of a project beside Kubernetes (metrics-server), so its schemas are not among the published ones and stand
-here. It has no claims there. `control.api.metrics.resource` answers.
+The group belongs to a separate project (metrics-server), so its schemas are not among the published ones and are
+defined here. metrics-server has no metrics for claims. `control.api.metrics.resource` serves the group.
 """
 
 from __future__ import annotations

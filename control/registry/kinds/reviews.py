@@ -38,7 +38,7 @@ def _review(
 
 TOKEN_REVIEWS: Final = _review(AUTHENTICATION, "TokenReview")
 SELF_SUBJECT_REVIEWS: Final = _review(AUTHENTICATION, "SelfSubjectReview")
-# What kubectl 1.27 asks: the same form, under the name that it had before it was stable.
+# Used by kubectl 1.27: the same schema, under the version that it had before it was stable.
 OLD_SELF_SUBJECT_REVIEWS: Final = _review(
     AUTHENTICATION,
     "SelfSubjectReview",

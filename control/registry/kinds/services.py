@@ -78,7 +78,7 @@ def carry(new: dict[str, Any], old: Mapping[str, Any]) -> None:
     if spec["type"] not in EXTERNAL_TYPES and before["type"] in EXTERNAL_TYPES:
         _drop_outside(spec, before)
     if spec["type"] == "ExternalName":
-        if before["type"] != "ExternalName":  # its address goes back
+        if before["type"] != "ExternalName":  # its address is released
             for name in ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy"):
                 if spec.get(name) == before.get(name):
                     spec.pop(name, None)
@@ -103,12 +103,12 @@ def carry(new: dict[str, Any], old: Mapping[str, Any]) -> None:
 
 
 def has_health_check(spec: Mapping[str, Any]) -> bool:
-    """Whether nodes tell load balancers if they have endpoints of this Service."""
+    """Whether nodes report to load balancers if they have endpoints of this Service."""
     return spec.get("type") == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local"
 
 
 def _drop_outside(spec: dict[str, Any], before: Mapping[str, Any]) -> None:
-    """Let go of what only a service that is reached from outside has, unless the update asks for it anew."""
+    """Drop the fields that only externally reachable Services have, unless the update sets new values for them."""
     for name in ("externalTrafficPolicy", "allocateLoadBalancerNodePorts", "healthCheckNodePort", "loadBalancerClass"):
         if name in spec and spec[name] == before.get(name):
             del spec[name]
@@ -321,8 +321,8 @@ def row(document: dict[str, Any], now: dt.datetime) -> list[Any]:
     ]
 
 
-def warn(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - changes are told the same
-    """What is said and has no effect, or is of the past; in Kubernetes' words."""
+def warn(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
+    """Warnings about fields that have no effect or are deprecated, with Kubernetes' messages."""
     spec, found = document["spec"], []
     outside = spec.get("type") == "ExternalName"
     headless = spec.get("type", "ClusterIP") == "ClusterIP" and spec.get("clusterIP") == "None"

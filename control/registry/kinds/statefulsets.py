@@ -95,7 +95,7 @@ def _validate_stateful_set(document: Document, errors: ErrorList) -> None:
     validate_pod_owner(spec, "statefulset", errors)
     if not document["metadata"].get(
         "resourceVersion"
-    ):  # they cannot be mended later, and must not hold up other changes
+    ):  # they cannot be corrected later, and must not block other changes
         for index, claim in enumerate(spec.get("volumeClaimTemplates", ())):
             where = at("spec.volumeClaimTemplates", index)
             if not claim.get("metadata", {}).get("name"):

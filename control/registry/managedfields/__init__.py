@@ -1,6 +1,6 @@
 """Server-side apply (KEP-555): who owns which fields of an object, and how a configuration is merged into it.
 
-    fieldset    sets of fields, in managedFields' own form
+    fieldset    sets of fields, in managedFields' own representation
     schemas     how a kind's documents divide into fields
     walks       comparing, merging and reducing documents
     check       whether a configuration can be applied at all

@@ -1,6 +1,6 @@
 """Whether a configuration can be applied: all its fields are known and of the right type, and lists' members can be told apart.
 
-Kubernetes refuses here what other writes leave to fieldValidation: an unknown field has no owner to give it to, and
+Kubernetes refuses here what other writes leave to fieldValidation: an unknown field cannot be given an owner, and
 of two members with the same key nobody could say which one is meant.
 """
 
@@ -13,7 +13,7 @@ from control.registry.managedfields.fieldset import shown as element_shown
 from control.registry.managedfields.schemas import LIST, OBJECT, SET, KeyMissingError, Shape
 from control.registry.schemas import Schema
 
-PROBLEMS_MAX = 20  # that one refusal tells: more help nobody
+PROBLEMS_MAX = 20  # reported in one refusal; more would not help
 
 _SCALARS: dict[str, tuple[str, tuple[type, ...]]] = {
     "string": ("string", (str,)),

@@ -5,7 +5,8 @@ fieldsV1, subresource. Two writes of one manager share an entry when operation a
 updates, the version.
 
 Entries that a client sends replace the stored ones if they can be read (kubectl rewrites them when an object moves from
-client-side to server-side apply); `[]` and `[{}]` mean "forget all". Entries that cannot be read are as good as none sent.
+client-side to server-side apply); `[]` and `[{}]` mean "forget all". Entries that cannot be read are treated as if none
+had been sent.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ from control.registry.managedfields.fieldset import Fields
 Entry = dict[str, Any]
 
 APPLY, UPDATE = "Apply", "Update"
-BEFORE_FIRST_APPLY: Final = "before-first-apply"  # owns what an object had before anybody's ownership was kept
+BEFORE_FIRST_APPLY: Final = "before-first-apply"  # owns the fields that an object had before ownership was tracked
 ANCIENT_CHANGES: Final = "ancient-changes"
-UPDATERS_MAX: Final = 10  # entries of updates that an object keeps: Kubernetes' number; the oldest are put together
+UPDATERS_MAX: Final = 10  # entries of updates that an object keeps: Kubernetes' number; the oldest are merged
 MANAGER_MAX: Final = 128  # bytes of a manager's name
 
 
@@ -63,7 +64,7 @@ def made(who: Who, fields: Fields) -> Entry:
 
 
 def sent(present: list[Entry], given: Any) -> list[Entry]:
-    """The entries that a write starts from: those of its document if it says any, else the stored ones."""
+    """The entries that a write starts from: those of its document if it has any, else the stored ones."""
     if given is None or given == present:
         return present
     if given in ([], [{}]):
@@ -101,7 +102,7 @@ def ordered(entries: list[Entry]) -> list[Entry]:
 
 
 def capped(entries: list[Entry]) -> list[Entry]:
-    """With the oldest updaters of a version put together while there are too many."""
+    """The entries with the oldest updaters of a version merged until there are few enough."""
     updaters = [entry for entry in entries if entry["operation"] == UPDATE]
     excess = len(updaters) - UPDATERS_MAX
     if excess <= 0:
@@ -131,7 +132,7 @@ def capped(entries: list[Entry]) -> list[Entry]:
 
 
 def same_but_time(left: list[Entry], right: list[Entry]) -> bool:
-    """Whether nothing but times differs: such a write is none."""
+    """Whether only times differ; such a write is a no-op."""
     if len(left) != len(right):
         return False
     found = {identity(entry): entry for entry in right}

@@ -1,4 +1,4 @@
-"""Sets of fields, in the very form in which managedFields keeps them (FieldsV1).
+"""Sets of fields, in the representation that managedFields uses (FieldsV1).
 
 A set is the decoded JSON itself, so that reading, writing and keeping one costs nothing beyond the document it is in. A node maps
 path elements to nodes:
@@ -7,7 +7,7 @@ path elements to nodes:
     k:{…}       a list's member, by the values of its keys (compact JSON, keys sorted)
     v:VALUE     a member of a set, by its value (JSON)
     i:INDEX     a list's member by its index (older writers)
-    .           the place itself, where it has members below it too
+    .           the node itself, where it has members below it too
 
 An empty node is a member without anything below: `{}` under a key says "this is in the set". At the top `{}` is the empty
 set, for nobody owns "the whole object". A node is never empty in any other sense: the functions below leave an element out
@@ -207,7 +207,7 @@ def shown(element: str) -> str:
 
 
 def problem_of(fields: Any) -> str | None:
-    """What makes a decoded value no set of fields. Elements of a kind that is unknown are a later version's, and no problem."""
+    """Why a decoded value is not a valid field set. Elements of an unknown kind come from a later version and are allowed."""
     if not isinstance(fields, dict):
         return "it must be an object"
     for element, below in fields.items():
@@ -226,7 +226,7 @@ def problem_of(fields: Any) -> str | None:
 
 
 def known(fields: Fields) -> Fields:
-    """Without elements of a kind that this version does not know, and in the form that is promised above."""
+    """Without elements of a kind that this version does not know, and normalized as the module's docstring describes."""
     result: Fields = {}
     for element, below in fields.items():
         if element == SELF:

@@ -1,11 +1,12 @@
-"""How a write changes who owns what: updates, which own what they changed, and server-side apply, which owns what it says.
+"""How a write changes who owns what: updates, which own what they changed, and server-side apply, which owns what it
+specifies.
 
 Update (every write but apply): fields that the write changed or added are its manager's and nobody else's; fields that it
-removed are nobody's. Objects whose ownership is not kept (they are from before it was, or someone had it forgotten) stay so until
-they are applied to; then all they have is `before-first-apply`'s.
+removed are nobody's. Objects whose ownership is not tracked (they predate tracking, or it was reset) stay so until the
+first apply; then `before-first-apply` owns all their fields.
 
-Apply: the configuration is laid over the object; what the same manager applied before, does not any more, and nobody else
-owns, is removed; where the result differs from the object in somebody else's fields, that is a conflict, unless
+Apply: the configuration is laid over the object; what the same manager applied before but now omits is removed, unless
+somebody else owns it; where the result differs from the object in somebody else's fields, that is a conflict, unless
 forced. Fields with equal values are shared.
 
 Managers may have written at other versions of the kind; both documents are then converted, and their fields compared, in that
@@ -41,7 +42,7 @@ def _by_status(metadata: tuple[str, ...]) -> Fields:
 
 
 class Version(NamedTuple):
-    """A kind at one version: how its documents divide into fields, and one document's form in it."""
+    """A kind at one version: how its documents divide into fields, and one document's representation in it."""
 
     shape: Shape
     convert: Callable[[Document], Awaitable[Document]]  # from the version of the request
@@ -55,7 +56,7 @@ class Kind:
         api_version, shape: the version's name and how its documents divide.
         others: the kind's other versions that are served and have owners.
         back: a document of another version in the request's.
-        has_status: whether status has its own subresource: then nobody owns it but by that.
+        has_status: whether status has its own subresource: then status can only be owned through it.
         status_metadata: the parts of metadata that this subresource can change, too.
     """
 
@@ -77,7 +78,7 @@ Difference = tuple[Fields, Fields]  # changed or added, removed
 
 
 def created(kind: Kind, document: Document, who: Who) -> list[Entry]:
-    """The entries of an object that a plain creation makes of `document` (decoded, with defaults)."""
+    """The entries of an object that is created, without apply, as `document` (decoded, with defaults)."""
     fields = kind.settled(walks.added(kind.shape, document), "")
     return [managers.made(who, fields)] if fields else []
 
@@ -89,7 +90,7 @@ def updated(
     who: Who,
     elsewhere: Mapping[str, Difference | None] | None = None,
 ) -> list[Entry]:
-    """The entries after an update that makes `document` of `old`; each document brings those it came with.
+    """The entries after an update from `old` to `document`; each document brings those it came with.
 
     `elsewhere` has the difference in each other version that has owners (None: not served any more).
     """
@@ -113,7 +114,7 @@ def _taken(
     who: Who,
     elsewhere: Mapping[str, Difference | None] | None,
 ) -> list[Entry]:
-    """The entries when an update took what it changed."""
+    """The entries after an update has taken over the fields that it changed."""
     changed, removed = difference
     result: list[Entry] = []
     mine = who.identity
@@ -148,7 +149,7 @@ def _taken(
 def _there(
     kind: Kind, entry: Entry, difference: Difference, elsewhere: Mapping[str, Difference | None]
 ) -> Difference | None:
-    """The difference in the version that an entry's fields are of."""
+    """The difference in the version that an entry's fields belong to."""
     version = entry["apiVersion"]
     return difference if version == kind.api_version else elsewhere.get(version)
 
@@ -193,7 +194,7 @@ async def applied(kind: Kind, live: Document, config: Document, who: Who, *, for
 
     Raises:
         ApiError: 409, fields are somebody else's and the configuration has other values for them; 400, a list's member
-            does not say its key.
+            has no key.
     """
     stored: list[Entry] = live["metadata"].get("managedFields", [])
     body = _without_entries(live)
@@ -261,7 +262,7 @@ async def _pruned(kind: Kind, merged: Document, last: Entry, owners: list[Entry]
     """
     version = last["apiVersion"]
     if version != kind.api_version and version not in (kind.others or {}):
-        return merged  # what was applied then cannot be told any more
+        return merged  # it is no longer possible to know what was applied
     shape, present = await _at(kind, merged, version)
     before = walks.with_structs(shape, last["fieldsV1"])
     pruned = await _from(kind, walks.reduced(shape, present, before), version)
@@ -303,7 +304,7 @@ def _without_entries(document: Document) -> Document:
 
 
 def _unexpected(kind: Kind, live: Document, conflicts: list[_Conflict], who: Who) -> list[_Conflict]:
-    """The conflicts, but for kubectl with the fields that its own client-side apply set."""
+    """The conflicts, except those between kubectl and the fields that its own client-side apply set."""
     if who.manager != KUBECTL:
         return conflicts
     try:
@@ -313,7 +314,7 @@ def _unexpected(kind: Kind, live: Document, conflicts: list[_Conflict], who: Who
         mine = walks.owned(kind.shape, last)
         changed, removed = walks.compared(kind.shape, last, live)
     except (ValueError, AttributeError, RecursionError):
-        return conflicts  # the annotation is somebody's text: no manifest of this kind
+        return conflicts  # the annotation holds arbitrary text, not a manifest of this kind
     allowed = set(fieldset.paths(fieldset.difference(fieldset.difference(mine, changed), removed)))
     return [found for found in conflicts if found.path not in allowed]
 

@@ -1,11 +1,11 @@
 """How a kind's values divide into fields that can have different owners.
 
-A `Shape` is made of a schema's `Schema` when it is first needed, one place at a time (a Pod's tree has 1,000 places, a common Pod
-fills 40), and holds just what the walks look at: which of six kinds the place is, and for every field the path element and
-the shape below, ready made.
+A `Shape` is made of a schema's `Schema` when it is first needed, one node at a time (a Pod's tree has 1,000 nodes, a
+common Pod fills 40), and holds just what the walks look at: which of six kinds the node is, and for every field the
+path element and the shape below, ready made.
 
     LEAF      one value: scalars, and what the schema calls atomic
-    OBJECT    a struct: its fields have owners, itself it is nobody's
+    OBJECT    a struct: its fields have owners, the struct itself has none
     MAP       a map: every key has an owner, and the map too
     LIST      members told apart by keys (list-type map)
     SET       members told apart by their value
@@ -54,11 +54,11 @@ _encode = msgspec.json.Encoder(order="sorted").encode
 
 
 class KeyMissingError(ValueError):
-    """A list's member does not say its key, or is nothing that can have one."""
+    """A list's member has no key, or is of a type that cannot have one."""
 
 
 class Place:
-    """A field of an object: its path element, its shape, whether Go has it without anybody saying so."""
+    """A field of an object: its path element, its shape, whether Go always writes it."""
 
     __slots__ = ("element", "shape", "solid")
 
@@ -81,7 +81,7 @@ class _Places(dict[str, Place | None]):
 
 
 class Shape:
-    """One place of a kind's tree.
+    """One node of a kind's tree.
 
     Attributes:
         places: of an OBJECT: its fields; None: the schema does not know them, or they are nobody's.
@@ -102,7 +102,7 @@ class Shape:
             self.places[name] = None
             return None
         found = self._made(name, field)
-        if field is not None:  # names that the schema does not know are not remembered: there is no end of them
+        if field is not None:  # names that the schema does not know are not cached: there could be any number of them
             self.places[name] = found
         return found
 
@@ -175,10 +175,10 @@ NOBODYS: Final = Shape(Schema("string"), by_value=False)  # what no schema knows
 
 
 class RootShape(Shape):
-    """A whole object's: without what is nobody's."""
+    """The shape of a whole object, without the fields that nobody can own."""
 
     def keeps(self, name: str) -> bool:
-        return name == "metadata"  # it holds what is nobody's
+        return name == "metadata"  # it holds fields that nobody can own
 
     def _made(self, name: str, field: Field | None) -> Place:
         place = super()._made(name, field)
@@ -203,7 +203,7 @@ class _MetadataShape(Shape):
 
 
 def shape_of(schema: Schema, *, custom: bool = False) -> Shape:
-    """The shape of a whole object. `custom`: of a kind that is no Go struct, where nothing is there unless someone says so."""
+    """The shape of a whole object. `custom`: the kind is not a Go struct, so no field exists unless it is set."""
     return RootShape(schema, by_value=not custom)
 
 

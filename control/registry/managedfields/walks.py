@@ -2,12 +2,12 @@
 
 `owned`     the fields that a configuration names: what its applier will own
 `compared`  which fields two documents differ in: changed (or added), and removed
-`added`     the same, of a document that nothing was before
+`added`     the same, for a new document
 `merged`    a document with a configuration laid over it
 `reduced`   a document without some fields
 
 The rules are structured-merge-diff's (KEP-555). Differences are found from the outside in: what is equal is not entered, and
-equality of decoded JSON is decided in C, so comparing costs about what the difference is large.
+equality of decoded JSON is decided in C, so comparing costs roughly in proportion to the size of the difference.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ Document = dict[str, Any]
 
 
 def owned(shape: Shape, document: Document) -> Fields:
-    """The set of the fields that a document names: leaves, map keys and list members, but not structs for themselves.
+    """The set of the fields that a document names: leaves, map keys and list members, but not the structs themselves.
 
     Raises:
-        KeyMissingError: a list's member does not say its key.
+        KeyMissingError: a list's member has no key.
     """
     return _owned(shape, document)
 
@@ -120,7 +120,7 @@ def _element(shape: Shape, member: Any) -> str:
 
 
 def compared(shape: Shape, old: Document, new: Document) -> tuple[Fields, Fields]:
-    """The fields that are in `new` and not so in `old`, and those that are in `old` only."""
+    """The fields that were added or changed in `new`, and those that are only in `old`."""
     changed, removed = _compared(shape, old, new)
     return changed or MEMBER, removed or MEMBER
 
@@ -233,7 +233,7 @@ def _compared_lists(shape: Shape, old: list[Any], new: list[Any]) -> _Pair:
             changed[element] = whole(item, values[0]) if shape.kind == LIST and len(values) == 1 else MEMBER
         elif present != values:
             if len(present) > 1 or len(values) > 1:
-                changed[element] = MEMBER  # members that can't be told apart are one thing
+                changed[element] = MEMBER  # members that can't be told apart count as one
             else:
                 come, gone = _compared(item, present[0], values[0])
                 if come is not None:
@@ -275,12 +275,12 @@ def _below(shape: Shape, name: str) -> Shape:
 
 
 def _merged_lists(shape: Shape, live: list[Any], config: list[Any]) -> list[Any]:
-    """Both lists' members: those of the configuration in its order, the others where they stood between them."""
+    """Both lists' members: those of the configuration in its order, the others in their old positions between them."""
     ours = {shape.element(member): member for member in config}
     theirs = [(_element(shape, member), member) for member in live]
     present: dict[str, Any] = {}
     for element, member in theirs:
-        # Of members that can't be told apart none is merged with: the configuration's stands for all of them.
+        # Members that can't be told apart are not merged: the configuration's member replaces all of them.
         present[element] = None if element in present else member
     waiting = list(ours)
     shared = deque(element for element in waiting if element in present)

@@ -126,7 +126,9 @@ class Policy:
 
 
 def compile_policy(spec: Mapping[str, Any], errors: ErrorList, of_object: types.Type = types.DYN) -> Policy:
-    """Compile a policy's expressions; what can't be is reported. `of_object`: the type of the objects, if it is known."""
+    """Compile a policy's expressions; those that do not compile are reported. `of_object`: the type of the objects, if
+    it is known.
+    """
     policy = Policy()
     known: dict[str, types.Type] = {}
     if spec.get("paramKind") is None:
@@ -223,7 +225,7 @@ class Failure:
 
 
 def applies(policy: Policy, values: Mapping[str, Any], budget: list[int]) -> bool | Failure:
-    """Whether a policy's matchConditions hold; a Failure: that can't be told, for one fails and none of the others is false."""
+    """Whether a policy's matchConditions hold; a Failure if one raises an error and none of the others is false."""
     failure: Failure | None = None
     for name, program in policy.conditions:
         try:
@@ -257,7 +259,7 @@ def evaluate(policy: Policy, values: Mapping[str, Any]) -> tuple[bool, list[Fail
                     result.strip() if isinstance(result, str) and result.strip() and "\n" not in result else message
                 )
             except cel.EvaluationError:
-                pass  # the validation's own message stands
+                pass  # fall back to the validation's own message
         failures.append(Failure(message, check.reason, index=index))
     annotations: dict[str, str] = {}
     for key, program in policy.annotations:
@@ -272,8 +274,8 @@ def evaluate(policy: Policy, values: Mapping[str, Any]) -> tuple[bool, list[Fail
 
 
 def changes(policy: Policy, values: dict[str, Any], change: Callable[[str, Any], Any]) -> Failure | None:
-    """Have `change` make each of a policy's mutations, given the patch type and the patch; it answers the object as it is then,
-    which the next mutation sees. Answers what went wrong, if anything did.
+    """Have `change` make each of a policy's mutations, given the patch type and the patch; it returns the resulting
+    object, which the next mutation sees. Returns the error, if any.
     """
     budget = [REQUEST_BUDGET]
     applying = applies(policy, {**values, "variables": Variables(policy, values, budget)}, budget)

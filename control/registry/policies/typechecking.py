@@ -1,8 +1,8 @@
 """What is wrong with a ValidatingAdmissionPolicy on the kinds that it names.
 
-It is accepted all the same, for its expressions may be for others. An expression is compiled with the object's fields
-typed as the kind's schema has them (`object.spec.replicas > '1'` compares an integer with a string). The warnings are
-written into the policy's status. Rules with wildcards name no kind and are left out. Source: KEP-3488.
+It is accepted all the same, since its expressions may be meant for other kinds. An expression is compiled with the
+object's fields typed as the kind's schema has them (`object.spec.replicas > '1'` compares an integer with a string).
+The warnings are written into the policy's status. Rules with wildcards name no kind and are left out. Source: KEP-3488.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _SCALARS: Final = {
 
 
 def type_of(schema: Schema, known: dict[str, types.Type] | None = None) -> types.Type:
-    """The CEL type of what a schema describes. `known`: of its definitions so far; inside itself, a definition is anything."""
+    """The CEL type of what a schema describes. `known`: of its definitions so far; a recursive reference has the type dyn."""
     known = {} if known is None else known
     if schema.open:
         return types.DYN

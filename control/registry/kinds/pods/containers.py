@@ -52,7 +52,7 @@ class Pod:
 
 
 def validate_containers(spec: Mapping[str, Any], path: str, errors: ErrorList, *, is_pod: bool) -> None:
-    """Check all containers of a pod spec; `is_pod`: it is no template."""
+    """Check all containers of a pod spec; `is_pod`: it is not a template."""
     pod, containers = Pod.of(spec), spec.get("containers", ())
     if not containers:
         errors.required(f"{path}.containers")
@@ -74,7 +74,7 @@ def validate_containers(spec: Mapping[str, Any], path: str, errors: ErrorList, *
 
 
 def validate_image(container: Container, path: str, errors: ErrorList) -> None:
-    """Check what only pods are asked, not templates."""
+    """Check the rule that applies only to pods, not to templates."""
     image = container.get("image", "")
     if image != image.strip():
         errors.invalid(f"{path}.image", image, "must not have leading or trailing whitespace")

@@ -1,4 +1,4 @@
-"""What a pod's spec is when its author left things out (pods and pod templates alike).
+"""The defaults of a pod's spec (pods and pod templates alike).
 
 Source: the defaulting functions of Kubernetes' core/v1. Defaults are written into the stored object, so that what runs
 never depends on the version that reads it.
@@ -112,7 +112,7 @@ _image = re.compile(
 
 @lru_cache(1024)
 def pull_policy(image: str) -> str:
-    """The imagePullPolicy of an image whose author named none: `:latest`, said or meant, is pulled always."""
+    """The imagePullPolicy of an image whose author named none: `:latest`, explicit or implied, is always pulled."""
     parts = _image(image)
     if parts is None:
         return "IfNotPresent"  # no name at all, as that of a template that nobody filled in
@@ -120,7 +120,7 @@ def pull_policy(image: str) -> str:
 
 
 def _default(holder: Dict, name: str, value: Any) -> None:
-    """Set a field that an empty string leaves open, too."""
+    """Set a field that is missing or an empty string."""
     if not holder.get(name):
         holder[name] = value
 

@@ -30,7 +30,7 @@ VOLUME_FIELDS: Final = (
     "metadata.namespace",
     "metadata.uid",
 )
-# Fields that can be referred to at all; which of them, the place decides.
+# All fields that can be referred to; the context decides which of them are allowed.
 _FIELDS: Final = frozenset(
     (*ENV_FIELDS, *VOLUME_FIELDS, "spec.host", "spec.restartPolicy", "spec.schedulerName", "status.phase")
 )

@@ -33,7 +33,7 @@ def validate_probe(probe: Mapping[str, Any], path: str, kind: str, grace: int, e
 def validate_lifecycle(
     lifecycle: Mapping[str, Any], path: str, grace: int, system: str | None, errors: ErrorList
 ) -> None:
-    """Check a container's hooks and its stop signal; `system`: what the pod says to run on."""
+    """Check a container's hooks and its stop signal; `system`: the pod's operating system."""
     for hook in ("postStart", "preStop"):
         if hook in lifecycle:
             _validate_handler(lifecycle[hook], f"{path}.{hook}", HOOK_HANDLERS, grace, errors)

@@ -1,7 +1,7 @@
 """A pod's life at the API: made, bound to a node, deleted.
 
 The API server writes spec.nodeName and the PodScheduled condition when a scheduler binds the pod; everything else in the
-status comes from the node's agent, but for the first status, which is written here.
+status comes from the node's agent, except for the first status, which is written here.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def initial_status(document: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def prepare(document: dict[str, Any]) -> None:
-    """Mend what Kubernetes mends silently on create."""
+    """Make the silent corrections that Kubernetes makes on create."""
     spec = document["spec"]
     if spec["terminationGracePeriodSeconds"] < 0:
         spec["terminationGracePeriodSeconds"] = 1
@@ -73,7 +73,7 @@ def prepare(document: dict[str, Any]) -> None:
 
 
 def _selecting(spec: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """What selects other pods, to be near them or not."""
+    """The parts of a spec that select other pods, to be near them or away from them."""
     yield from spec.get("topologySpreadConstraints", ())
     for kind in ("podAffinity", "podAntiAffinity"):
         affinity = spec.get("affinity", {}).get(kind, {})

@@ -49,7 +49,7 @@ def validate_node_selector(selector: Mapping[str, Any], path: str, errors: Error
 
 
 def _validate_node_term(term: Mapping[str, Any], path: str, errors: ErrorList, *, strict: bool = False) -> None:
-    """`strict`: whether values have to be such that a label can have them."""
+    """`strict`: whether values must be valid label values."""
     for index, requirement in enumerate(term.get("matchExpressions", ())):
         where, key, values = at(f"{path}.matchExpressions", index), requirement.get("key", ""), _values(requirement)
         match requirement.get("operator", ""):

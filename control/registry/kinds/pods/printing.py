@@ -1,7 +1,7 @@
-"""A pod in one line: READY, STATUS and RESTARTS tell what matters most about all its containers.
+"""A pod in one line: READY, STATUS and RESTARTS summarize all its containers.
 
-STATUS is the most telling word available, looked for in this order: being deleted; the first init container that is not
-done; the first container (in the order of the spec) that waits or has ended; the pod's own reason; its phase.
+STATUS is the most informative word available, looked for in this order: being deleted; the first init container that is
+not done; the first container (in the order of the spec) that waits or has ended; the pod's own reason; its phase.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ COLUMNS = (
 
 @dataclass(slots=True)
 class Summary:
-    """What the columns tell."""
+    """The values of the columns."""
 
     status: str
     ready: int = 0
@@ -60,7 +60,7 @@ def summarize(pod: Mapping[str, Any]) -> Summary:
 
 
 def _summarize_init(summary: Summary, statuses: Any, sidecars: set[str], total: int) -> bool:
-    """Look at the init containers; answer whether one of them is not done yet."""
+    """Look at the init containers; return whether one of them is not done yet."""
     for index, status in enumerate(statuses):
         _count_restarts(summary, status)
         state = status.get("state", {})
@@ -81,7 +81,7 @@ def _summarize_init(summary: Summary, statuses: Any, sidecars: set[str], total: 
 
 
 def _summarize_main(summary: Summary, status: Mapping[str, Any], sidecars: set[str]) -> None:
-    # Once the main containers' turn has come, restarts of plain init containers are history.
+    # Once the main containers have their turn, restarts of plain init containers no longer count.
     summary.restarts, summary.last_restart = 0, ""
     for init in status.get("initContainerStatuses", ()):
         if init.get("name") in sidecars:
@@ -98,7 +98,7 @@ def _summarize_main(summary: Summary, status: Mapping[str, Any], sidecars: set[s
         elif container.get("ready") and "running" in state:
             running = True
             summary.ready += 1
-    if summary.status == "Completed" and running:  # some have ended well, some still run
+    if summary.status == "Completed" and running:  # some have succeeded, some still run
         summary.status = "Running" if _condition(status, "Ready", "True") else "NotReady"
 
 

@@ -22,7 +22,7 @@ Document = dict[str, Any]
 
 
 def _taken(document: Document, old: Document, _now: str) -> Document:
-    """The stored pod with the spec that was sent: what may not change of it is refused, not passed over."""
+    """The stored pod with the spec that was sent: forbidden changes are refused, not ignored."""
     requested = copy({"spec": document.get("spec", {})})["spec"]
     for name in ("nodeName", "priority", "preemptionPolicy", "serviceAccountName", "serviceAccount"):
         if name in old["spec"]:

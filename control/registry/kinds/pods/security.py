@@ -17,7 +17,7 @@ SYSCTL_MAX: Final = 253  # characters
 LISTS: Final = ("initContainers", "containers", "ephemeralContainers")
 _sysctl = re.compile(r"([a-z0-9]([-_a-z0-9]*[a-z0-9])?[./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?").fullmatch
 
-# What there is on one system only.
+# Fields that exist on one operating system only.
 _NOT_WINDOWS_POD: Final = (
     "appArmorProfile", "seLinuxOptions", "seccompProfile", "fsGroup", "fsGroupChangePolicy", "sysctls", "runAsUser",
     "runAsGroup", "supplementalGroups", "supplementalGroupsPolicy", "seLinuxChangePolicy",
@@ -74,7 +74,7 @@ def validate_of_pod(spec: Mapping[str, Any], path: str, errors: ErrorList) -> No
 
 
 def validate_system(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
-    """Check that a pod which says what it runs on asks for nothing that is not there."""
+    """Check that a pod that names its operating system uses no fields that the system lacks."""
     name, context = spec["os"].get("name", ""), spec.get("securityContext", {})
     if not name:
         errors.required(f"{path}.os.name")

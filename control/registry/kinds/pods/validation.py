@@ -1,6 +1,6 @@
-"""Rules for a whole pod spec, and for what of it may change.
+"""Rules for a whole pod spec, and for which parts of it may change.
 
-Source: Kubernetes' core validation. A pod that was made is mostly fixed: whoever wants another one deletes it, so
+Source: Kubernetes' core validation. An existing pod is mostly immutable and has to be replaced instead, so
 that what runs on a node never differs from what the API shows.
 """
 
@@ -73,7 +73,7 @@ def validate_template(template: Mapping[str, Any], path: str, errors: ErrorList)
 def _validate_annotations(
     annotations: Mapping[str, str], spec: Mapping[str, Any], path: str, errors: ErrorList
 ) -> None:
-    """Check the annotations that something in the cluster goes by."""
+    """Check the annotations that something in the cluster acts on."""
     for key, value in annotations.items():
         where = keyed(path, key)
         if key == MIRROR and not spec.get("nodeName"):
@@ -237,7 +237,7 @@ def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: 
 
 
 def _validate_added_tolerations(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:
-    """Check that every toleration that there was is still there, with whatever seconds."""
+    """Check that every existing toleration is kept; only its seconds may change."""
 
     def plain(spec: Mapping[str, Any]) -> list[dict[str, Any]]:
         return [

@@ -54,7 +54,7 @@ REQUIRED: Final[Mapping[str, tuple[str, ...]]] = {
     "storageos": ("volumeName",),
     "vsphereVolume": ("volumePath",),
 }
-# The order in which Kubernetes looks at them: the first one counts, the others are too many.
+# The order in which Kubernetes checks sources: the first one counts, and any other is an error.
 _ORDER: Final = (
     "emptyDir", "hostPath", "gitRepo", "gcePersistentDisk", "awsElasticBlockStore", "secret", "nfs", "iscsi", "glusterfs",
     "flocker", "persistentVolumeClaim", "rbd", "cinder", "cephfs", "quobyte", "downwardAPI", "fc", "flexVolume", "configMap",

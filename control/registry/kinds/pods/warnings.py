@@ -1,6 +1,6 @@
 """Warnings about a pod or a pod template: what is allowed but rarely meant, and deprecated fields.
 
-The words are Kubernetes' (pkg/api/pod), because programs look for them.
+The messages are Kubernetes' (pkg/api/pod), because programs look for them.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ NO_SELECTOR: Final = "a null labelSelector results in matching no pod"
 
 
 def of_pod(document: Document, old: Document | None) -> list[str]:
-    """Of a new pod; pods are changed by programs, which nobody reads the warnings of."""
+    """Warnings for a new pod only: pods are updated by programs, whose warnings nobody reads."""
     if old is not None:
         return []
     metadata = document["metadata"]
@@ -59,7 +59,7 @@ def of_pod(document: Document, old: Document | None) -> list[str]:
 
 
 def of_template(*place: str, named: bool = True) -> Callable[[Document, Document | None], list[str]]:
-    """Of a kind whose pod template stands at `place`; `named`: its pods' names begin with its own."""
+    """Warnings for a kind whose pod template is at `place`; `named`: its pods' names begin with its own."""
 
     def warn(document: Document, old: Document | None) -> list[str]:
         template: Part = document
@@ -71,8 +71,8 @@ def of_template(*place: str, named: bool = True) -> Callable[[Document, Document
     return warn
 
 
-def of_claim(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - changes are told the same
-    """Of a PersistentVolumeClaim."""
+def of_claim(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
+    """Warnings for a PersistentVolumeClaim."""
     key = "volume.beta.kubernetes.io/storage-class"
     found = [*_fractions(document.get("spec", {}).get("resources", {}), "spec.resources")]
     if key in document["metadata"].get("annotations", ()):
@@ -81,8 +81,8 @@ def of_claim(document: Document, old: Document | None) -> list[str]:  # noqa: AR
     return found
 
 
-def of_volume(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - changes are told the same
-    """Of a PersistentVolume."""
+def of_volume(document: Document, old: Document | None) -> list[str]:  # noqa: ARG001 - updates get the same warnings
+    """Warnings for a PersistentVolume."""
     spec = document["spec"]
     found = [f"spec.{kind}: {VOLUMES[kind]}" for kind in spec.keys() & VOLUMES.keys()]
     if spec["persistentVolumeReclaimPolicy"] == "Recycle":
@@ -183,7 +183,7 @@ def _repeated(members: Any, key: str, path: str) -> Iterator[str]:
 
 
 def _fractions(amounts: Part, path: str) -> Iterator[str]:
-    """Parts of bytes: `memory: 128m` is an eighth of one, and 128Mi was meant."""
+    """Fractional bytes: `memory: 128m` is about an eighth of a byte, where 128Mi was meant."""
     for kind in ("limits", "requests", "overhead"):
         for name in IN_BYTES:
             value = str((amounts.get(kind) or {}).get(name, "0"))
@@ -203,7 +203,7 @@ def _seccomp(spec: Part, annotations: Part, path: str) -> Iterator[str]:
 
 
 def _environment(variables: Any, path: str) -> Iterator[str]:
-    """Variables that are there twice, but for those that add to what they were."""
+    """Variables that are defined twice, except those that extend their earlier value."""
     seen = set()
     for index, variable in enumerate(variables):
         name, value = variable.get("name", ""), variable.get("value", "")

@@ -29,7 +29,7 @@ GOOD_SECURITY = {
 
 
 def good(security: Any = None, container: Any = None, **spec: Any) -> dict[str, Any]:
-    """A pod that the restricted level takes, with changes."""
+    """A pod that the restricted level accepts, with changes."""
     one = {"name": "c", "securityContext": {**GOOD_SECURITY, **(security or {})}, **(container or {})}
     return {"containers": [one], **spec}
 

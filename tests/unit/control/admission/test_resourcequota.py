@@ -1,4 +1,4 @@
-"""What objects count for in a ResourceQuota, in which scopes, and the words of a refusal."""
+"""What objects count for in a ResourceQuota, in which scopes, and the message of a refusal."""
 
 from __future__ import annotations
 

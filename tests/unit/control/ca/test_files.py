@@ -1,4 +1,4 @@
-"""Keys lie where only their owner reads them, and commands never overwrite them."""
+"""Keys are readable only by their owner, and commands never overwrite them."""
 
 from __future__ import annotations
 

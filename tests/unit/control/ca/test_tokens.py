@@ -1,4 +1,4 @@
-"""Join tokens expire, are counted, and are never told twice."""
+"""Join tokens expire, are counted, and are never shown twice."""
 
 from __future__ import annotations
 

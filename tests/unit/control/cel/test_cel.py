@@ -1,4 +1,4 @@
-"""CEL as Kubernetes has it: values, types told early, bounded runs."""
+"""CEL as Kubernetes has it: values, types checked at compile time, bounded runs."""
 
 from __future__ import annotations
 

@@ -496,7 +496,7 @@ def test_short_names_and_groups_lead_to_the_kinds() -> None:
 
 
 def test_a_v1_autoscaler_is_made_without_a_status(client: Any) -> None:
-    """What v1 tells of a v2 status in annotations, nobody may set."""
+    """Nobody may set the annotations in which v1 shows a v2 status."""
     prefix = "autoscaling.alpha.kubernetes.io/"
     made = client.create(
         {

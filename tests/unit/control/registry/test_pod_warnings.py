@@ -1,4 +1,4 @@
-"""What whoever writes a pod is warned of, in Kubernetes' words."""
+"""The warnings for a pod, with Kubernetes' messages."""
 
 from __future__ import annotations
 

@@ -341,7 +341,8 @@ def test_what_is_acted_on_brings_no_warning(client: Any, pod: Any, service: Any)
 def test_what_an_earlier_version_took_may_stay(client: Any, service: Any) -> None:
     """Rules grow stricter; an object that breaks a new one can still be changed elsewhere."""
     stored = client.create(service)
-    stored["spec"]["loadBalancerSourceRanges"] = ["10.0.0.1/8"]  # bits beyond the prefix: taken once
+    # bits beyond the prefix: accepted by an earlier version
+    stored["spec"]["loadBalancerSourceRanges"] = ["10.0.0.1/8"]
     resource = client.resource(stored)
     changed = copy.deepcopy(stored)
     changed["spec"]["selector"] = {"app": "other"}

@@ -1,4 +1,4 @@
-"""Which texts are of the formats that schemas of custom kinds name."""
+"""Which strings match the formats that schemas of custom kinds name."""
 
 from __future__ import annotations
 

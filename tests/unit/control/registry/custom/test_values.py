@@ -1,4 +1,4 @@
-"""What is told of a custom object's values that are not as its schema asks."""
+"""The errors reported for a custom object's values that do not match its schema."""
 
 from __future__ import annotations
 

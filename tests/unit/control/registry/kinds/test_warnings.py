@@ -1,4 +1,4 @@
-"""What whoever writes a Service, an Ingress or a Job is warned of, in Kubernetes' words."""
+"""The warnings for a Service, an Ingress or a Job, with Kubernetes' messages."""
 
 from __future__ import annotations
 

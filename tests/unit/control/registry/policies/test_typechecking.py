@@ -1,4 +1,4 @@
-"""What a policy's status tells of its expressions."""
+"""What a policy's status reports about its expressions."""
 
 from __future__ import annotations
 
