@@ -25,7 +25,7 @@ LEGACY: Final = frozenset(
     ("configmaps", "persistentvolumeclaims", "pods", "replicationcontrollers", "resourcequotas", "secrets", "services")
 )
 # A quota of these is only fair when every container says how much it wants.
-MUST_SAY: Final = ("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
+MUST_SPECIFY: Final = ("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 ONE: Final = Decimal(1)
 
 
@@ -233,7 +233,7 @@ def _unspecified(quota: Mapping[str, Any], resource: Resource, document: Mapping
         return None
     hard, missing = quota["spec"].get("hard", {}), []
     spec = document["spec"]
-    for name in sorted(set(MUST_SAY) & set(hard)):
+    for name in sorted(set(MUST_SPECIFY) & set(hard)):
         kind, _, plain = name.rpartition(".")
         kind = kind or "requests"
         if plain in spec.get("resources", {}).get(kind, {}):

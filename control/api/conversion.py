@@ -87,7 +87,7 @@ class Encoded(NamedTuple):
     shown: Spliced | None = None
 
 
-async def form(resource: Resource, document: Document) -> Encoded:
+async def to_stored(resource: Resource, document: Document) -> Encoded:
     """The bytes to store for a document of the resource's version. Raises ApiError."""
     if resource.conversion is None:
         return Encoded(*registry.encode(document))

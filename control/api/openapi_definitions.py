@@ -168,8 +168,8 @@ class Definitions:
 
     def _with_envelope(self, place: Document) -> Document:
         """An object's schema with the standard definitions of the fields that every object has."""
-        said = self._published.raw(ANY_KIND)["properties"]
-        envelope = {name: self._clean(said[name]) for name in ("apiVersion", "kind", "metadata")}
+        standard = self._published.raw(ANY_KIND)["properties"]
+        envelope = {name: self._clean(standard[name]) for name in ("apiVersion", "kind", "metadata")}
         place["properties"] = {**place.get("properties", {}), **envelope}
         return place
 

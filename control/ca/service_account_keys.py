@@ -106,13 +106,13 @@ class KeyRing:
     def __init__(self, folder: Path) -> None:
         """Raises CertificateError."""
         self._folder = folder
-        self._stamp = self._look()
+        self._stamp = self._file_stamp()
         self._keys = load(folder)
 
     @property
     def keys(self) -> ServiceAccountKeys:
         """The present keys."""
-        stamp = self._look()
+        stamp = self._file_stamp()
         if stamp != self._stamp:
             self._stamp = stamp
             try:
@@ -122,7 +122,7 @@ class KeyRing:
                 log.warning("the keys of service-account tokens stay as they were: %s", error)
         return self._keys
 
-    def _look(self) -> tuple[int, int]:
+    def _file_stamp(self) -> tuple[int, int]:
         try:
             found = (self._folder / FILE).stat()
         except OSError:

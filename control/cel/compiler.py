@@ -508,8 +508,8 @@ class _Compiler:
         result = fitting[0][1]
         if any(str(other) != str(result) for _, other in fitting):
             result = DYN
-        settled = len(fitting) == 1 and all(_is_known(kind) for kind in given)
-        return result, closures.invoked(fitting[0][0], codes) if settled else closures.dispatched(
+        resolved = len(fitting) == 1 and all(_is_known(kind) for kind in given)
+        return result, closures.invoked(fitting[0][0], codes) if resolved else closures.dispatched(
             name, [one for one, _ in fitting], codes
         )
 

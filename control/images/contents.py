@@ -61,10 +61,10 @@ class Contents:
 
     async def _known(self) -> dict[str, int]:
         if self._sizes is None:
-            self._sizes = await asyncio.to_thread(self._look)
+            self._sizes = await asyncio.to_thread(self._scan)
         return self._sizes
 
-    def _look(self) -> dict[str, int]:
+    def _scan(self) -> dict[str, int]:
         self._whole.mkdir(parents=True, exist_ok=True)
         shutil.rmtree(self._arriving, ignore_errors=True)
         self._arriving.mkdir()
@@ -132,7 +132,7 @@ class Contents:
         finally:
             os.close(folder)
 
-    def settle(self, arrival: Arrival, digest: str = "") -> None:
+    def end_arrival(self, arrival: Arrival, digest: str = "") -> None:
         """Record the end of an upload, which either stored contents under their digest or stored nothing."""
         self._coming.pop(arrival.id, None)
         if digest and self._sizes is not None:
@@ -205,7 +205,7 @@ class Arrival:
         except BaseException:
             await self.give_up()
             raise
-        self._contents.settle(self, found)
+        self._contents.end_arrival(self, found)
         return found
 
     def _keep(self, digest: str) -> None:
@@ -218,7 +218,7 @@ class Arrival:
         """Discard the upload."""
         self._file.close()
         self.path.unlink(missing_ok=True)
-        self._contents.settle(self)
+        self._contents.end_arrival(self)
 
 
 def _gib(size: int) -> str:

@@ -14,7 +14,7 @@ A write goes through these functions, in this order:
     key = resource.key(namespace, name)
 
     document, warnings = resource.decode(data, mode)                 # when the kind is known (an update's body)
-    document, warnings = apply_patch(resource, current, patch, form, mode)     # form: "json", "merge", "strategic"
+    document, warnings = apply_patch(resource, current, patch, patch_type, mode)     # "json", "merge", "strategic"
     manifest, warnings = parse(data, mode)
     document, warnings = three_way_apply(resource, current | None, manifest, mode)
     warnings = prepare_update(resource, document, old, context, subresource="")  # "", "status", "finalize"

@@ -32,7 +32,7 @@ def apply_patch(
     resource: Resource,
     current: Mapping[str, Any],
     patch: bytes,
-    form: str,
+    patch_type: str,
     mode: str = STRICT,
 ) -> tuple[Document, list[str]]:
     """Apply a patch to an object; return the changed document, ready for `prepare_update`, and the warnings.
@@ -41,12 +41,12 @@ def apply_patch(
         ApiError: 400, the patch is malformed; 413, it has too many operations; 415, this kind has no schema for a patch
             of this format; 422, it can't be applied to this object, or its result does not fit the schema.
     """
-    if form == STRATEGIC and resource.is_custom:
+    if patch_type == STRATEGIC and resource.is_custom:
         raise ApiError("UnsupportedMediaType", NOT_STRATEGIC)
     lenient = WARN if mode == STRICT else mode
     value, messages = codec.parse_value(patch, lenient)
     document = codec.copy(dict(current))
-    match form:
+    match patch_type:
         case "json":
             result = patches.json_patch(document, value)
         case "strategic" if not resource.strategic:
@@ -57,30 +57,30 @@ def apply_patch(
             )
         case "merge" | "strategic":
             if not isinstance(value, dict):
-                raise bad_request(f"a {form} patch is a JSON object")
-            if form == MERGE:
+                raise bad_request(f"a {patch_type} patch is a JSON object")
+            if patch_type == MERGE:
                 result = patches.merge_patch(document, value)
             else:
                 result = strategic.merge(resource.schema, document, value)
         case _:
-            raise bad_request(f"patch format {form!r} is unknown: use {JSON}, {MERGE} or {STRATEGIC}")
+            raise bad_request(f"patch format {patch_type!r} is unknown: use {JSON}, {MERGE} or {STRATEGIC}")
     if not isinstance(result, dict):
-        raise _unfit(patch, "the patch makes something of the object that is no object")
+        raise _invalid_patch(patch, "the patch makes something of the object that is no object")
     if (
-        form != STRATEGIC
+        patch_type != STRATEGIC
     ):  # which reads a patch as the kind's own, whatever it calls itself; Ansible's k8s_scale relies on it
         _check_type(resource, result)
     result["apiVersion"], result["kind"] = resource.api_version, resource.kind
     if not isinstance(result.setdefault("metadata", {}), dict):
-        raise _unfit(patch, "json: cannot unmarshal into field metadata of type ObjectMeta")
+        raise _invalid_patch(patch, "json: cannot unmarshal into field metadata of type ObjectMeta")
     try:
         messages = messages + resource.normalize_and_default(result, lenient)
     except ApiError as error:
         if error.reason != "BadRequest":
             raise
-        raise _unfit(patch, error.message) from None
+        raise _invalid_patch(patch, error.message) from None
     if messages and mode == STRICT:
-        raise _unfit(patch, f"strict decoding error: {', '.join(messages)}")
+        raise _invalid_patch(patch, f"strict decoding error: {', '.join(messages)}")
     return result, messages
 
 
@@ -93,7 +93,7 @@ def _check_type(resource: Resource, result: Document) -> None:
         )
 
 
-def _unfit(patch: bytes, why: str) -> ApiError:
+def _invalid_patch(patch: bytes, why: str) -> ApiError:
     """The error for a patch whose result is not an object of the kind."""
     text = patch[: SHOWN_VALUE_LIMIT + 1].decode(errors="replace")
     message = text if len(text) <= SHOWN_VALUE_LIMIT else text[:SHOWN_VALUE_LIMIT] + "…"

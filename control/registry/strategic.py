@@ -196,14 +196,14 @@ def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: 
     """
     assert schema.item is not None
     key = schema.merge_key
-    there: dict[Hashable, list[Placed]] = {}
+    by_key: dict[Hashable, list[Placed]] = {}
     for place, member in enumerate(original):
-        there.setdefault(_hashable(member.get(key)), []).append((place, member))
+        by_key.setdefault(_hashable(member.get(key)), []).append((place, member))
     given: dict[Hashable, list[Dict]] = {}
     for member in patch:
         if not isinstance(member, dict) or key not in member:
             raise bad_request(f"a member of {path} must name its merge key {key!r}")
-        same = there.setdefault(_hashable(member[key]), [])
+        same = by_key.setdefault(_hashable(member[key]), [])
         if member.get(PATCH) != "delete":
             given.setdefault(_hashable(member[key]), []).append(member)
         elif same:
@@ -212,14 +212,14 @@ def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: 
     for name, members in given.items():
         if len(members) > wanted[name]:
             raise bad_request(f"$setElementOrder/{path} does not name every member that the patch has")
-        same = there[name]
+        same = by_key[name]
         changes = len(members) - min(len(members), max(0, wanted[name] - len(same)))
         for index, member in enumerate(members[:changes]):
             meant = index if changes == len(same) else _meant(schema, same, member)
             same[meant] = same[meant][0], merge(schema.item, same[meant][1], member)
         same += ((None, merge(schema.item, {}, member)) for member in members[changes:])
-    named = [there[name].pop(0) for name in (_hashable(member[key]) for member in order) if there.get(name)]
-    others = [placed for same in there.values() for placed in same]
+    named = [by_key[name].pop(0) for name in (_hashable(member[key]) for member in order) if by_key.get(name)]
+    others = [placed for same in by_key.values() for placed in same]
     return _interleaved(named, sorted(others, key=lambda placed: placed[0] or 0))
 
 

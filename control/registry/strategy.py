@@ -128,7 +128,7 @@ def _validate_metadata(resource: Resource, meta: Document, errors: ErrorList) ->
 
 def _update_whole(resource: Resource, document: Document, old: Document, errors: ErrorList) -> None:
     if not resource.is_custom and spec_of(document) != spec_of(old):
-        old = _in_present_form(resource, document, old)
+        old = _in_current_representation(resource, document, old)
     meta = document["metadata"]
     metadata.fill_for_update(meta, old["metadata"])
     if not resource.status_is_data:
@@ -172,7 +172,7 @@ def _faults_of_stored(resource: Resource, stored: Document) -> list[Cause]:
     return _faults(resource, present)
 
 
-def _in_present_form(resource: Resource, document: Document, old: Document) -> Document:
+def _in_current_representation(resource: Resource, document: Document, old: Document) -> Document:
     """The stored object as it would be stored today; fields that `document` leaves unchanged keep their stored
     representation.
 

@@ -24,7 +24,7 @@ from control.registry.schemas import INT_RANGE, Schema
 from steersman import quantity
 from steersman.clock import parse_time, rfc3339, rfc3339_micro
 
-QUANTITY_FORM = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"  # as Kubernetes' message quotes it
+QUANTITY_PATTERN = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"  # as Kubernetes' message quotes it
 
 
 class DecodingError(ValueError):
@@ -87,7 +87,7 @@ class _Walk:
 
     def object(self, schema: Schema, value: Any, path: str) -> dict[str, Any]:
         if not isinstance(value, dict):
-            raise _misfit(schema, value, path)
+            raise _type_error(schema, value, path)
         for name in list(value):
             field = schema.fields.get(name)
             if field is None:
@@ -110,7 +110,7 @@ class _Walk:
     def map(self, schema: Schema, value: Any, path: str) -> dict[str, Any]:
         assert schema.item is not None
         if not isinstance(value, dict):
-            raise _misfit(schema, value, path)
+            raise _type_error(schema, value, path)
         for key in list(value):
             value[key] = self.item(schema.item, value[key], at(path, key))
         return value
@@ -118,7 +118,7 @@ class _Walk:
     def array(self, schema: Schema, value: Any, path: str) -> list[Any]:
         assert schema.item is not None
         if not isinstance(value, list):
-            raise _misfit(schema, value, path)
+            raise _type_error(schema, value, path)
         return [self.item(schema.item, member, at(path, index)) for index, member in enumerate(value)]
 
     def item(self, schema: Schema, value: Any, path: str) -> Any:
@@ -154,11 +154,11 @@ def _scalar(schema: Schema, value: Any, path: str) -> Any:
                 return quantity.canonical(repr(value) if isinstance(value, float) else value)
             except (ValueError, ArithmeticError):
                 raise DecodingError(
-                    f"quantities must match the regular expression '{QUANTITY_FORM}' ({shown(value)} at {path})"
+                    f"quantities must match the regular expression '{QUANTITY_PATTERN}' ({shown(value)} at {path})"
                 ) from None
         case "time" | "microtime" if isinstance(value, str):
             return _time(schema, value, path)
-    raise _misfit(schema, value, path)
+    raise _type_error(schema, value, path)
 
 
 def _time(schema: Schema, text: str, path: str) -> str:
@@ -174,7 +174,7 @@ def _time(schema: Schema, text: str, path: str) -> str:
     return rfc3339(moment) if schema.type == "time" else rfc3339_micro(moment)
 
 
-def _misfit(schema: Schema, value: Any, path: str) -> DecodingError:
+def _type_error(schema: Schema, value: Any, path: str) -> DecodingError:
     """Word the error as Go's decoder does, whose paths have no indexes; the exact path follows."""
     plain = "".join(part.partition("]")[2] if index else part for index, part in enumerate(path.split("[")))
     exact = f" (at {path})" if plain != path else ""

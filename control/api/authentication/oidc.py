@@ -82,8 +82,8 @@ class Oidc:
         self._clock = clock
         self._fetch = fetch or _Fetcher(config.ca_pem)
         self._keys: dict[str, jwt.PyJWK] = {}
-        self._looked = float("-inf")
-        self._looking = asyncio.Lock()
+        self._fetched_at = float("-inf")
+        self._fetch_lock = asyncio.Lock()
 
     async def caller(self, token: str) -> Caller | None:
         """The token's owner; None: it is from another issuer. Raises OidcError."""
@@ -107,11 +107,11 @@ class Oidc:
     async def _key(self, kid: str) -> jwt.PyJWK:
         found = self._find(kid)
         if found is None:
-            async with self._looking:
+            async with self._fetch_lock:
                 found = self._find(kid)
-                if found is None and self._clock.monotonic() - self._looked >= REFETCH_S:
-                    self._looked = self._clock.monotonic()
-                    await self._look()
+                if found is None and self._clock.monotonic() - self._fetched_at >= REFETCH_S:
+                    self._fetched_at = self._clock.monotonic()
+                    await self._refresh_keys()
                     found = self._find(kid)
         if found is None:
             raise OidcError("the token is signed by a key that its issuer does not publish")
@@ -122,7 +122,7 @@ class Oidc:
             return next(iter(self._keys.values()))
         return self._keys.get(kid)
 
-    async def _look(self) -> None:
+    async def _refresh_keys(self) -> None:
         issuer = self._config.issuer_url
         try:
             async with asyncio.timeout(TIMEOUT_S):

@@ -60,8 +60,8 @@ def require(authorizer: Authorizer, caller: Caller, access: Access) -> None:
 
 def denied(caller: Caller, access: Access, why: str = "") -> ApiError:
     """The refusal."""
-    sentence = f'User "{caller.user}" {access}'
-    message = f"{sentence}: {why}" if why else sentence
+    refusal_text = f'User "{caller.user}" {access}'
+    message = f"{refusal_text}: {why}" if why else refusal_text
     if access.path:
         return ApiError("Forbidden", f"forbidden: {message}")
     return forbidden(access.resource, access.name, message, group=access.group)

@@ -33,7 +33,7 @@ KINDS: Final = {
 }
 
 
-def mended(present: Mapping[str, Any], wanted: Document) -> Document | None:
+def repaired(present: Mapping[str, Any], wanted: Document) -> Document | None:
     """The repaired version of a default object; None: it needs no change. Pure."""
     metadata = present["metadata"]
     annotations = metadata.get("annotations") or {}
@@ -80,7 +80,7 @@ async def ensure(client: AsyncClient) -> None:
             if result.error is None:
                 made += 1
             elif result.error.reason == "AlreadyExists":  # somebody's own object of that name, without the label
-                await _mend(client, await _read(client, document), document)
+                await _repair(client, await _read(client, document), document)
             elif result.error.reason == "ServiceUnavailable":
                 raise result.error
             else:
@@ -88,12 +88,12 @@ async def ensure(client: AsyncClient) -> None:
     for document in documents():
         held = present.get(_identity(document["kind"], document))
         if held is not None:
-            await _mend(client, held, document)
+            await _repair(client, held, document)
     if made:
         log.info("made %d default roles and bindings", made)
 
 
-async def _mend(client: AsyncClient, held: Document, wanted: Document) -> None:
+async def _repair(client: AsyncClient, held: Document, wanted: Document) -> None:
     kind, metadata = wanted["kind"], wanted["metadata"]
     try:
         if "roleRef" in wanted and held.get("roleRef") != wanted["roleRef"]:
@@ -101,7 +101,7 @@ async def _mend(client: AsyncClient, held: Document, wanted: Document) -> None:
                 return
             await client.delete(KINDS[kind], metadata["name"], metadata.get("namespace", ""))
             await client.create(wanted)
-        elif (change := mended(held, wanted)) is not None:
+        elif (change := repaired(held, wanted)) is not None:
             await client.update(change)
         else:
             return

@@ -124,10 +124,10 @@ class KeyRotation:
     async def run(self) -> None:
         """Manage the keys until cancelled. Raises ApiError or StoreError when a report cannot be delivered."""
         while True:
-            await self.look()
+            await self.reconcile()
             await asyncio.sleep(LOOK_EVERY_S)
 
-    async def look(self) -> None:
+    async def reconcile(self) -> None:
         """Read the key file, carry out a requested rotation, and report any change."""
         members = [member.name for member in self._raft.status().members]
         reports = await reports_in(self._store, members)

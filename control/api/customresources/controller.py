@@ -105,12 +105,12 @@ class DefinitionController:
 
     async def _accept(self, kv: KeyValue, document: Document) -> None:
         others = self._groups.get(document["spec"]["group"], {}).values()
-        settled = accepted(document, others, rfc3339(self._context.clock.now()))
-        if settled["status"] == document.get("status"):
+        updated = accepted(document, others, rfc3339(self._context.clock.now()))
+        if updated["status"] == document.get("status"):
             return
-        settled["metadata"] = {**document["metadata"], "resourceVersion": str(kv.mod_revision)}
-        await self._write(settled, "status")
-        self._know(kv.key, settled)
+        updated["metadata"] = {**document["metadata"], "resourceVersion": str(kv.mod_revision)}
+        await self._write(updated, "status")
+        self._know(kv.key, updated)
 
     async def _write(self, document: Document, subresource: str = "") -> None:
         request = pb.UpdateRequest(

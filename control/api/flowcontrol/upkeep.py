@@ -30,7 +30,7 @@ ACTOR: Final = "api-priority-and-fairness"
 LOOK_EVERY_S: Final = 60.0
 
 
-def mended(present: Mapping[str, Any], wanted: Document) -> Document | None:
+def repaired(present: Mapping[str, Any], wanted: Document) -> Document | None:
     """The repaired version of a default object; None: it needs no change. Pure."""
     metadata, spec = present["metadata"], wanted["spec"]
     if metadata["name"] in MANDATORY:
@@ -54,7 +54,7 @@ async def ensure(client: AsyncClient) -> None:
             name = wanted["metadata"]["name"]
             if name not in held:
                 missing.append(wanted)
-            elif (change := mended(held[name], wanted)) is not None:
+            elif (change := repaired(held[name], wanted)) is not None:
                 try:
                     await client.update(change)
                     log.info("mended %s %s", resource.kind, name)
@@ -89,13 +89,13 @@ async def report_dangling(context: ApiContext, client: AsyncClient) -> None:
     client = client.acting_as(ACTOR)
     changes: Any = context.store.watch(PREFIX, context.store.revision)
     async with aclosing(changes):
-        await look(context, client)
+        await update_conditions(context, client)
         async for batch in changes:
             if batch.events:
-                await look(context, client)
+                await update_conditions(context, client)
 
 
-async def look(context: ApiContext, client: AsyncClient) -> None:
+async def update_conditions(context: ApiContext, client: AsyncClient) -> None:
     """Write the conditions that are not as they should be."""
     levels = {
         registry.decode_stored(kv.value)["metadata"]["name"] for kv in context.store.present(PRIORITY_LEVELS.prefix).kvs

@@ -28,7 +28,7 @@ class RequestAudit:
         self._begin = entropy.uid()[:-12]  # shared by all IDs that this member generates; the rest is a counter
         self._given = 0
 
-    def came(self, request: Request) -> None:
+    def received(self, request: Request) -> None:
         """Give an incoming request its audit ID."""
         brought = request.headers.get(AUDIT_ID, "")
         request.audit_id = brought if 0 < len(brought) <= ID_LIMIT and brought.isascii() else self._fresh()

@@ -116,9 +116,9 @@ class Connection(asyncio.Protocol):
         self._aiohttp = aiohttp
         self._kept = kept
         self._idle_s = idle_s
-        self._heard = loop.time()
+        self._active_at = loop.time()
         self._timer: asyncio.TimerHandle | None = None
-        self._came = b""  # of the request that is coming or under way
+        self._received = b""  # of the request that is coming or under way
         self._slow: asyncio.TimerHandle | None = None  # set while it comes in pieces
         self._waiting = b""  # what came while a request was under way
         self.under_way = False
@@ -133,7 +133,7 @@ class Connection(asyncio.Protocol):
         """The TLS handshake is done: the client has presented its certificate, once for all its requests."""
         self.transport = transport
         self.certificate = peer_certificate(transport)
-        self._timer = self._loop.call_later(self._idle_s, self._look)
+        self._timer = self._loop.call_later(self._idle_s, self._close_if_idle)
         self.serving = self._loop.create_task(self._serve())  # one for all requests: tasks cost more than reading does
         self._kept.add(self)
 
@@ -159,15 +159,15 @@ class Connection(asyncio.Protocol):
                 self.transport.pause_reading()
             return
         message = self._message
-        if not self._came:
+        if not self._received:
             message.begin()
-            self._heard = self._loop.time()
-        self._came += data
+            self._active_at = self._loop.time()
+        self._received += data
         try:
             message.parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):
             message.ordinary = False
-        if message.ordinary is False or message.begun > 1 or len(self._came) > PIECE:
+        if message.ordinary is False or message.begun > 1 or len(self._received) > PIECE:
             self._hand_over()
         elif not message.complete:
             self._slow = self._slow or self._loop.call_later(SLOW_S, self._hand_over)
@@ -197,7 +197,7 @@ class Connection(asyncio.Protocol):
             try:
                 await self._answer(request)
             except LongRunningError:
-                self._came += self._waiting
+                self._received += self._waiting
                 self._hand_over()
                 return
             except ConnectionError:
@@ -213,7 +213,7 @@ class Connection(asyncio.Protocol):
                 return
             del request  # an idle connection holds nothing
             self.under_way = False
-            self._came = b""
+            self._received = b""
             if self._finishing:
                 self._close()
                 return
@@ -248,7 +248,7 @@ class Connection(asyncio.Protocol):
         transport.resume_reading()  # first: aiohttp may pause it again
         transport.set_protocol(successor)
         successor.connection_made(transport)
-        successor.data_received(self._came)
+        successor.data_received(self._received)
 
     def _leave(self) -> None:
         """Give up ownership of the connection."""
@@ -258,13 +258,13 @@ class Connection(asyncio.Protocol):
                 running.cancel()
         self._kept.discard(self)
 
-    def _look(self) -> None:
+    def _close_if_idle(self) -> None:
         """Close the connection if it has been idle for too long."""
-        idle = 0.0 if self.under_way else self._loop.time() - self._heard
+        idle = 0.0 if self.under_way else self._loop.time() - self._active_at
         if idle >= self._idle_s:
             self._close()
         else:
-            self._timer = self._loop.call_later(self._idle_s - idle, self._look)
+            self._timer = self._loop.call_later(self._idle_s - idle, self._close_if_idle)
 
 
 @lru_cache(maxsize=1)

@@ -136,7 +136,7 @@ class Router:
         verb = METHODS.get(request.method, "other")
         problem: ApiError | None = None
         parameters: Query = {}
-        self._audit.came(request)
+        self._audit.received(request)
         response: web.StreamResponse | Response
         try:
             path, _, text = request.target.partition("?")

@@ -215,7 +215,7 @@ class EventEncoder:
         self, target: Target, representation: Representation, query: Query, reads: ReadHandlers, options: ListOptions
     ) -> None:
         self._resource = target.resource
-        self._form = representation
+        self._representation = representation
         self._query = query
         self._reads = reads
         self._bookmarks = options.bookmarks
@@ -244,33 +244,38 @@ class EventEncoder:
             yield b"".join(portion)
 
     def _object(self, change: Change) -> bytes:
-        match self._form.kind:
+        match self._representation.kind:
             case negotiation.TABLE:
                 headers, self._headed = not self._headed, True
                 return self._reads.table(
                     self._resource,
                     Listing((), change.revision),
                     (change.value,),
-                    self._form,
+                    self._representation,
                     self._query,
                     headers=headers,
                 )
             case negotiation.METADATA:
-                return partial(change.value, self._form)
+                return partial(change.value, self._representation)
         return change.value
 
     def _bookmark(self, revision: int, *, ended: bool = False) -> bytes:
         """A bookmark: the watch's progress, and whether the initial state is complete."""
-        if self._form.kind is negotiation.TABLE:
+        if self._representation.kind is negotiation.TABLE:
             return self.event(
                 b"BOOKMARK",
                 self._reads.table(
-                    self._resource, Listing((), revision), (), self._form, self._query, headers=not self._headed
+                    self._resource,
+                    Listing((), revision),
+                    (),
+                    self._representation,
+                    self._query,
+                    headers=not self._headed,
                 ),
             )
         kind, api_version = self._resource.kind, self._resource.api_version
-        if self._form.kind is negotiation.METADATA:
-            kind, api_version = negotiation.METADATA, self._form.api_version
+        if self._representation.kind is negotiation.METADATA:
+            kind, api_version = negotiation.METADATA, self._representation.api_version
         metadata: dict[str, object] = {"resourceVersion": str(revision), "creationTimestamp": None}
         if ended:
             metadata["annotations"] = {INITIAL_END: "true"}

@@ -79,7 +79,7 @@ class WebhooksAndPolicies:
         self._validating: list[tuple[str, Document]] = []
         self._policies = Policies(context)
 
-    def _look(self) -> None:
+    def _refresh(self) -> None:
         """Read the configurations again when one of them changed: those that are stored before a write apply to it."""
         store = self._context.store
         watch, self._watch = self._watch, None  # a failure below loses the drained events, so the next call starts over
@@ -114,7 +114,7 @@ class WebhooksAndPolicies:
 
     def concerns(self, resource: Resource) -> bool:
         """Whether anything may have to be asked about this kind."""
-        self._look()
+        self._refresh()
         if not self._mutating and not self._validating and not self._policies:
             return False
         return resource.group != "admissionregistration.k8s.io"

@@ -17,13 +17,13 @@ async def check_policies(context: ApiContext, client: AsyncClient) -> None:
     """Look at every policy whose status is of an earlier generation, now and after each change, until cancelled."""
     changes: Any = context.store.watch(POLICIES.prefix, context.store.revision)
     async with aclosing(changes):
-        await _look(context, client)
+        await _check_all(context, client)
         async for batch in changes:
             if batch.events:
-                await _look(context, client)
+                await _check_all(context, client)
 
 
-async def _look(context: ApiContext, client: AsyncClient) -> None:
+async def _check_all(context: ApiContext, client: AsyncClient) -> None:
     for kv in context.store.present(POLICIES.prefix).kvs:
         policy = registry.decode_stored(kv.value)
         metadata, present = policy["metadata"], policy.get("status", {})

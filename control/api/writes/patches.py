@@ -62,7 +62,7 @@ class _Applying(Change):
         if problems:
             kind = f"{_group_version(resource)}, Kind={resource.kind}"
             raise bad_request(
-                f"failed to create typed patch object ({namespace}/{name}; {kind}): {managedfields.sentence(problems)}"
+                f"failed to create typed patch object ({namespace}/{name}; {kind}): {managedfields.message_of(problems)}"
             )
         if (config["metadata"] or {}).get("managedFields") is not None:
             raise bad_request("metadata.managedFields must be nil")

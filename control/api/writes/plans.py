@@ -124,18 +124,18 @@ class Change(Write):
         allocation = await self._allocator.on_create(resource, document, dry_run=self._dry_run) if holds else NOTHING
         try:
             charges = self._quota.ops(resource, None, document, dry_run=self._dry_run)
-            form = await conversion.form(resource, document)
+            encoded = await conversion.to_stored(resource, document)
         except ApiError:
             self._allocator.release(allocation)
             raise
-        put = Put(key, form.value, form.splice, expect=0)
+        put = Put(key, encoded.value, encoded.splice, expect=0)
         return self._plan(
             resource,
             (put, *checks, *allocation.ops, *charges),
             CREATED,
             warnings,
             allocation=allocation,
-            shown=form.shown,
+            shown=encoded.shown,
         )
 
     async def changed(
@@ -199,17 +199,17 @@ class Change(Write):
                 document["metadata"].pop("managedFields", None)
             finished = registry.should_delete_during_update(resource, document)
             charges = self._quota.ops(resource, old, None if finished else document, dry_run=self._dry_run)
-            form = await conversion.form(resource, document)
+            encoded = await conversion.to_stored(resource, document)
         except ApiError:
             self._allocator.release(allocation)
             raise
         if finished:
-            remove = Delete(current.key, expect=current.mod_revision, value=form.value, splice=form.splice)
+            remove = Delete(current.key, expect=current.mod_revision, value=encoded.value, splice=encoded.splice)
             ops: tuple[Op, ...] = (remove, *self._allocator.on_delete(resource, old), *charges)
-            return self._plan(resource, ops, DELETED, warnings, allocation=allocation, shown=form.shown)
-        put = Put(current.key, form.value, form.splice, expect=current.mod_revision)
+            return self._plan(resource, ops, DELETED, warnings, allocation=allocation, shown=encoded.shown)
+        put = Put(current.key, encoded.value, encoded.splice, expect=current.mod_revision)
         return self._plan(
-            resource, (put, *allocation.ops, *charges), CHANGED, warnings, allocation=allocation, shown=form.shown
+            resource, (put, *allocation.ops, *charges), CHANGED, warnings, allocation=allocation, shown=encoded.shown
         )
 
     def _plan(
@@ -296,9 +296,9 @@ class Change(Write):
         return kv
 
     def _keys(self, resource: Resource, namespace: str, name: str) -> Keys:
-        return Keys((resource.key(namespace, name),), self._looks_at(resource, namespace))
+        return Keys((resource.key(namespace, name),), self._read_keys(resource, namespace))
 
-    def _looks_at(self, resource: Resource, namespace: str) -> tuple[str, ...]:
+    def _read_keys(self, resource: Resource, namespace: str) -> tuple[str, ...]:
         if not resource.namespaced:
             return ()
         return NAMESPACES.key("", namespace), *order_keys(resource, namespace)
@@ -333,8 +333,8 @@ def _same(document: Document, old: Document, entries: list[Entry]) -> bool:
     if document.keys() != old.keys() or any(document[key] != old[key] for key in old if key != "metadata"):
         return False
     new_metadata, old_metadata = document["metadata"], old["metadata"]
-    settled = {"resourceVersion": "", "managedFields": None}
-    if {**new_metadata, **settled} != {**old_metadata, **settled}:
+    ignored = {"resourceVersion": "", "managedFields": None}
+    if {**new_metadata, **ignored} != {**old_metadata, **ignored}:
         return False
     present = old_metadata.get("managedFields", [])
     return entries is present or same_but_time(entries, present)
@@ -400,7 +400,7 @@ class Create(Change):
             self._decoded = self._decode()
         resource, document, _ = self._decoded
         if self._generated:
-            return Keys((), self._looks_at(resource, self._placed))
+            return Keys((), self._read_keys(resource, self._placed))
         return self._keys(resource, self._placed, document["metadata"]["name"])
 
     async def plan(self) -> Plan:

@@ -93,7 +93,7 @@ class CustomKind(Resource):
         try:
             warnings = structure.normalize(_ENVELOPE, _ENVELOPE_CHECK, envelope, mode, partial=partial)
         except structure.DecodingError as error:
-            raise self._misfit(str(error)) from None
+            raise self._decoding_error(str(error)) from None
         document.update(envelope)
         dropped: list[str] = []
         self.tree.prune(document, "", dropped, root=True)
@@ -101,7 +101,7 @@ class CustomKind(Resource):
             return warnings
         messages = [f'unknown field "{path}"' for path in dropped]
         if mode == STRICT:
-            raise self._misfit(f"strict decoding error: {', '.join(messages)}")
+            raise self._decoding_error(f"strict decoding error: {', '.join(messages)}")
         return warnings + messages
 
     def normalize_and_default(self, document: Document, mode: str = STRICT) -> list[str]:
@@ -120,7 +120,7 @@ class CustomKind(Resource):
         warnings = super().normalize_parsed(document, mode, messages)
         return [self.deprecation, *warnings] if self.deprecation and mode != IGNORE else warnings
 
-    def _misfit(self, why: str) -> Exception:
+    def _decoding_error(self, why: str) -> Exception:
         return bad_request(f'{self.kind} in version "{self.version}" cannot be handled as a {self.kind}: {why}')
 
 

@@ -83,7 +83,7 @@ class Rule:
     message_program: cel.Program | None
     reason: str
     field_path: tuple[str, ...]
-    looks_back: bool
+    uses_old_self: bool
     optional_old: bool
 
 
@@ -135,7 +135,7 @@ def _run(
 ) -> bool:
     """Run one rule; return whether there is budget for more."""
     values = {"self": value}
-    if rule.looks_back:
+    if rule.uses_old_self:
         if rule.optional_old:
             values["oldSelf"] = NONE if old is _ABSENT else Optional(True, old)
         elif old is _ABSENT or old is None:
@@ -275,15 +275,15 @@ class _RuleCompiler:
             )
         if program is None or len(self.errors.causes) > before:
             return None
-        looks_back = "oldSelf" in program.names
-        if looks_back and not self.correlated:
+        uses_old_self = "oldSelf" in program.names
+        if uses_old_self and not self.correlated:
             self.errors.invalid(
                 f"{path}.rule",
                 text,
                 "oldSelf cannot be used on the uncorrelatable portion of the schema: members of lists that are no maps",
             )
             return None
-        if optional_old and not looks_back:
+        if optional_old and not uses_old_self:
             self.errors.invalid(
                 f"{path}.optionalOldSelf",
                 True,
@@ -297,7 +297,7 @@ class _RuleCompiler:
             message_program,
             str(raw.get("reason", "")),
             parts,
-            looks_back,
+            uses_old_self,
             optional_old,
         )
 

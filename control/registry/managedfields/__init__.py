@@ -14,7 +14,7 @@ Ownership is computed before admission and before the kind's own preparation, as
 the server add is nobody's.
 """
 
-from control.registry.managedfields.check import errors, sentence
+from control.registry.managedfields.check import errors, message_of
 from control.registry.managedfields.entries import (
     APPLY,
     MANAGER_MAX,
@@ -56,9 +56,9 @@ __all__ = [
     "manager_of",
     "manager_problem",
     "merged",
+    "message_of",
     "same_but_time",
     "sent",
-    "sentence",
     "shape_of",
     "updated",
     "versions_of",

@@ -33,7 +33,7 @@ def errors(shape: Shape, config: dict[str, Any]) -> list[str]:
     return found[:PROBLEMS_MAX]
 
 
-def sentence(found: list[str]) -> str:
+def message_of(found: list[str]) -> str:
     """The problems in one message."""
     return found[0] if len(found) == 1 else "\n".join(["errors:", *(f"  {problem}" for problem in found)])
 

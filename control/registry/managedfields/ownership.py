@@ -67,7 +67,7 @@ class Kind:
     others: Mapping[str, Version] | None = None
     back: Callable[[Document, str], Awaitable[Document]] | None = None
 
-    def settled(self, fields: Fields, subresource: str) -> Fields:
+    def writable(self, fields: Fields, subresource: str) -> Fields:
         """Without what a write through this subresource cannot change."""
         if subresource == "status":
             return fieldset.within(fields, _by_status(self.status_metadata))
@@ -79,7 +79,7 @@ Difference = tuple[Fields, Fields]  # changed or added, removed
 
 def created(kind: Kind, document: Document, who: Who) -> list[Entry]:
     """The entries of an object that is created, without apply, as `document` (decoded, with defaults)."""
-    fields = kind.settled(walks.added(kind.shape, document), "")
+    fields = kind.writable(walks.added(kind.shape, document), "")
     return [managers.made(who, fields)] if fields else []
 
 
@@ -101,7 +101,7 @@ def updated(
     if not present:
         return []
     changed, removed = walks.compared(kind.shape, old, document)
-    changed, removed = kind.settled(changed, who.subresource), kind.settled(removed, who.subresource)
+    changed, removed = kind.writable(changed, who.subresource), kind.writable(removed, who.subresource)
     if not changed and not removed and not elsewhere:
         return present
     return managers.ordered(managers.capped(_taken(kind, present, (changed, removed), who, elsewhere)))
@@ -132,7 +132,7 @@ def _taken(
             if kept:
                 result.append(entry)
             continue
-        here = _there(kind, entry, difference, elsewhere or {})
+        here = _difference_for(kind, entry, difference, elsewhere or {})
         if here is None:
             continue  # nobody can write at that version any more
         if fields.keys().isdisjoint(here[0]) and fields.keys().isdisjoint(here[1]):
@@ -146,7 +146,7 @@ def _taken(
     return result
 
 
-def _there(
+def _difference_for(
     kind: Kind, entry: Entry, difference: Difference, elsewhere: Mapping[str, Difference | None]
 ) -> Difference | None:
     """The difference in the version that an entry's fields belong to."""
@@ -164,7 +164,7 @@ async def differences(kind: Kind, old: Document, document: Document, subresource
             continue
         before, after = await other.convert(old), await other.convert(document)
         changed, removed = walks.compared(other.shape, before, after)
-        found[version] = kind.settled(changed, subresource), kind.settled(removed, subresource)
+        found[version] = kind.writable(changed, subresource), kind.writable(removed, subresource)
     return found
 
 
@@ -226,7 +226,7 @@ class _Outcome(NamedTuple):
 
 
 async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entry], who: Who) -> _Outcome:
-    applied = kind.settled(walks.owned(kind.shape, config), who.subresource)
+    applied = kind.writable(walks.owned(kind.shape, config), who.subresource)
     last = next((entry for entry in stored if identity(entry) == who.identity), None)
     others = [entry for entry in stored if entry is not last]
     merged = walks.merged(kind.shape, live, config)
@@ -234,14 +234,14 @@ async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entr
         owners = [*others, managers.made(who, applied)]
         merged = await _pruned(kind, merged, last, owners)
     difference = walks.compared(kind.shape, live, merged)
-    difference = kind.settled(difference[0], who.subresource), kind.settled(difference[1], who.subresource)
+    difference = kind.writable(difference[0], who.subresource), kind.writable(difference[1], who.subresource)
     elsewhere = await differences(
         kind, {**live, "metadata": {**live["metadata"], "managedFields": others}}, merged, who.subresource
     )
     result: list[Entry] = []
     conflicts: list[_Conflict] = []
     for entry in others:
-        here = _there(kind, entry, difference, elsewhere)
+        here = _difference_for(kind, entry, difference, elsewhere)
         if here is None:
             continue
         fields: Fields = entry["fieldsV1"]

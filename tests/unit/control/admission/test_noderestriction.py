@@ -126,7 +126,7 @@ def test_a_mirror_pod_passes_all_steps() -> None:
     assert "serviceAccountName" not in write.document["spec"]
 
 
-def test_what_a_webhook_made_of_a_pod_is_judged() -> None:
+def test_a_pod_changed_by_a_webhook_is_validated() -> None:
     labels = {"pod-security.kubernetes.io/enforce": "baseline"}
     view = View({"metadata": {"name": "default", "labels": labels}}, find=_find)
     changed = pod(containers=[{"name": "c", "securityContext": {"privileged": True}}])

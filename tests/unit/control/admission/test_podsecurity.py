@@ -227,7 +227,7 @@ def test_exempt_is_who_the_operator_names(exempt: PodSecurityConfig) -> None:
     assert admit(request("Pod", {"spec": spec}, caller=Caller("ann")), View(labels)) is not None
 
 
-def test_a_namespace_that_refuses_more_is_told_what_breaks_it() -> None:
+def test_tightening_a_namespace_warns_about_pods_that_violate_it() -> None:
     names = {"a": PLAIN, "b": PLAIN, "c": {**PLAIN, "hostPID": True}, "d": good()}
     pods = [{"metadata": {"name": name}, "spec": spec} for name, spec in names.items()]
     view = View(objects=lambda _kind, _namespace: pods)

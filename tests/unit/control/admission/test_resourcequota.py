@@ -129,7 +129,7 @@ def test_creating_takes_removing_gives_back() -> None:
     assert resourcequota.charged(held, SERVICES, None, {"metadata": {"name": "s"}, "spec": {}}) is None
 
 
-def test_a_refusal_tells_what_was_asked_used_and_allowed() -> None:
+def test_a_refusal_lists_what_was_requested_used_and_allowed() -> None:
     held = quota({"pods": "2", "requests.cpu": "1500m"}, pods="2", requests_cpu="2")
     refusal = resourcequota.charged(held, PODS, None, pod("1"))
     assert isinstance(refusal, ApiError)

@@ -78,7 +78,7 @@ async def test_a_rule_of_the_stored_version_holds_for_the_other(client: AsyncCli
         await client.create({**_slice("old.discovery.k8s.io/v1beta1"), "addressType": "carrier pigeon"})
 
 
-async def test_a_watch_tells_changes_in_the_version_asked_for(client: AsyncClient) -> None:
+async def test_a_watch_sends_changes_in_the_requested_version(client: AsyncClient) -> None:
     await client.create(_slice("discovery.k8s.io/v1"))
     async with aclosing(client.watch(OLD, "default")) as events:
         async for event in events:

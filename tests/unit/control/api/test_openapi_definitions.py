@@ -39,7 +39,7 @@ def described(schema: dict[str, Any], *, v3: bool) -> Any:
 
 
 @pytest.mark.parametrize("v3", [True, False])
-def test_custom_kinds_tell_what_every_object_has(v3: bool) -> None:
+def test_custom_kinds_describe_what_every_object_has(v3: bool) -> None:
     own = {"type": "object", "properties": {"inner": {"type": "object", "x-kubernetes-embedded-resource": True}}}
     properties = described(own, v3=v3)["properties"]
     for place in (properties, properties["inner"]["properties"]):
@@ -47,7 +47,7 @@ def test_custom_kinds_tell_what_every_object_has(v3: bool) -> None:
         assert place["metadata"]["description"].startswith("Standard object's metadata.")
 
 
-def test_clients_of_openapi_v2_are_not_told_fields_beside_which_any_are_allowed() -> None:
+def test_openapi_v2_lists_no_fields_where_unknown_ones_are_allowed() -> None:
     whole = described(OPEN, v3=False)
     whole.pop("x-kubernetes-group-version-kind")
     assert whole == {"type": "object"}

@@ -44,7 +44,7 @@ def test_nothing_is_overwritten_and_nothing_half_written(tmp_path):
     assert (tmp_path / "ca.key").read_bytes() == before
 
 
-def test_a_missing_ca_is_told_with_its_remedy(tmp_path):
+def test_a_missing_ca_is_reported_with_its_remedy(tmp_path):
     with pytest.raises(CertificateError, match="`steer-control pki` makes these files"):
         files.create_user(tmp_path, tmp_path, "admin", [], ManualClock())
 

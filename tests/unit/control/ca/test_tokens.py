@@ -58,7 +58,7 @@ async def test_the_secret_is_not_kept(held):
 
 
 @pytest.mark.parametrize("wrong", ["", "abc", "abcdef.0123456789abcdeg.x", "ABCDEF.0123456789ABCDEF"])
-async def test_what_is_no_token_is_told_the_form(held, wrong):
+async def test_the_error_for_a_malformed_token_gives_the_format(held, wrong):
     with pytest.raises(TokenError, match="has not the form"):
         await held.tokens.use(wrong, "n1")
 

@@ -167,7 +167,7 @@ def test_a_budget_is_shared_by_the_rules_that_are_given_it() -> None:
         program.run({"big": [1] * 3_000}, budget)
 
 
-def test_a_program_tells_which_variables_it_uses() -> None:
+def test_a_program_lists_the_variables_it_uses() -> None:
     program = compile_expression("self.list.all(oldSelf, oldSelf > 0)", {"self": OBJECT, "oldSelf": OBJECT})
     assert program.names == {"self"}
     assert compile_expression("self == oldSelf", {"self": OBJECT, "oldSelf": OBJECT}).names == {"self", "oldSelf"}

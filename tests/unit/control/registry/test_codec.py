@@ -30,7 +30,7 @@ def test_the_revision_spliced_into_stored_bytes_is_read_back(
     assert read == rest
 
 
-def test_a_repeated_key_is_refused_warned_of_or_passed_over() -> None:
+def test_a_repeated_key_is_refused_warned_about_or_ignored() -> None:
     body = b'{"spec": {"a": [{"b": 1, "b": 2}]}, "spec2": 1}'
     with pytest.raises(ApiError, match=r'duplicate field "spec.a\[0\].b"') as refused:
         codec.parse(body, STRICT)

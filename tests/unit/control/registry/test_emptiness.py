@@ -74,7 +74,9 @@ def test_every_field_is_known_by_a_name_that_still_exists() -> None:
     assert REGISTRY.find(kind="Pod").schema.fields["status"].emptiness is Emptiness.WRITTEN
 
 
-def test_an_object_in_an_earlier_form_changes_only_where_its_writer_says_so(client: Any, deployment: Any) -> None:
+def test_an_object_in_an_earlier_representation_changes_only_where_its_writer_says_so(
+    client: Any, deployment: Any
+) -> None:
     """Otherwise every Deployment would replace its pods after the first update of its labels."""
     old = client.create(deployment)
     main = old["spec"]["template"]["spec"]["containers"][0]
@@ -91,7 +93,7 @@ def test_an_object_in_an_earlier_form_changes_only_where_its_writer_says_so(clie
     assert new["spec"] == {**old["spec"], "replicas": 7}
 
 
-def test_a_pod_in_an_earlier_form_can_be_labelled(client: Any, pod: Any) -> None:
+def test_a_pod_in_an_earlier_representation_can_be_labelled(client: Any, pod: Any) -> None:
     old = client.create(pod)
     container(old)["env"] = [{"name": "A", "value": ""}]
     sent = {**old, "metadata": {**old["metadata"], "labels": {"a": "b"}}}

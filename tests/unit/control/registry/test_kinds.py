@@ -324,7 +324,7 @@ INVALID: list[tuple[str, str, Any, set[tuple[str, str]]]] = [
 
 
 @pytest.mark.parametrize(("kind", "place", "value", "found"), INVALID, ids=lambda v: v if isinstance(v, str) else "")
-def test_what_is_wrong_is_told_by_its_path(
+def test_an_error_is_reported_with_its_path(
     client: Any, kind: str, place: str, value: Any, found: set[tuple[str, str]]
 ) -> None:
     document = manifest(kind)

@@ -74,7 +74,7 @@ def test_a_volume_says_what_its_source_needs(client: Any, pod: Any, source: Any,
         ("spec.resourceClaims", [{"name": "c"}], ("spec.resourceClaims[0]", "Invalid")),
     ],
 )  # fmt: skip
-def test_what_is_wrong_in_a_pod_is_told_by_its_path(
+def test_an_error_in_a_pod_is_reported_with_its_path(
     client: Any, pod: Any, place: str, value: Any, fault: tuple[str, str]
 ) -> None:
     pod["spec"]["volumes"] = [{"name": "v", "emptyDir": {}}]

@@ -49,7 +49,7 @@ def warned(client: Any, document: Any) -> list[str]:
         ({"containers": [MAIN]}, []),
     ],
 )  # fmt: skip
-def test_what_is_allowed_but_rarely_meant_is_told(client: Any, pod: Any, spec: Any, expected: list[str]) -> None:
+def test_what_is_allowed_but_rarely_meant_gets_a_warning(client: Any, pod: Any, spec: Any, expected: list[str]) -> None:
     assert warned(client, {**pod, "spec": spec}) == expected
 
 

@@ -316,7 +316,7 @@ def test_a_service_that_turns_inward_lets_its_node_ports_go(client: Any, service
         prepare_update(client.resource(service), changed, old, client.context)
 
 
-def test_fields_that_nobody_acts_on_are_told_of(client: Any, pod: Any) -> None:
+def test_fields_that_nobody_acts_on_get_a_warning(client: Any, pod: Any) -> None:
     pod["spec"]["securityContext"] = {"appArmorProfile": {"type": "RuntimeDefault"}}
     pod["spec"]["volumes"] = [{"name": "a", "fc": {"targetWWNs": ["5"], "lun": 0}}]
     resource, document, _ = client.decode(pod)

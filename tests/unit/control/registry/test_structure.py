@@ -11,7 +11,7 @@ from control.registry.schemas import published
 from steersman.errors import ApiError
 
 
-def test_unknown_fields_are_refused_warned_of_or_passed_over(client: Any, pod: Any) -> None:
+def test_unknown_fields_are_refused_warned_about_or_ignored(client: Any, pod: Any) -> None:
     pod["spec"]["containers"][0]["imag"] = "x"
     pod["spec"]["foo"] = {"a": 1}
     with pytest.raises(ApiError) as refused:

@@ -39,7 +39,7 @@ def auditor(level: str, **more: Any) -> tuple[Auditor, list[dict[str, Any]]]:
     return Auditor(policy, kept, ManualClock(), SeededEntropy(1)), kept.events  # type: ignore[arg-type]
 
 
-def test_a_request_is_told_at_its_stages() -> None:
+def test_a_request_is_logged_at_its_stages() -> None:
     audit, events = auditor("RequestResponse")
     entry = audit.begin(CREATE, "some-id")
     assert entry is not None
@@ -98,13 +98,13 @@ def test_what_the_policy_does_not_name_leaves_no_trace() -> None:
     assert events == []
 
 
-def test_an_impersonator_is_told_beside_whom_they_act_as() -> None:
+def test_an_impersonator_is_logged_with_the_impersonated_user() -> None:
     audit, events = auditor("Metadata")
     audit.begin(Attributes(Caller("ann", behind=Caller("root")), "get", "/x", resource="pods"))
     assert (events[0]["user"]["username"], events[0]["impersonatedUser"]["username"]) == ("root", "ann")
 
 
-def test_calls_over_grpc_are_told_as_rest_would_tell_them() -> None:
+def test_grpc_calls_are_logged_like_rest_requests() -> None:
     document = b'{"apiVersion":"apps/v1","kind":"Deployment","metadata":{"name":"d","namespace":"a"}}'
     batch = pb.BatchRequest(
         writes=[

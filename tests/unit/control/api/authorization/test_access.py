@@ -42,14 +42,14 @@ ALICE = Caller("alice", frozenset(("dev", AUTHENTICATED)))
         ),
     ],
 )
-async def test_a_user_without_rights_is_told_what_is_missing(api, request_, message):
+async def test_a_refusal_names_the_missing_right(api, request_, message):
     method = type(request_).__name__.removesuffix("Request").lower()
     with pytest.raises(ApiError) as refused:
         await getattr(api.handlers, method)(request_, ALICE)
     assert (refused.value.code, refused.value.message) == (403, message)
 
 
-async def test_existence_is_not_told_to_those_who_may_not_read(api):
+async def test_existence_is_not_revealed_to_those_who_may_not_read(api):
     await api.config_map("a")
     messages = set()
     for name in ("a", "b"):

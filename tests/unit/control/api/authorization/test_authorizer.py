@@ -68,7 +68,7 @@ async def test_deleting_a_collection_needs_no_right_to_list(api):
     assert (await refused(api.handlers.delete_collection(request, SOMEBODY))).reason == "Forbidden"
 
 
-async def test_a_watch_tells_the_authorizer_what_it_selects(api):
+async def test_a_watch_passes_its_selector_to_the_authorizer(api):
     only = allow(api)
     agent = Caller("system:node:n1", frozenset(("system:nodes",)))
     request = pb.WatchRequest(type=POD, field_selector="spec.nodeName=n1")

@@ -58,7 +58,7 @@ async def test_what_is_annotated_so_is_left_alone(api):
     assert not (await client.get("clusterroles", "system:kube-dns")).get("rules")
 
 
-async def test_a_binding_that_was_made_to_another_role_is_made_anew(api):
+async def test_a_binding_to_another_role_is_recreated(api):
     client = await _ensured(api)
     found = dict(await client.get("clusterrolebindings", "system:discovery"))
     await client.delete("clusterrolebindings", "system:discovery")

@@ -66,7 +66,7 @@ def test_nobody_holds_what_no_rule_of_theirs_covers(held: list[Rule], wanted: Ru
     assert missing(held, [wanted]) == lacking
 
 
-def test_what_is_missing_is_told_by_thing_with_all_its_verbs() -> None:
+def test_missing_rights_are_listed_by_resource_with_all_their_verbs() -> None:
     lacking = missing([], [rule("get list", ",apps", "pods"), rule("create", "", "pods")])
     assert [str(one) for one in compact(lacking)] == [
         '{APIGroups:[""], Resources:["pods"], Verbs:["create" "get" "list"]}',

@@ -91,36 +91,36 @@ def kept(tmp_path: Path) -> Kept:
 
 
 async def test_a_new_key_is_used_when_every_member_holds_it(kept: Kept) -> None:
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     await kept.reported("m2", pb.MemberEncryption(keys=[OLD.id]))
     kept.file = [NEW, OLD]
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     assert kept.store.order == (OLD.id, NEW.id)
     assert (list(kept.reports[-1].keys), kept.reports[-1].seals_with) == ([NEW.id, OLD.id], OLD.id)
     await kept.reported("m2", pb.MemberEncryption(keys=[NEW.id, OLD.id]))
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     assert kept.store.order == (NEW.id, OLD.id)
     assert kept.reports[-1].seals_with == NEW.id
     reports = len(kept.reports)
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     assert len(kept.reports) == reports
 
 
 async def test_a_rotation_is_done_when_the_disk_needs_no_other_key(kept: Kept) -> None:
     kept.file = [NEW, OLD]
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     requested = await kept.ask()
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     assert (kept.reports[-1].rewritten, list(kept.reports[-1].on_disk)) == (0, [OLD.id])
     kept.raft.on_purge = lambda: kept.needs(NEW)
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     assert (kept.reports[-1].rewritten, list(kept.reports[-1].on_disk)) == (requested, [NEW.id])
 
 
-async def test_a_file_that_is_gone_is_told_and_changes_nothing_else(kept: Kept) -> None:
-    await kept.keeper.look()
+async def test_a_missing_file_is_reported_and_changes_nothing_else(kept: Kept) -> None:
+    await kept.keeper.reconcile()
     kept.file = []
-    await kept.keeper.look()
+    await kept.keeper.reconcile()
     assert kept.reports[-1].problem == "the file is gone"
     assert kept.store.order == (OLD.id,)
 

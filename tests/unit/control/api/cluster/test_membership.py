@@ -161,7 +161,7 @@ async def test_a_leader_that_is_to_go_hands_over_to_the_most_advanced_and_sends_
         (NotLeaderError("deposed", uncertain=True), "Timeout"),
     ],
 )
-async def test_what_raft_refuses_is_told_so_that_only_what_was_not_done_is_repeated(handlers, raft, refusal, reason):
+async def test_raft_errors_allow_a_retry_only_if_nothing_was_done(handlers, raft, refusal, reason):
     raft.refusal = refusal
     with pytest.raises(ApiError) as refused:
         await handlers.promote_member(pb.PromoteMemberRequest(name="d"), ADMIN)

@@ -227,7 +227,7 @@ async def test_wrong_values_are_refused_in_kubernetes_words(cluster: Cluster, sp
     await refused(cluster.client.create(cron_tab(**spec)), why)
 
 
-async def test_rules_are_run_where_types_hold_and_it_is_told_where_not(cluster: Cluster) -> None:
+async def test_rules_run_where_types_hold_and_are_reported_as_skipped_otherwise(cluster: Cluster) -> None:
     await cluster.define(definition())
     error = await refused(
         cluster.client.create(cron_tab(cronSpec="odd", replicas=5, maxReplicas=3)), "too many replicas"

@@ -116,7 +116,7 @@ async def test_too_many_requests_wait_and_are_refused_with_the_time_to_try_again
     assert f"apiserver_flowcontrol_dispatched_requests_total{{{labels}}} {held + 1}.0" in page
 
 
-async def test_defaults_are_mended_unless_somebody_took_them_over(context, client):
+async def test_defaults_are_repaired_unless_somebody_took_them_over(context, client):
     before = context.store.revision
     await upkeep.ensure(client)
     assert context.store.revision == before
@@ -134,7 +134,7 @@ async def test_defaults_are_mended_unless_somebody_took_them_over(context, clien
     assert await client.get("flowschemas", "probes")
 
 
-async def test_a_flow_schema_tells_that_its_level_is_missing_and_matches_nothing(context, client):
+async def test_a_flow_schema_reports_that_its_level_is_missing_and_matches_nothing(context, client):
     rule = {
         "subjects": [{"kind": "User", "user": {"name": "alice"}}],
         "resourceRules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"]}],
@@ -142,7 +142,7 @@ async def test_a_flow_schema_tells_that_its_level_is_missing_and_matches_nothing
     spec = {"priorityLevelConfiguration": {"name": "gone"}, "matchingPrecedence": 3, "rules": [rule]}
     document = {"apiVersion": "flowcontrol.apiserver.k8s.io/v1", "kind": "FlowSchema", "spec": spec}
     await client.create({**document, "metadata": {"name": "mine"}})
-    await upkeep.look(context, client)
+    await upkeep.update_conditions(context, client)
     statuses = {
         one["metadata"]["name"]: one["status"]["conditions"][0]["status"]
         for one in await client.list("flowschemas", "")
@@ -150,6 +150,6 @@ async def test_a_flow_schema_tells_that_its_level_is_missing_and_matches_nothing
     assert statuses.pop("mine") == "True"
     assert set(statuses.values()) == {"False"}
     settled = context.store.revision
-    await upkeep.look(context, client)
+    await upkeep.update_conditions(context, client)
     assert context.store.revision == settled
     assert controlled(context)[0].of_place(ALICE, "list", PODS).schema == "global-default"

@@ -163,7 +163,7 @@ async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(en
     await first
 
 
-async def test_a_write_that_outlasts_its_deadline_is_told_to_be_uncertain(ends):
+async def test_a_write_that_outlasts_its_deadline_is_reported_as_uncertain(ends):
     _, leader, _, _, client = ends
     leader.go.clear()
     with pytest.raises(ApiError, match="may or may not be done") as late:
@@ -172,7 +172,7 @@ async def test_a_write_that_outlasts_its_deadline_is_told_to_be_uncertain(ends):
     assert (await create(client, "next")).object.name == "next"
 
 
-async def test_a_broken_stream_tells_what_was_certainly_not_sent():
+async def test_a_broken_stream_reports_what_was_certainly_not_sent():
     wire = Wire()
     wire.connected.clear()
     client = ForwardingClient(wire)

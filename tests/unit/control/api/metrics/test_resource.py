@@ -39,7 +39,7 @@ async def never(_request: pb.ListRequest, _caller: Caller) -> pb.ListResponse:
     raise AssertionError("a leader asks nobody")
 
 
-async def test_a_measured_pod_is_told_with_its_labels_and_an_older_pod_of_its_name_is_not(api: ApiUnderTest) -> None:
+async def test_a_measured_pod_is_served_with_its_labels_and_an_older_pod_of_its_name_is_not(api: ApiUnderTest) -> None:
     resource.register(api.context, await measured(api), never)
     (pod,) = (await api.client.list(PODS, "default")).items
     assert pod["metadata"]["labels"] == {"app": "web"}
@@ -54,7 +54,7 @@ async def test_a_measured_pod_is_told_with_its_labels_and_an_older_pod_of_its_na
         await api.client.get(PODS, "young", "default")
 
 
-async def test_a_node_is_told_by_name_and_by_label(api: ApiUnderTest) -> None:
+async def test_a_node_is_found_by_name_and_by_label(api: ApiUnderTest) -> None:
     resource.register(api.context, await measured(api), never)
     node = await api.client.get(NODES, "node-1")
     assert node["usage"] == {"cpu": "200000000n", "memory": "1048576Ki"}

@@ -22,7 +22,7 @@ async def changed_twice(api: ApiUnderTest) -> list[str]:
     return times
 
 
-async def test_get_and_list_show_the_state_at_a_moment(api: ApiUnderTest) -> None:
+async def test_get_and_list_show_the_state_at_a_point_in_time(api: ApiUnderTest) -> None:
     times = await changed_twice(api)
     now = await api.client.moment()
     for at, value in ((times[1], "2"), ("60s", "2"), ("90s", "1"), (str(now.revision - 2), "1"), ("0s", "3")):
@@ -34,7 +34,7 @@ async def test_get_and_list_show_the_state_at_a_moment(api: ApiUnderTest) -> Non
     assert refused.value.reason == "NotFound"
 
 
-async def test_ages_in_tables_are_as_of_the_moment(api: ApiUnderTest) -> None:
+async def test_ages_in_tables_are_as_of_the_point_in_time(api: ApiUnderTest) -> None:
     await changed_twice(api)
     api.clock.advance(3600)
     request = pb.ListRequest(type=pb.Type(resource="configmaps"), namespace="default", at="1h")
@@ -58,13 +58,13 @@ async def test_a_compacted_past_is_gone_and_the_refusal_says_what_is_left(api: A
 
 
 @pytest.mark.parametrize("at", ["tomorrow", "999999", "2126-01-01T00:00:00Z"])
-async def test_no_moment_is_a_bad_request(api: ApiUnderTest, at: str) -> None:
+async def test_an_invalid_point_in_time_is_a_bad_request(api: ApiUnderTest, at: str) -> None:
     with pytest.raises(ApiError) as refused:
         await api.client.get(ConfigMap, "c", "default", at=at)
     assert refused.value.reason == "BadRequest"
 
 
-async def test_history_tells_who_did_what_to_whom_and_survives_deletion(api: ApiUnderTest) -> None:
+async def test_history_records_who_did_what_to_whom_and_survives_deletion(api: ApiUnderTest) -> None:
     times = await changed_twice(api)
     await api.client.delete("configmaps", "c", "default")
     answer = await api.client.history("configmaps", "c", "default")

@@ -44,7 +44,7 @@ async def test_pages_show_the_revision_of_the_first(api):
     assert third.continue_token == ""
 
 
-async def test_the_first_page_tells_how_many_remain(api):
+async def test_the_first_page_reports_how_many_remain(api):
     for number in range(5):
         await api.config_map(f"c{number}")
     page = await api.handlers.list(pb.ListRequest(type=pb.Type(kind="ConfigMap"), limit=2), api.admin)

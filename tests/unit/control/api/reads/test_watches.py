@@ -126,7 +126,7 @@ async def test_a_watch_from_a_revision_misses_nothing_after_it(api):
     assert seen == [("ADDED", "a"), ("DELETED", "a"), ("ADDED", "b")]
 
 
-async def test_events_tell_what_caused_them(api):
+async def test_events_carry_their_cause(api):
     watch = Watch(api, revision=api.store.revision)
     async with aclosing(watch.stream):
         await api.pod("a")
@@ -150,7 +150,7 @@ async def test_a_revision_that_never_was_is_refused(api):
     assert "Too large resource version" in refused.value.message
 
 
-async def test_bookmarks_tell_of_progress_without_events(api):
+async def test_bookmarks_report_progress_without_events(api):
     watch = Watch(api, revision=api.store.revision, bookmarks=True)
     async with aclosing(watch.stream):
         step = asyncio.ensure_future(watch.next())

@@ -98,7 +98,7 @@ async def test_a_request_is_answered_however_it_is_cut(pieces: tuple[bytes, ...]
     assert served.kept == {served.connection}
 
 
-async def test_an_answer_tells_its_length_and_the_time() -> None:
+async def test_a_response_has_its_length_and_the_date() -> None:
     served = Served()
     await served.get(POST)
     head = served.wire.sent.partition(b"\r\n\r\n")[0]

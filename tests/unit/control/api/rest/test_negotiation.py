@@ -33,7 +33,7 @@ KUBECTL = (
         ("application/vnd.kubernetes.protobuf;as=Table;v=v1;g=meta.k8s.io,application/json", PLAIN),
     ],
 )
-def test_the_best_form_that_can_be_given_is_chosen(accept: str, expected: Representation) -> None:
+def test_the_best_available_representation_is_chosen(accept: str, expected: Representation) -> None:
     assert representation_of(accept, protobuf=True) == expected
 
 

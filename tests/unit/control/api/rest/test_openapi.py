@@ -76,7 +76,7 @@ def test_a_document_in_protobuf_says_what_it_says_in_json() -> None:
     assert dict(fields(extension[2]))[2] == b'[{"kind":"D"}]\n'  # type: ignore[arg-type]
 
 
-def test_every_served_kind_is_described_in_every_form() -> None:
+def test_every_served_kind_is_described_in_every_representation() -> None:
     built = build(REGISTRY.resources, 0, "v1")
     packed = dict(fields(built.v2_protobuf[0]))
     for resource in REGISTRY.resources:
@@ -92,7 +92,7 @@ def test_versions_are_preferred_by_their_stability_and_number() -> None:
     assert sorted(versions, key=version_order) == ["v10", "v2", "v1", "v1beta2", "v1beta1", "v2alpha1", "foo"]
 
 
-def test_closed_lists_of_values_are_told_where_schemas_have_the_field() -> None:
+def test_enums_are_published_where_schemas_have_the_field() -> None:
     definitions = msgspec.json.decode(build(REGISTRY.resources, 0, "v1").v3["api/v1"][0])["components"]["schemas"]
     assert definitions["io.k8s.api.core.v1.ContainerPort"]["properties"]["protocol"]["enum"] == ["SCTP", "TCP", "UDP"]
     for definition, field in enums.known():

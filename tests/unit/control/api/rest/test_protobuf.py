@@ -52,7 +52,7 @@ META = message((1, "web"), (2, ""), (3, ""), (5, ""), (6, ""), (7, 0), (8, b""),
 CONTAINER = {"name": "c", "image": "busybox", "resources": {}, "ports": [{"containerPort": 80}]}
 
 
-def test_what_a_go_struct_writes_without_being_told_is_left_out() -> None:
+def test_what_a_go_struct_writes_for_unset_fields_is_left_out() -> None:
     container = message(
         (1, "c"), (2, "busybox"), (8, b""), (16, 0), (17, 0), (18, 0), (6, message((1, ""), (2, 0), (3, 80)))
     )
@@ -95,7 +95,7 @@ def test_embedded_structs_are_flat() -> None:
     }
 
 
-def test_fields_of_newer_clients_are_passed_over() -> None:
+def test_fields_of_newer_clients_are_skipped() -> None:
     assert read("v1", "ServiceAccount", message((1, META), (999, "new"), (998, 7)))["metadata"]["name"] == "web"
 
 

@@ -170,7 +170,7 @@ async def test_a_range_that_is_taken_is_refused(api):
     assert "another node holds this range" in refused.value.message
 
 
-async def test_without_a_free_range_the_remedy_is_told(api):
+async def test_without_a_free_range_the_error_gives_the_remedy(api):
     client = with_network(api, cluster_cidr="10.8.0.0/24", node_cidr_mask=25)
     await client.create(node("a"))
     await client.create(node("b"))

@@ -148,7 +148,7 @@ async def test_a_field_that_somebody_else_applied_is_a_conflict_until_forced(clu
     assert "f:replicas" in owners(forced)["second", "Apply"]["f:spec"]
 
 
-async def test_conflicts_with_updates_tell_the_version_and_the_subresource(cluster: Any) -> None:
+async def test_conflicts_with_updates_name_the_version_and_the_subresource(cluster: Any) -> None:
     made = await cluster.create(DEPLOYMENT, "kubectl-client-side-apply")
     await cluster.patch({"spec": {"replicas": 5}}, "merge", "hpa", subresource="scale")
     wanted = with_(DEPLOYMENT, replicas=3)

@@ -306,7 +306,7 @@ async def test_a_write_of_which_nobody_knows_is_never_called_repeatable(api):
     assert "may or may not be applied" in error.message
 
 
-async def test_a_refusal_made_on_an_old_state_is_not_told(api):
+async def test_a_refusal_made_on_an_old_state_is_not_returned(api):
     """A leader that was deposed without noticing must not say NotFound of what the new leader acknowledged."""
 
     async def catch_up():

@@ -70,7 +70,7 @@ async def test_a_quota_counts_what_was_there_and_itself(api: Api) -> None:
     assert made["status"]["used"] == {"configmaps": "1", "resourcequotas": "1", "secrets": "0"}
 
 
-async def test_a_changed_quota_is_counted_anew(api: Api) -> None:
+async def test_a_changed_quota_is_recounted(api: Api) -> None:
     await api.client.create(config_map("a"))
     await api.client.create(quota(secrets="5"))
     await api.client.patch("resourcequotas", "q", {"spec": {"hard": {"configmaps": "5"}}}, "default")

@@ -46,7 +46,7 @@ def problems(schema: dict[str, Any], value: Any) -> list[tuple[str, str]]:
         ({"type": "string", "not": {"enum": ["x"]}}, "x", [("<nil>", '"a" must not validate the schema (not)')]),
     ],
 )  # fmt: skip
-def test_alternatives_are_told_with_what_the_nearest_one_lacks(schema: Any, value: Any, expected: Any) -> None:
+def test_alternatives_are_reported_with_what_the_nearest_one_lacks(schema: Any, value: Any, expected: Any) -> None:
     assert [(field, text.removeprefix('Invalid value: "": ')) for field, text in problems(schema, value)] == expected
 
 

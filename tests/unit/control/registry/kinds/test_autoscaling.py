@@ -100,7 +100,7 @@ def test_every_metric_comes_back_from_v1(metric: dict[str, Any]) -> None:
     assert from_v1(old) == there
 
 
-def test_v1_tells_of_metrics_that_were_not_measured() -> None:
+def test_v1_shows_metrics_that_were_not_measured() -> None:
     there = autoscaler(metrics=[CPU, METRICS[0]])
     there["status"] = {"desiredReplicas": 2, "currentMetrics": [{"type": ""}, {"type": ""}]}
     old = to_v1(there)

@@ -46,7 +46,9 @@ def written(api_version: str, kind: str, spec: dict[str, Any], **annotations: st
     ],
     ids=lambda value: value["kind"] if isinstance(value, dict) else "",
 )
-def test_what_has_no_effect_or_is_of_the_past_is_told(client: Any, document: dict[str, Any], warning: str) -> None:
+def test_what_has_no_effect_or_is_deprecated_gets_a_warning(
+    client: Any, document: dict[str, Any], warning: str
+) -> None:
     resource, decoded, _ = client.decode(copy.deepcopy(document))
     warnings = prepare_create(resource, decoded, client.context)
     assert [one for one in warnings if one.startswith(warning)], warnings

@@ -54,7 +54,7 @@ def test_sets_of_fields_are_sets_of_paths(left: frozenset[Path], right: frozense
 
 
 @given(paths, paths)
-def test_the_form_of_a_set_is_unique(left: frozenset[Path], right: frozenset[Path]) -> None:
+def test_the_representation_of_a_set_is_unique(left: frozenset[Path], right: frozenset[Path]) -> None:
     """So that equal sets are equal JSON, and an entry that did not change is not written."""
     for found in (
         fieldset.union(made(left), made(right)),
@@ -84,7 +84,7 @@ def test_paths_read_as_in_kubernetes_messages() -> None:
 
 
 @pytest.mark.parametrize("bad", [[], "x", {"k:{": {}}, {"k:3": {}}, {"v:": {}}, {"f:a": []}, {"f:a": {"v:nope": {}}}])
-def test_what_is_no_set_is_told(bad: Any) -> None:
+def test_an_invalid_set_is_reported(bad: Any) -> None:
     assert fieldset.problem_of(bad)
 
 

@@ -190,7 +190,7 @@ def test_reducing_takes_what_has_nothing_left_with_it() -> None:
         ),
     ],
 )
-def test_what_cannot_be_applied_is_told_with_its_path(config: Any, message: str) -> None:
+def test_what_cannot_be_applied_is_reported_with_its_path(config: Any, message: str) -> None:
     (found,) = errors(DEPLOYMENT, config)
     assert found.startswith(message)
 
@@ -205,7 +205,7 @@ def test_a_member_without_its_key_cannot_be_merged() -> None:
 
 
 @pytest.mark.parametrize("kind", [POD, DEPLOYMENT, CONFIG_MAP, CUSTOM])
-def test_a_new_object_has_the_fields_that_comparing_it_with_nothing_tells(kind: Shape) -> None:
+def test_a_new_object_has_the_fields_that_comparing_it_with_nothing_gives(kind: Shape) -> None:
     document = {
         "apiVersion": "v1",
         "metadata": {"name": "x", "labels": {"a": "1"}, "annotations": {}, "finalizers": ["example.com/a"]},

@@ -50,7 +50,7 @@ def test_base64_is_spoken_in_text() -> None:
 @pytest.mark.parametrize(
     "message", [b"\x01out", b"\x02err", b"\x03error", b"\x09", b"\x04{not json", b'\x04{"Width":-1}']
 )
-def test_what_a_client_may_not_write_or_nobody_reads_is_passed_over(message: bytes) -> None:
+def test_what_a_client_may_not_write_or_nobody_reads_is_ignored(message: bytes) -> None:
     assert V4.frames(message) == []
 
 
@@ -71,7 +71,7 @@ def test_messages_that_are_not_of_the_protocol_are_refused(channels: Channels, m
         channels.frames(message)
 
 
-def test_the_end_is_told_as_kubectl_reads_it() -> None:
+def test_the_outcome_is_sent_as_kubectl_reads_it() -> None:
     assert exit_status(0) == {"metadata": {}, "status": "Success"}
     failed = exit_status(3)
     assert failed["reason"] == "NonZeroExitCode"

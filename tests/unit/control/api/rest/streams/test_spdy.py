@@ -115,7 +115,7 @@ def test_windows_bind_only_once_the_peer_keeps_them() -> None:
     assert 0 < server.writable(1) <= spdy.DATA_CHUNK
 
 
-def test_data_for_a_stream_that_never_was_is_refused_and_for_one_that_is_over_passed_over() -> None:
+def test_data_for_an_unknown_stream_is_refused_and_for_a_closed_one_ignored() -> None:
     client, server = Client(), Spdy()
     server.receive(client.open(1))
     server.cancel(1)
@@ -127,7 +127,7 @@ def test_data_for_a_stream_that_never_was_is_refused_and_for_one_that_is_over_pa
     assert refused == [(spdy.RST_STREAM, spdy.INVALID_STREAM.to_bytes(4, "big"))] * 2
 
 
-def test_resets_and_going_away_are_told() -> None:
+def test_resets_and_going_away_are_reported() -> None:
     client, server = Client(), Spdy()
     server.receive(client.open(1))
     assert server.receive(control(spdy.RST_STREAM, (1).to_bytes(4, "big") + bytes(4))) == [Reset(1)]

@@ -41,7 +41,7 @@ async def test_a_websocket_is_carried_both_ways() -> None:
             assert client.close_code == 1000
 
 
-async def test_a_content_type_that_a_server_does_not_tell_is_not_made_up() -> None:
+async def test_a_content_type_that_a_server_does_not_send_is_not_made_up() -> None:
     async def forward(request: web.Request) -> web.StreamResponse:
         response = ForwardedResponse()
         await response.prepare(request)
