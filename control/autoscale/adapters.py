@@ -1,9 +1,9 @@
 """Custom and external metrics from other servers: adapters that an APIService names for their group, as Kubernetes'
 autoscaler knows them.
 
-Where there is one it is asked, and the queries of `--autoscaler-metrics` are not: whoever asks the API for a metric
-gets the number that the autoscaler decides by. An adapter that is dead, or says that it has no such metric, is a metric
-without a value. Source: k8s.io/metrics.
+Where there is one it is asked, and the queries of `--autoscaler-metrics` are not: a client that asks the API for a
+metric gets the number that the autoscaler decides by. An adapter that is dead, or says that it has no such metric, is a
+metric without a value. Source: k8s.io/metrics.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ VERSIONS: Final[Mapping[str, tuple[str, ...]]] = {
     CUSTOM: ("v1beta2", "v1beta1"),
     EXTERNAL: ("v1beta1",),
 }  # the best first
-WINDOW: Final = dt.timedelta(minutes=1)  # where an adapter tells none
+WINDOW: Final = dt.timedelta(minutes=1)  # where an adapter reports none
 
 # Group, versions, and what follows them in the path -> HTTP's status and the body; None: no other server has the group.
 # Raises OSError, TimeoutError.
@@ -34,7 +34,7 @@ Ask = Callable[[str, Sequence[str], str], Awaitable[tuple[int, bytes] | None]]
 
 
 class Adapters:
-    """Whatever adapters there are at the moment."""
+    """The adapters that are currently registered."""
 
     def __init__(self, ask: Ask) -> None:
         self._ask = ask

@@ -8,7 +8,8 @@ Three steps, in this order, each able to change the number and to say so:
 2. Rates. Policies limit how many pods, or which percentage, may be added or removed within their period; what was added
    and removed already within it counts. Of several policies the one that allows the most change counts, or the least,
    or none (Disabled).
-3. Bounds. minReplicas and maxReplicas, last and always; a number of pods outside them is mended before anything else.
+3. Bounds. minReplicas and maxReplicas, last and always; a number of pods outside them is corrected before anything
+   else.
 
 The state between rounds is two short histories, of recommendations and of changes, which the caller keeps and hands in.
 Source: KEP-853 and k8s.io/kubernetes/pkg/controller/podautoscaler (horizontal).
@@ -31,7 +32,7 @@ Select = Literal["Max", "Min", "Disabled"]
 class Policy:
     """At most so much change within a period: `value` pods, or percent of those at the period's start.
 
-    "Total" is no policy of Kubernetes' API: it allows scaling up to `value` pods at any time.
+    "Total" is not a policy of Kubernetes' API: it allows scaling up to `value` pods at any time.
     """
 
     type: Literal["Pods", "Percent", "Total"]
@@ -51,8 +52,8 @@ class Rules:
 _QUARTER_MINUTE: Final = dt.timedelta(seconds=15)
 DEFAULT_UP: Final = Rules(dt.timedelta(), (Policy("Pods", 4, _QUARTER_MINUTE), Policy("Percent", 100, _QUARTER_MINUTE)))
 DEFAULT_DOWN: Final = Rules(DEFAULT_DOWN_WINDOW, (Policy("Percent", 100, _QUARTER_MINUTE),))
-# Of an autoscaler without `behavior`, which Kubernetes treats as before there was one: each round may double the pods, or
-# make them four.
+# For an autoscaler without `behavior`, which Kubernetes treats as it did before that field existed: each round may
+# double the pods, or raise them to four.
 UP_WITHOUT_BEHAVIOUR: Final = Rules(
     dt.timedelta(), (Policy("Percent", 100, dt.timedelta()), Policy("Total", 4, dt.timedelta()))
 )
@@ -182,7 +183,7 @@ def _stabilised(
 
 
 def _ceiling(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rules: Rules) -> int:
-    """So many pods at most, by the rates for scaling up."""
+    """The most pods allowed, by the rates for scaling up."""
     if rules.select == "Disabled":
         return current
     limits = []
@@ -198,7 +199,7 @@ def _ceiling(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rule
 
 
 def _floor(current: int, changes: Sequence[ScaleEvent], now: dt.datetime, rules: Rules) -> int:
-    """So few pods at least, by the rates for scaling down."""
+    """The fewest pods allowed, by the rates for scaling down."""
     if rules.select == "Disabled":
         return current
     limits = []

@@ -96,7 +96,7 @@ class ClusterSources:
         return found[reference.name].value
 
     async def external(self, namespace: str, metric: str, labels: Selector | None) -> int:
-        """The sum of an external metric's series; none are no zero."""
+        """The sum of an external metric's series; having no series does not count as zero."""
         found = await self._adapters.external(namespace, metric, labels)
         if found is None:
             found = [series.value for series in await self._client().external(namespace, metric, labels)]

@@ -92,8 +92,8 @@ GOT_SCALE: Final = Condition(
 class Outcome:
     """Attributes:
     replicas: what to set; None: leave the target alone.
-    desired: what the status says is wanted.
-    why: the reason of a change, as the event tells it.
+    desired: what the status reports as desired.
+    why: the reason of a change, as the event states it.
     metrics: status.currentMetrics, one for each of spec.metrics; that of one without a measurement is `UNMEASURED`.
     conditions: those to set.
     problems: the metrics that could not be measured, for events.

@@ -3,8 +3,7 @@
 Agents measure and send (`node.metrics`); the gateway hands each message to `MetricsCache.update`, where it replaces
 what that node said before, so a pod that is gone vanishes with the next message. Nothing is stored: each sample carries
 the span that its CPU time was used in, and an agent repeats its last one when a session begins, so a new leader knows
-everything as soon as the agents have found it. Times are counted back from this member's clock; an agent's is not
-asked.
+everything as soon as the agents have found it. Times are counted back from this member's clock; an agent's is not used.
 
 Readers get no answer rather than an old one: the samples of a node that has been silent for a few intervals are ignored.
 """
@@ -25,7 +24,7 @@ from steersman.v1 import node_pb2
 
 # Missed before a node's samples no longer count; the autoscaler then knows that it does not know.
 STALE_INTERVALS: Final = 3.0
-STALE_AT_LEAST_S: Final = 10.0  # a short interval shall not make a busy agent's samples vanish
+STALE_AT_LEAST_S: Final = 10.0  # a short interval must not make a busy agent's samples vanish
 
 Labels = Mapping[str, str]
 
@@ -139,7 +138,7 @@ class MetricsCache:
         self.history.take(node, at.timestamp(), used)
 
     def clear(self) -> None:
-        """Forget everything: the member leads no more."""
+        """Forget everything: the member no longer leads."""
         self._nodes.clear()
         self.history.clear()
 
@@ -188,7 +187,7 @@ class MetricsCache:
         yield family
 
     def _fresh(self) -> list[_NodeReport]:
-        """What counts, the oldest first: of a pod that moved the newest word is the last."""
+        """The samples that still count, oldest first: for a pod that moved, the newest comes last."""
         for name in [name for name, report in self._nodes.items() if not self._is_fresh(report)]:
             del self._nodes[name]
         return sorted(self._nodes.values(), key=lambda report: report.taken)
@@ -202,7 +201,7 @@ class MetricsCache:
 
 
 def _usage(sample: node_pb2.UsageSample) -> Usage | None:
-    """None while the window is too short to tell a rate."""
+    """None while the window is too short to compute a rate."""
     if not sample.window_ms:
         return None
     return Usage(sample.window_cpu_ns * 1000 // sample.window_ms, sample.memory_bytes)

@@ -39,7 +39,7 @@ from steersman.selectors import Selector
 from steersman.texts import read_text
 
 ANSWER_S: Final = 8.0  # less than the autoscaler waits for all its metrics
-CONNECT_S: Final = 2.0  # a host that is off answers nothing: all autoscalers of a round wait so long
+CONNECT_S: Final = 2.0  # a host that is off answers nothing: all autoscalers of a round wait this long
 ANSWER_BYTES: Final = 8 << 20  # of one query; more is a query that forgot to sum
 WINDOW: Final = dt.timedelta(minutes=1)  # what a series is taken to be averaged over: queries say it themselves
 
@@ -114,7 +114,7 @@ def read_configuration(path: Path) -> Configuration:
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One series of an answer: its labels, thousandths, and the moment it is of."""
+    """One series of an answer: its labels, thousandths, and its timestamp."""
 
     labels: Mapping[str, str]
     value: int
@@ -190,7 +190,7 @@ async def fetch(url: str, parameters: Mapping[str, str]) -> bytes:
 
 
 def _series(data: Mapping[str, Any]) -> Sequence[Series]:
-    """A vector or a scalar; values that are no numbers (NaN, infinite) are no values."""
+    """A vector or a scalar; NaN and infinite values are dropped."""
     rows = [{"metric": {}, "value": data["result"]}] if data["resultType"] == "scalar" else data["result"]
     if data["resultType"] not in ("scalar", "vector"):
         raise UnusableMetricError(f"the query's result is a {data['resultType']}: it must be one value for each series")

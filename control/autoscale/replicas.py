@@ -4,7 +4,7 @@ The idea is one line: pods × (measured / wanted), rounded up, and no change whi
 one. The rest is about pods that say nothing. Pods being deleted or failed do not count. Pods that are not ready yet
 (for CPU: that have just started, whose use is that of starting) and pods without a measurement are set aside first;
 when there are any, the ratio is worked out again with the assumption that changes least: while scaling up they use
-nothing, while scaling down they use all that is wanted. If that turns the direction round, nothing changes. So missing
+nothing, while scaling down they use the full target. If that reverses the direction, nothing changes. So missing
 measurements can delay a change, and never cause one.
 
 Numbers are integers in thousandths ("milli"): of a core, a byte, a request per second. Source: the algorithm details in
@@ -43,7 +43,7 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class PodMetricsInfo:
-    """What of a pod matters here.
+    """The parts of a pod that matter here.
 
     Attributes:
         phase: Pending, Running, Succeeded, Failed or Unknown.
@@ -172,7 +172,8 @@ def by_utilization(
     def ratio_of(values: Mapping[str, int]) -> float:
         return sum(values.values()) * 100 // sum(requested[name] for name in values) / target
 
-    fallback = max(100, target)  # percent: a pod that is not heard of may use all it requests, or as much as is wanted
+    # percent: a pod without a measurement may use all it requests, or as much as the target
+    fallback = max(100, target)
     assumed = {name: requested[name] * fallback // 100 for name in groups.missing}
     replicas, why = _weigh(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
     return Proposal(replicas, f"{utilization} % of the requests, {target} % wanted: {why}", average, utilization)

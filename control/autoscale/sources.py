@@ -1,7 +1,7 @@
 """Where the autoscaler's numbers come from.
 
-`Sources` is what the controller asks; a source that has no answer raises `UnusableMetricError` with the sentence that
-people will read in the autoscaler's conditions. Values are thousandths of the metric's unit.
+`Sources` is what the controller asks; a source that has no answer raises `UnusableMetricError` with the message that
+users will read in the autoscaler's conditions. Values are thousandths of the metric's unit.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Sources(Protocol):
     async def pods(
         self, namespace: str, selector: Selector, metric: str, labels: Selector | None
     ) -> Mapping[str, Sample]:
-        """A metric that pods tell of themselves, by pod (custom.metrics.k8s.io)."""
+        """A metric that pods report about themselves, by pod (custom.metrics.k8s.io)."""
         ...
 
     async def object(

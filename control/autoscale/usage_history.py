@@ -1,7 +1,7 @@
 """What pods and nodes used in the last hour: a sample a minute, in the memory of the member that leads.
 
-For graphs, which would otherwise begin when somebody opens them. A sample takes 24 bytes: 5,000 pods need 7 MB. Nothing
-decides by it, and a new leader begins anew.
+For graphs, which would otherwise begin when somebody opens them. A sample takes 24 bytes: 5,000 pods need 7 MB. No
+decision depends on it, and a new leader starts empty.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class UsageHistory:
         self._past: dict[Key, array[float]] = {}
 
     def take(self, node: str, at: float, used: Iterable[tuple[Key, int, int]]) -> None:
-        """What a node tells of itself and its pods, CPU and memory; kept once a minute."""
+        """Record the CPU and memory that a node reports for itself and its pods; one sample a minute is kept."""
         if 0 <= at - self._taken.get(node, 0.0) < EVERY_S:
             return
         self._taken[node] = at

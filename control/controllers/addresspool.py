@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-MAX_ADDRESSES = 1 << 16  # a pool is searched from its start: more than so many is a slip of the pen
+MAX_ADDRESSES = 1 << 16  # a pool is searched from its start: a larger one is surely a typo
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,9 +1,10 @@
 """Which node announces the address of a load balancer: a live one, and another soon after that one falls silent.
 
-An announced address is the node's on the network until it is told otherwise; the choice stands in an annotation of the
-Services that have the address, which is how the nodes learn of it. It is made by the address and the nodes' names, so that
-addresses spread, and stays for as long as the node can do it. A node that falls silent is given up long before it counts as
-lost: the one that takes over asks the network first whether somebody still answers (`net/announcements.py`).
+A node answers for an address on the network until another one is chosen. The choice is stored in an annotation of the
+Services that have the address, which is how the nodes learn of it. It depends on the address and the nodes' names, so
+that addresses spread over the nodes, and it holds for as long as the node can serve. A node that falls silent is given
+up long before it counts as lost: the one that takes over asks the network first whether another host still answers
+(`net/announcements.py`).
 
 With externalTrafficPolicy Local only a node with ready endpoints will do. While no node is heard from at all, which is more
 likely our network than all of theirs, everything stays as it is.
@@ -29,7 +30,7 @@ from steersman.annotations import ANNOUNCED_BY
 from steersman.types import EndpointSlice, Node, Service
 
 NAME: Final = "announcer"
-SILENT_S: Final = 2.2  # two heartbeats of a second each were missed, and a little: with the take-over less than 3 s
+SILENT_S: Final = 2.2  # two missed heartbeats of a second each, plus a margin: under 3 s including the takeover
 EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node's label
 
 
@@ -79,13 +80,13 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
 
 
 def choose(view: View, present: str) -> str:
-    """The node that announces an address; "" when none can, and then nothing changes."""
+    """The node that announces an address; "" when none can, in which case nothing changes."""
     alive = {name for name, silence in view.nodes.items() if silence < view.silent_s}
     able = alive.intersection(*view.serving)
     if present in able:
         return present
     if not able and present in alive:
-        return present  # nobody has endpoints: a move would change nothing
+        return present  # no node has endpoints: a move would change nothing
     return max(able or alive, key=lambda name: _weight(view.address, name), default="")
 
 
@@ -98,7 +99,7 @@ class Options:
     """Attributes:
     heartbeats: when each node was last heard from.
     pool: addresses outside of it are announced by others.
-    lease: the nodes', which bounds the time between their heartbeats.
+    lease: the nodes' lease duration, which bounds the time between their heartbeats.
     """
 
     heartbeats: Heartbeats

@@ -1,11 +1,10 @@
 """Volumes of drivers (CSI) are attached to the nodes whose pods use them, and to no others: by VolumeAttachments, which
 the drivers carry out.
 
-A volume is detached when no pod on its node needs it and the node says that it is in use no more. Nobody knows what an
-unreachable node has mounted: its volumes stay attached until a person says that it is out of service, or, when a person has
-deleted the pods, for another six minutes. A volume that one node at a time may use goes to the next one only when it is
-detached from the last.
-Source: Kubernetes' attach/detach controller.
+A volume is detached when no pod on its node needs it and the node reports that it is no longer in use. Nobody knows
+what an unreachable node has mounted: its volumes stay attached until an administrator marks it out of service, or, if
+the pods were deleted by hand, for another six minutes. A volume that one node at a time may use goes to the next one
+only when it is detached from the last. Source: Kubernetes' attach/detach controller.
 """
 
 from __future__ import annotations
@@ -39,10 +38,10 @@ class View:
     Attributes:
         driver: None: it has no CSIDriver, which means that its volumes are attached.
         pods: those that use it, by node.
-        attachments: by node, those that were made here. Others that people made are theirs.
-        nodes: as they are at this moment, of each attachment that no pod needs.
-        idle: since when no pod needs an attachment, by node.
-        news: attachments whose driver has said something new.
+        attachments: by node, those that were made here. Those that users made are left alone.
+        nodes: read live, for each attachment that no pod needs.
+        idle: since when no pod has needed an attachment, by node.
+        news: attachments whose driver has reported something new.
     """
 
     volume: PersistentVolume
@@ -105,7 +104,7 @@ def _attachment(volume: PersistentVolume, source: CSIVolumeSource, node: str) ->
 
 
 def _record_outcome(view: View, attachment: VolumeAttachment, plan: Plan) -> None:
-    """Tell the pods what came of attaching their volume."""
+    """Record the outcome of attaching the volume as an event on its pods."""
     name, status = attachment.spec.source.persistent_volume_name, attachment.status
     for pod in view.pods.get(attachment.spec.node_name, ()):
         if status.attached:
@@ -117,7 +116,7 @@ def _record_outcome(view: View, attachment: VolumeAttachment, plan: Plan) -> Non
 
 
 def _record_conflict(view: View, volume: PersistentVolume, node: str, plan: Plan) -> None:
-    """Tell pods whose volume is still attached to another node who has it."""
+    """Record an event on pods whose volume is still attached to another node, naming what holds it."""
     users = sorted(pod.name for other in view.attachments for pod in view.pods.get(other, ()))
     why = (
         f"Volume is already used by pod(s) {', '.join(users)}"
@@ -243,7 +242,7 @@ class AttachDetachController(Controller[str, View]):
         return found
 
     async def _newest(self, name: str) -> Node | None:
-        """A node as it is at this moment: data hangs on what it has mounted, so no cache is asked."""
+        """Read a node live, not from a cache: data safety depends on what it has mounted."""
         try:
             return await self._client.get(Node, name)
         except ApiError as error:
@@ -263,6 +262,6 @@ class AttachDetachController(Controller[str, View]):
 
 
 def _facts(node: Node) -> tuple[Any, ...]:
-    """What of a node decides about detaching."""
+    """The parts of a node that affect detaching."""
     ready = tuple(one.status for one in node.status.conditions if one.type == "Ready")
     return node.status.volumes_in_use, ready, tuple(taint.key for taint in node.spec.taints)

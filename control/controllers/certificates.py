@@ -1,13 +1,13 @@
-"""CertificateSigningRequests: approved where rules say so, signed where approved, forgotten in time.
+"""CertificateSigningRequests: approved where rules say so, signed where approved, deleted when old.
 
-Three deciders of Kubernetes in one, since each looks at the same object when it changes:
+Three of Kubernetes' controllers in one, since each looks at the same object when it changes:
 
-- the approver lets agents have their own certificates: a request for a node's client certificate, by somebody who may
-  create `certificatesigningrequests/nodeclient` (or `selfnodeclient`, for the node's own name). All else is for people:
-  `certificate approve`.
-- the signer serves the four signers named kubernetes.io/…, each with its rules on subject, names and usages; what
-  breaks them gets the condition Failed, with the reason. Requests for other signers are left to whoever serves those.
-- the cleaner removes what was decided an hour ago and what nobody decided within a day.
+- the approver lets agents have their own certificates: a request for a node's client certificate, by a user who may
+  create `certificatesigningrequests/nodeclient` (or `selfnodeclient`, for the node's own name). All others need manual
+  approval: `certificate approve`.
+- the signer serves the four signers named kubernetes.io/…, each with its rules on subject, names and usages; a request
+  that breaks them gets the condition Failed, with the reason. Requests for other signers are left to those signers.
+- the cleaner removes requests that were decided an hour ago, and those still undecided after a day.
 
 Source: Kubernetes' "Certificates and Certificate Signing Requests" and pkg/controller/certificates.
 """
@@ -38,10 +38,10 @@ KUBELET_SERVING: Final = "kubernetes.io/kubelet-serving"
 LEGACY: Final = "kubernetes.io/legacy-unknown"
 SIGNERS: Final = (CLIENT, KUBELET_CLIENT, KUBELET_SERVING, LEGACY)
 
-LIFE_S: Final = 365 * 24 * 3600  # of what is signed, unless less was asked for
+LIFE_S: Final = 365 * 24 * 3600  # lifetime of a signed certificate, unless a shorter one was requested
 DECIDED_S: Final = 3600.0  # how long a request that was approved or denied is kept
-PENDING_S: Final = 24 * 3600.0  # how long one that nobody decided is
-SLACK_S: Final = 1.0  # several that end together go in one batch
+PENDING_S: Final = 24 * 3600.0  # how long an undecided request is kept
+SLACK_S: Final = 1.0  # several that expire together go in one batch
 APPROVED, DENIED, FAILED = "Approved", "Denied", "Failed"
 
 Sign = Callable[
@@ -89,7 +89,7 @@ class CertificateSigningRequest(KubeObject, frozen=True):
 @dataclass(frozen=True, slots=True)
 class View:
     """Attributes:
-    allowed: why the approver may approve it ("" not).
+    allowed: why the approver may approve it ("": it may not).
     certificate: what the signer would issue; empty while nothing may be signed.
     problem: why it cannot sign.
     """
@@ -101,7 +101,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Approve, sign, fail or forget one request."""
+    """Approve, sign, fail or delete one request."""
     plan, request = Plan(), view.request
     left = _left(request, now)
     if left <= 0:

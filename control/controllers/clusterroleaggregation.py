@@ -1,6 +1,6 @@
 """ClusterRole aggregation: a role with an aggregation rule has the rules of all roles that its selectors find.
 
-Roles are taken in the order of their names, equal rules once. The rules of an aggregated role have this one writer:
+Roles are taken in the order of their names, equal rules once. The rules of an aggregated role have only this writer:
 whatever else is written there is replaced. `view` goes into `edit`, which goes into `admin`; each step is a round of
 its own.
 """

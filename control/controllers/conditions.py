@@ -57,5 +57,5 @@ def drop(conditions: Sequence[Condition], kind: str) -> tuple[Condition, ...]:
 
 
 def documents(conditions: Iterable[Condition]) -> list[dict[str, Any]]:
-    """Conditions as they are written."""
+    """The conditions as documents, ready to be written."""
     return [c.to_dict() for c in conditions]

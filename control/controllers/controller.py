@@ -18,8 +18,9 @@
             widget = self._widgets.get(*key)
             return View(widget, self._pods.of(widget)) if widget is not None else None
 
-`reconcile` is a function of the module and pure: it gets the view and the time, and answers what to write. What can be
-set of a controller stands in a dataclass beside it, which the class names as its `options` and is made with.
+`reconcile` is a function of the module and pure: it gets the view and the time, and returns what to write. A
+controller's settings are a dataclass beside it; the class names it as its `options` and receives an instance when it is
+constructed.
 """
 
 from __future__ import annotations
@@ -46,17 +47,17 @@ Caches = Mapping[str, Cache[Any]]  # by kind
 
 
 class Enqueue(Protocol):
-    """Ask for a look at `key`, `cause` being the revision of the change; after some seconds, others can join it."""
+    """Enqueue `key`, `cause` being the revision of the change. With a delay, later changes are handled in the same look."""
 
     def __call__(self, key: Any, cause: int, after: float = 0.0) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
 class ControllerContext:
-    """What all controllers are made with.
+    """What all controllers are constructed with.
 
     Attributes:
-        client: for what no cache holds. Writes are asked for by intents.
+        client: for what no cache holds. Writes are requested as intents.
         informers: the kinds that are served, with their caches.
     """
 
@@ -65,7 +66,7 @@ class ControllerContext:
     informers: Informers
 
     def cache(self, view: type[K], **indexes: Index[K]) -> Cache[K]:
-        """The shared cache of a kind, full before the first decision. `indexes` are added to those that it has."""
+        """The shared cache of a kind, synced before the first decision. `indexes` are added to those that it has."""
         return self.informers.cache(view, **indexes)
 
 
@@ -74,8 +75,10 @@ class Controller(ABC, Generic[Key, View]):
 
     Attributes:
         name: the actor of its writes, as "deployment-controller".
-        options: the type of its options. It is then made with (context, options), and runs only where there are any.
-        observes_concurrently: `observe` waits for others than the API; the keys of a round are then observed side by side.
+        options: the type of its options. It is then constructed with (context, options), and runs only where there are
+            any.
+        observes_concurrently: `observe` waits for services other than the API; the keys of a round are then observed
+            side by side.
     """
 
     name: ClassVar[str]
@@ -84,13 +87,13 @@ class Controller(ABC, Generic[Key, View]):
 
     @abstractmethod
     def watch(self, enqueue: Enqueue) -> None:
-        """Subscribe to caches so that every change that matters enqueues the keys that it matters to."""
+        """Subscribe to caches so that every change that matters enqueues the keys that it affects."""
 
     @abstractmethod
     async def observe(self, key: Key, failure: Failure | None) -> View | None:
         """What the decision about `key` is made from; None: there is nothing to decide.
 
-        `failure` is why the intents of the last decision did not all come true.
+        `failure` is why the intents of the last decision did not all succeed.
         """
 
     @abstractmethod

@@ -1,9 +1,10 @@
 """CronJob: make a Job at each time of a schedule.
 
-Each Job is named after its scheduled time, CRONJOB-MINUTES (minutes since 1970), so that no time gets two, whoever leads;
-an annotation holds the time, too. (`@every` with less than a minute makes one Job a minute, as in Kubernetes.) Status and
-history are read from the Jobs that exist: active are those made here that have not finished, and the last schedule is the
-latest time that any was made for. So nothing depends on whether the creation or the status was written first.
+Each Job is named after its scheduled time, CRONJOB-MINUTES (minutes since 1970), so that no time gets two, whichever
+member leads; an annotation holds the time, too. (`@every` with less than a minute makes one Job a minute, as in
+Kubernetes.) Status and history are read from the Jobs that exist: active are those made here that have not finished,
+and the last schedule is the latest time that any was made for. So nothing depends on whether the creation or the status
+was written first.
 
 Of several times that were missed only the last is made up for, unless startingDeadlineSeconds says that it is too
 late. Replace deletes what runs and makes the next Job when that is gone. Times are UTC unless spec.timeZone names a
@@ -43,8 +44,8 @@ from steersman.types.core import ObjectReference
 
 NAME = "cronjob-controller"
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-SLACK_S = 0.1  # after a moment: clocks of several members differ by less
-MISSED_MAX = 100  # moments; above it people are told that something is wrong
+SLACK_S = 0.1  # after a scheduled time: clocks of several members differ by less
+MISSED_MAX = 100  # missed times; above this, users get a warning
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,14 +60,14 @@ class View:
 
 
 class _Due(NamedTuple):
-    """A moment that a Job is due for (None: no one yet), and the next one after now."""
+    """The scheduled time that a Job is due for (None: none yet), and the next one after now."""
 
     time: dt.datetime | None
     following: dt.datetime | None
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Say how things are, delete old Jobs, and make the one that is due."""
+    """Update the status, delete old Jobs, and make the one that is due."""
     plan, cron_job = Plan(), view.cron
     ours = sorted((job for job in view.jobs if _is_ours(cron_job, job)), key=_scheduled_time)
     running = [job for job in ours if not job.status.finished]
@@ -92,7 +93,7 @@ def job_name(cron_job: CronJob, scheduled: dt.datetime) -> str:
 
 
 def _scheduled_time(job: Job) -> str:
-    """Which moment a Job is for, in UTC; "" when it does not say, or nothing that can be read."""
+    """The time that a Job was scheduled for, in UTC; "" when it is missing or cannot be parsed."""
     try:
         return rfc3339(parse_time(job.metadata.annotations.get(SCHEDULED, "")).astimezone(dt.UTC))
     except ValueError:
@@ -100,7 +101,7 @@ def _scheduled_time(job: Job) -> str:
 
 
 def _is_ours(cron_job: CronJob, job: Job) -> bool:
-    """Whether the Job was made for a moment, and not by hand (`kubectl create job --from`)."""
+    """Whether the Job was created by the schedule, and not by hand (`kubectl create job --from`)."""
     scheduled = _scheduled_time(job)
     return bool(scheduled) and job.name == job_name(cron_job, parse_time(scheduled))
 
@@ -109,7 +110,7 @@ def _zone(cron_job: CronJob, plan: Plan) -> dt.tzinfo | None:
     name = cron_job.spec.time_zone
     if not name:
         return dt.UTC
-    if (problem := cron.zone_problem(name)) is not None:  # the data of zones differ between members' systems
+    if (problem := cron.zone_problem(name)) is not None:  # time zone data differs between members' systems
         event = RecordEvent(reference(cron_job), WARNING, "UnknownTimeZone", f'invalid timeZone: "{name}": {problem}')
         plan.add(event, problem)
         return None
@@ -142,7 +143,7 @@ def _due(cron_job: CronJob, ours: Sequence[Job], now: dt.datetime, plan: Plan) -
 
 
 def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], now: dt.datetime, plan: Plan) -> None:
-    """Make the Job of a moment, as far as those that run allow it."""
+    """Create the Job for a scheduled time, if the running Jobs allow it."""
     about, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
     if deadline is not None and (now - scheduled).total_seconds() > deadline:
         text = f"Missed scheduled time to start a job: {scheduled.strftime('%a, %d %b %Y %H:%M:%S %z')}"
@@ -168,7 +169,7 @@ def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], no
 
 
 def job_document(cron_job: CronJob, scheduled: dt.datetime) -> dict[str, Any]:
-    """The Job that the template describes, for a moment; every field of the template is in it."""
+    """The Job that the template describes, for a scheduled time; every field of the template is in it."""
     template = msgspec.json.decode(cron_job.spec.job_template)
     meta = template.get("metadata") or {}
     return {
@@ -212,7 +213,7 @@ def _tidy(view: View, plan: Plan) -> None:
 
 
 def _last(cron_job: CronJob, ours: Sequence[Job]) -> str:
-    """The latest moment that a Job was made for; "" when there was none."""
+    """The latest scheduled time that a Job was made for; "" when there was none."""
     return max(cron_job.status.last_schedule_time or "", *(_scheduled_time(job) for job in ours), "")
 
 
@@ -245,12 +246,12 @@ def _status(view: View, ours: Sequence[Job], running: Sequence[Job], plan: Plan)
 
 
 def _active(cron_job: CronJob, job: Job) -> ObjectReference:
-    """How the status names a Job; as it was named before, though the Job changed since."""
+    """The status' reference to a Job; an existing reference is kept even if the Job has changed since."""
     return next((ref for ref in cron_job.status.active if ref.uid == job.uid), reference(job))
 
 
 class CronJobController(Controller[NamespacedName, View]):
-    """Looks at a CronJob when it or one of its Jobs changes, and at the moments of its schedule."""
+    """Looks at a CronJob when it or one of its Jobs changes, and at its scheduled times."""
 
     name = NAME
     reconcile = staticmethod(reconcile)

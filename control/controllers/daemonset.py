@@ -1,8 +1,8 @@
 """DaemonSet: one pod on each node that it is for (`daemonset_nodes`), whether nodes come, go, are labelled or tainted.
 
-RollingUpdate replaces pods of older templates: with `maxUnavailable` it deletes them, at most so many at a time, and
+RollingUpdate replaces pods of older templates: with `maxUnavailable` it deletes them, at most that many at a time, and
 new ones take their place; with `maxSurge` the new pod comes first, and the old one goes when that is available. An old
-pod that is not available is replaced at once. With OnDelete people delete old pods themselves. Source of the rules:
+pod that is not available is replaced at once. With OnDelete users delete old pods themselves. Source of the rules:
 k8s.io/kubernetes/pkg/controller/daemon, KEP-1591.
 """
 
@@ -35,10 +35,10 @@ from steersman.types import Node
 from steersman.types.apps import DaemonSetStatus, RollingUpdateDaemonSet
 
 NAME: Final = "daemonset-controller"
-# A pod that its node refuses at once is not tried again at once: it stays until it is so old.
+# A pod that its node refuses at once is not tried again at once: it stays until it reaches this age.
 FAILED_POD_KEPT_S: Final = 10.0
-# Each look is at all nodes, and each node's pod reports a few times as it starts: for so long, for each node, changes of
-# pods gather into one look. That bounds what a large cluster spends on it to a few percent of a core.
+# Each look covers all nodes, and each node's pod reports a few times as it starts. So pod changes are gathered into one
+# look for this long per node. That bounds what a large cluster spends on it to a few percent of a core.
 GATHER_S: Final = 0.0002
 
 
@@ -48,7 +48,7 @@ class View:
     daemon_set: what to keep.
     nodes: all of them.
     pods, revisions: of its namespace, those that it controls and those without a controller that its selector matches.
-    same_name: whatever ControllerRevision has the name that the present template's gets.
+    same_name: whatever ControllerRevision has the name that the current template's revision would get.
     failure: why the last round's writes were refused.
     """
 
@@ -64,7 +64,7 @@ class View:
 class _Node:
     """A node, and the pods that are on it or for it.
 
-    `new` and `old` are the active pods of the present template and of older ones, the first that came first.
+    `new` and `old` are the active pods of the present template and of older ones, oldest first.
     """
 
     name: str
@@ -92,7 +92,7 @@ class _Round:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Bring every node one step further, and say how things are."""
+    """Bring every node one step further, and update the status."""
     plan, ds = Plan(), view.daemon_set
     if ds.deleting:
         return plan.result()
@@ -117,7 +117,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 
 
 def _by_node(view: View, pods: Iterable[Pod], digest: str) -> tuple[list[_Node], list[Pod]]:
-    """The nodes with their pods, the first that came first; and the pods that wait for a node that is gone."""
+    """The nodes with their pods, oldest first; and the pods that wait for a node that is gone."""
     there = placement(view.daemon_set)
     nodes = {node.name: _Node(node.name, there.of(node), []) for node in view.nodes}
     lost = []
@@ -126,7 +126,7 @@ def _by_node(view: View, pods: Iterable[Pod], digest: str) -> tuple[list[_Node],
         if node is None:
             if not pod.spec.node_name:
                 lost.append(pod)
-            continue  # pods of a node that was deleted are the node controller's
+            continue  # pods of a node that was deleted are left to the node controller
         node.pods.append(pod)
         if pod.active:
             (node.new if pod.metadata.labels.get(revisions.HASH_LABEL) == digest else node.old).append(pod)
@@ -145,7 +145,7 @@ def _limits(state: _Round) -> tuple[int, int]:
 
 
 def _keep_one(state: _Round, node: _Node, *, surges: bool) -> None:
-    """See that a node has a pod if it should, and not more than it may have."""
+    """Make sure that a node has a pod if it should, and no more than it may have."""
     if node.place is Place.EXCLUDED:
         state.remove(node.pods, f"node {node.name} must not run it")
         return
@@ -182,7 +182,7 @@ def _remove_finished(state: _Round, node: _Node, pod: Pod) -> None:
 
 
 def _updatable(state: _Round) -> Iterable[tuple[Pod | None, Pod | None]]:
-    """The new and the old pod of each node that would get another, and has not more of them than it may have."""
+    """The new and the old pod of each node that would get another, and has no surplus pods."""
     for node in state.nodes:
         if node.place is Place.WANTED and len(node.new) <= 1 and len(node.old) <= 1:
             yield next(iter(node.new), None), next(iter(node.old), None)
@@ -203,7 +203,7 @@ def _replace(state: _Round, most: int) -> None:
 
 
 def _surge(state: _Round, most: int) -> None:
-    """Create new pods beside old ones, at most `most` beside such as are available."""
+    """Create new pods beside old ones, at most `most` beside available ones."""
     surging, serving = 0, []
     for new, old in _updatable(state):
         if old is None:
@@ -268,7 +268,7 @@ def _document(status: DaemonSetStatus) -> dict[str, Any]:
 
 
 def _place_facts(node: Node) -> tuple[Any, ...]:
-    """What of a node matters here: most of its changes are reports of its status."""
+    """The parts of a node that matter here: most of its changes are status updates."""
     return node.metadata.labels, node.spec.taints
 
 

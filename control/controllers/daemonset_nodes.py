@@ -1,8 +1,8 @@
 """Which nodes a DaemonSet is for, and how its pods are tied to them.
 
-Its pods go through the scheduler, as all do: each has an affinity to the one node that it is for, and tolerates what
-nodes are tainted with while they have a problem. A node that a template's selector, affinity and tolerations admit
-should run a pod; one that has got a taint with NoSchedule since keeps the pod that it has.
+Its pods go through the scheduler, as all do: each has an affinity to the one node that it is for, and tolerates the
+taints that nodes get while they have a problem. A node that a template's selector, affinity and tolerations admit
+should run a pod; one that has since got a NoSchedule taint keeps the pod that it has.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ TOLERATED_IN_HOST_NETWORK: Final = (("node.kubernetes.io/network-unavailable", N
 
 
 class Place(Enum):
-    """What a node is to a DaemonSet."""
+    """Whether a DaemonSet's pod should run on a node, and whether it may stay there."""
 
     WANTED = "should run a pod"
     KEPT = "keeps the pod that it has, and gets no new one"
@@ -52,13 +52,13 @@ class _Template(View, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """What of a template says where its pods may be."""
+    """The parts of a template that say where its pods may run."""
 
     spec: PodSpec
     tolerations: tuple[Toleration, ...]
 
     def of(self, node: Node) -> Place:
-        """What a node is to the DaemonSet."""
+        """Whether the DaemonSet's pod should run on a node, and whether it may stay there."""
         spec, affinity = self.spec, self.spec.affinity
         required = affinity.node_affinity if affinity is not None else None
         terms = required.required_during_scheduling_ignored_during_execution if required is not None else None

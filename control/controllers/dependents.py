@@ -1,4 +1,5 @@
-"""The objects of one kind that those of another control: the pods of ReplicaSets, the ReplicaSets of Deployments.
+"""The objects of one kind that are controlled by objects of another: the pods of ReplicaSets, the ReplicaSets of
+Deployments.
 
 What controller-runtime calls `Owns`, with adoption: an object without a controller concerns every owner that could take
 it.
@@ -19,7 +20,7 @@ K = TypeVar("K", bound=KubeObject)
 
 class Dependents(Generic[K]):
     """Args:
-    kind: of the dependents.
+    kind: the dependents' kind.
     owners: the cache of the objects that control them; each has a `spec.selector`.
     """
 
@@ -42,7 +43,7 @@ class Dependents(Generic[K]):
         return [obj for obj in self.cache.by_index("orphan", owner.namespace) if selector.matches(obj.metadata.labels)]
 
     def watch(self, enqueue: Enqueue) -> None:
-        """Enqueue the controller of each dependent that changes; of one without any, those that could adopt it."""
+        """Enqueue the controller of each dependent that changes; for a dependent without one, the owners that could adopt it."""
         kind = self._owners.kind
 
         def changed(old: K | None, new: K | None) -> None:

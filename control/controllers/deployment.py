@@ -1,13 +1,13 @@
 """Deployment: one ReplicaSet per template, and pods moved from the old ones to the new at a controlled rate.
 
-A round does, in Kubernetes' order of precedence: nothing but status when the Deployment is being deleted; scale, but
-roll nothing, while it is paused or its `replicas` changed; else one step of its strategy. A step is made from what the
-ReplicaSets report, every change in it is safe by itself, and the next report brings the next step.
+In Kubernetes' order of precedence, a round does this: only update the status when the Deployment is being deleted;
+scale, but roll nothing, while it is paused or its `replicas` changed; else one step of its strategy. A step is made
+from what the ReplicaSets report, every change in it is safe by itself, and the next report brings the next step.
 
 Invariants of RollingUpdate, for any order of events: the ReplicaSets together never want more than replicas + maxSurge
 pods, and a set is scaled down only while at least replicas - maxUnavailable pods stay available.
 
-A rollout that misses its deadline goes back where the Deployment asks for it (`rollback`).
+A rollout that misses its deadline is rolled back if the Deployment asks for it (`rollback`).
 
 `undo` is a client's patch of the template, as kubectl does it: the ReplicaSet that has that template becomes the new
 one again and gets the next revision. Source of the rules: k8s.io/kubernetes/pkg/controller/deployment.
@@ -39,9 +39,9 @@ NAME = "deployment-controller"
 @dataclass(frozen=True, slots=True)
 class View:
     """Attributes:
-    deployment: what is wanted.
+    deployment: the desired state.
     replica_sets: of its namespace, those that it controls and those without a controller that its selector matches.
-    occupant: whatever ReplicaSet has the name that the present template's would get.
+    occupant: whatever ReplicaSet has the name that the current template's ReplicaSet would get.
     old_pods: for Recreate, pods of its ReplicaSets that still run, by the uid of their ReplicaSet.
     failure: why the last round's writes were refused.
     """
@@ -55,7 +55,7 @@ class View:
 
 @dataclass(slots=True)
 class _Round:
-    """What one decision works on: `sizes` is what each ReplicaSet shall have, changed as the decision goes on."""
+    """What one decision works on: `sizes` is what each ReplicaSet should have, changed as the decision goes on."""
 
     deployment: Deployment
     new: ReplicaSet | None
@@ -131,7 +131,7 @@ def _roll(current: _Round, view: View) -> None:
     if removable <= 0:
         return
     removed = 0
-    for rs in current.old:  # first the pods that serve nobody
+    for rs in current.old:  # first the pods that serve no traffic
         unhealthy = max(rs.spec.replicas - rollout.available(rs), 0)
         part = min(removable - removed, unhealthy)
         current.sizes[rs.name] -= part
@@ -192,7 +192,7 @@ def _saturated(deployment: Deployment, new: ReplicaSet) -> bool:
 
 
 def _ensure_new(current: _Round, view: View) -> ReplicaSet | None:
-    """The ReplicaSet of the present template; asks for it, or for another name, when there is none yet."""
+    """The ReplicaSet of the present template; requests its creation, or a new name, when there is none yet."""
     deployment = current.deployment
     if current.new is not None:
         _adjust_new(current)
@@ -290,7 +290,7 @@ def _adjust_new(current: _Round) -> None:
 def _write_revision(deployment: Deployment, number: int, plan: Plan) -> None:
     if rollout.revision(deployment.metadata.annotations) != number:
         patch = {"metadata": {"annotations": {rollout.REVISION: str(number)}}}
-        # By the status, which does not count as a change of the Deployment: its generation stays.
+        # Through the status, which does not count as a change of the Deployment: its generation stays.
         plan.add(
             Patch(Deployment, deployment.name, patch, deployment.namespace, subresource="status", uid=deployment.uid)
         )

@@ -1,8 +1,8 @@
 """A Deployment's status: the counts, and the conditions Available, Progressing and ReplicaFailure.
 
-The reasons and sentences are Kubernetes', because `kubectl rollout status` and people's alerts read them.
-Progressing tells of the newest template: True while something moves or once all is there, False when nothing moved for
-progressDeadlineSeconds, Unknown while paused. `lastUpdateTime` of it is when something last moved.
+The reasons and messages are Kubernetes', because `kubectl rollout status` and users' alerts read them.
+Progressing describes the newest template: True while something moves or once the rollout is complete, False when
+nothing moved for progressDeadlineSeconds, Unknown while paused. Its `lastUpdateTime` is when something last moved.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ PAUSED, RESUMED = "DeploymentPaused", "DeploymentResumed"
 
 @dataclass(slots=True)
 class StatusDraft:
-    """What the decision found out that the status tells: names of a ReplicaSet created or found, a name collision."""
+    """What the decision found that goes into the status: the name of a ReplicaSet created or found, a name collision."""
 
     failure: Failure | None = None
     created: str = ""
@@ -58,7 +58,7 @@ def write_status(
 
 
 def document(status: DeploymentStatus) -> dict[str, Any]:
-    """The status as it is written: a count of zero takes the field away, as Kubernetes leaves it out."""
+    """The status as it is written: a count of zero removes the field, as Kubernetes leaves it out."""
     written: dict[str, Any] = {
         "observedGeneration": status.observed_generation,
         "replicas": status.replicas or None,
@@ -102,7 +102,7 @@ def _available(deployment: Deployment, counts: DeploymentStatus, now: dt.datetim
 
 
 def complete(deployment: Deployment, counts: DeploymentStatus) -> bool:
-    """Whether every wanted pod is of the newest template and available, and no other pod is left."""
+    """Whether every desired pod is of the newest template and available, and no other pod is left."""
     wanted = deployment.spec.replicas
     return counts.updated_replicas == counts.replicas == counts.available_replicas == wanted
 
@@ -153,7 +153,7 @@ def _progressing(
 
 
 def _moved(before: DeploymentStatus, after: DeploymentStatus) -> bool:
-    """Whether the rollout got on: more new pods, fewer old ones, more ready or available."""
+    """Whether the rollout made progress: more new pods, fewer old ones, more ready or available."""
     return (
         after.updated_replicas > before.updated_replicas
         or after.replicas - after.updated_replicas < before.replicas - before.updated_replicas
@@ -185,7 +185,7 @@ def _failure(
     draft: StatusDraft,
     now: dt.datetime,
 ) -> tuple[Condition, ...]:
-    """ReplicaFailure is a ReplicaSet's own, the newest one's first."""
+    """ReplicaFailure is copied from a ReplicaSet, preferring the newest."""
     for rs in (new, *old):
         failure = conditions.find(rs.status.conditions, FAILURE) if rs is not None else None
         if failure is not None and failure.status == "True":

@@ -1,14 +1,14 @@
-"""Disruption budgets: how many of their pods may be taken away at present.
+"""Disruption budgets: how many of their pods may currently be evicted.
 
-The status says it all: `expectedPods`, of which `currentHealthy` are ready, `desiredHealthy` must stay,
-`disruptionsAllowed` may go. An eviction (`control.api.writes.eviction`) counts the last one down and notes its pod in
-`disruptedPods`; such a pod is not counted as healthy from then on, until it is gone or, when nothing came of the
+The status has all the numbers: `expectedPods`, of which `currentHealthy` are ready, `desiredHealthy` must stay,
+`disruptionsAllowed` may go. An eviction (`control.api.writes.eviction`) decrements the last of these and notes its pod
+in `disruptedPods`; such a pod is not counted as healthy from then on, until it is gone or, when nothing came of the
 eviction, for two minutes. Every status is written only on the state it was computed from, because evictions write it
 too.
 
-A percentage, or `maxUnavailable`, is of what the pods' controllers want, not of what happens to exist: any kind that can be
-scaled says how many, custom ones too. Pods without a controller have no such number: they are left out, and an event
-says so. Source: KEP-85, Kubernetes' disruption controller.
+A percentage, or `maxUnavailable`, refers to the replicas that the pods' controllers want, not to the pods that happen
+to exist: any scalable kind provides that number, custom ones too. Pods without a controller have no such number: they
+are left out, and an event says so. Source: KEP-85, Kubernetes' disruption controller.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Make the status say what may go."""
+    """Update the status with how many pods may be evicted."""
     plan = Plan()
     budget = view.budget
     if budget.deleting:
@@ -104,7 +104,7 @@ _SNAKE = {
 
 
 def wanted(view: View, pods: list[Pod]) -> tuple[int, int, list[str]]:
-    """How many pods there should be, how many must be healthy, and which pods nobody counts."""
+    """How many pods there should be, how many must be healthy, and which pods have no controller that gives a number."""
     spec = view.budget.spec
     if spec.max_unavailable is None and not isinstance(spec.min_available, str):
         return len(pods), max(0, spec.min_available or 0), []
@@ -125,7 +125,7 @@ def _scaled(value: int | str, of: int) -> int:
 
 
 def _still_going(budget: PodDisruptionBudget, pods: list[Pod], now: dt.datetime, plan: Plan) -> dict[str, str]:
-    """The evicted pods that have not begun to go yet; asks for another look when the first of them is given up."""
+    """The evicted pods that have not begun to terminate yet; asks for another look when the first of them times out."""
     kept: dict[str, str] = {}
     here = {pod.name: pod for pod in pods}
     for name, at in budget.status.disrupted_pods.items():
@@ -234,7 +234,7 @@ class DisruptionController(Controller[NamespacedName, View]):
         return int(scale["spec"].get("replicas", 0)) if scale["metadata"].get("uid") == owner.uid else None
 
     def _counted(self, pod: Pod) -> tuple[str, int] | None:
-        """The uid of what says how many pods of this sort there should be, and how many."""
+        """The uid of the object that sets the desired number of such pods, and that number."""
         owner = pod.metadata.controller
         if owner is None or owner.kind not in self._scaled:
             return None
@@ -250,5 +250,5 @@ class DisruptionController(Controller[NamespacedName, View]):
 
 
 def _facts(pod: Pod) -> tuple[Any, ...]:
-    """What of a pod matters to a budget."""
+    """The parts of a pod that matter to a budget."""
     return pod.metadata.labels, pod.ready, pod.deleting, pod.finished

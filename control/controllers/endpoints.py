@@ -1,7 +1,7 @@
-"""Endpoints: what EndpointSlices say, once more in the older form that clients such as Prometheus still read.
+"""Endpoints: the content of EndpointSlices, repeated in the older form that clients such as Prometheus still read.
 
-One object for each Service with a selector (and for the API's own), made from the slices, whose rules are thereby its
-own. Deprecated in Kubernetes since 1.33; its 1,000 addresses are the bound here too.
+One object for each Service with a selector (and for the API's own), made from the slices, so the same rules apply.
+Deprecated in Kubernetes since 1.33; its limit of 1,000 addresses applies here too.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ NAME: Final = "endpoint-controller"
 MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"
 TRUNCATED: Final = "endpoints.kubernetes.io/over-capacity"
 ADDRESSES_MAX: Final = 1000
-LOOPBACK: Final = "127."  # of a member that is tried alone: slices may say it, Endpoints may not
+LOOPBACK: Final = "127."  # of a member that is tried alone: slices may contain it, Endpoints may not
 API: Final = ("default", "kubernetes")  # the one Service without a selector that has them
 
 Document = dict[str, Any]
@@ -31,9 +31,9 @@ Document = dict[str, Any]
 @dataclass(frozen=True, slots=True)
 class View:
     """Attributes:
-    service: None: it is gone, or its endpoints are somebody else's.
+    service: None: it is gone, or its endpoints are managed by others.
     slices: of the Service.
-    present: what there is.
+    present: the existing Endpoints object.
     """
 
     service: Service | None
@@ -42,7 +42,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Make the object say what the slices say."""
+    """Make the Endpoints object match the slices."""
     service, present = view.service, view.present
     if service is None:
         if present is None or present.deleting or MANAGED_BY not in present.metadata.labels:
@@ -147,6 +147,6 @@ class EndpointsController(Controller[NamespacedName, View]):
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
         service, present = self._services.get(*key), self._endpoints.get(*key)
         if service is not None and not service.spec.selector and key != API:
-            return None  # whoever made the Service makes them
+            return None  # they are left to the Service's author
         slices = self._slices.by_index("service", f"{key[0]}/{key[1]}") if service is not None else ()
         return View(service, tuple(slices), present)

@@ -2,14 +2,14 @@
 
 Which pods: those that the selector matches, that have an address and did not finish. An endpoint is `serving` when its
 pod is ready, `terminating` when it is being deleted, `ready` when serving and not terminating (always, with
-publishNotReadyAddresses). A pod that was ready when its node fell silent is no longer, but stays `serving`: where none is
-ready, clients had better try it than be refused. A named target port is looked up in each pod, so pods may differ in
-it; pods with the same port numbers share slices. Source of the rules: KEP-752, KEP-1672.
+publishNotReadyAddresses). A pod that was ready when its node fell silent is no longer ready, but stays `serving`: where
+none is ready, clients had better try it than be refused. A named target port is looked up in each pod, so pods may
+differ in it; pods with the same port numbers share slices. Source of the rules: KEP-752, KEP-1672.
 
-Changes are as few as can be: an endpoint stays in the slice where it is, new ones go where there is room (first into
+Changes are as few as possible: an endpoint stays in the slice where it is, new ones go where there is room (first into
 slices that change anyway), a slice is written only when its content differs, and only empty ones are deleted. One
 slice without ports stays for a Service without endpoints, so that its consumers know that there are none. A slice whose
-ports nobody has any more is given others, where those need one.
+ports no pod has any more is reused for other ports that need a slice.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Make the slices say what the pods are."""
+    """Make the slices match the pods."""
     plan = Plan()
     service = view.service
     if service.deleting:
@@ -93,7 +93,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
 
 
 def _wanted(view: View) -> dict[Group, dict[str, Endpoint]]:
-    """Endpoints by the pod's uid, by what they share."""
+    """Endpoints by the pod's uid, grouped by address type and ports."""
     service = view.service
     families = service.spec.ip_families or ("IPv4",)
     groups: dict[Group, dict[str, Endpoint]] = {}
@@ -180,7 +180,7 @@ def _endpoint(view: View, pod: Pod, address: str) -> Endpoint:
 
 
 def _hints(view: View, pod: Pod) -> EndpointHints | None:
-    """Whose clients should come here rather than others': those of the same zone, or of the same node (KEP-4444, KEP-3015)."""
+    """Which clients should prefer this endpoint: those in the same zone, or on the same node (KEP-4444, KEP-3015)."""
     distribution, node = view.service.spec.traffic_distribution, pod.spec.node_name
     zone = view.zones.get(node)
     for_zones = (ForZone(name=zone),) if zone and distribution else ()
@@ -395,7 +395,7 @@ def _weight(node: Node | None) -> float:
 
 
 def _facts(pod: Pod) -> tuple[Any, ...]:
-    """What of a pod an endpoint tells: most changes of a pod change none of it."""
+    """The parts of a pod that appear in its endpoint: most changes of a pod affect none of them."""
     return (
         pod.uid,
         pod.metadata.labels,

@@ -1,6 +1,6 @@
-"""EndpointSlices of Endpoints that somebody wrote by hand: how a Service without a selector reaches what is no pod.
+"""EndpointSlices of Endpoints written by hand: how a Service without a selector reaches backends that are not pods.
 
-Nodes read slices only, so each such object is kept once more as slices, one for each set of ports and address family,
+Nodes read slices only, so each such object is mirrored into slices, one for each set of ports and address family,
 owned by it. Not mirrored: the Endpoints of Services with a selector (their slices came first, `endpoints.py`), what is
 labelled `endpointslice.kubernetes.io/skip-mirror: "true"`, leader-election records, and more than 1,000 addresses of a
 slice. Slices that others wrote for such a Service are left alone. Source of the rules: KEP-1672's successor in
@@ -47,7 +47,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Make the slices say what the Endpoints say."""
+    """Make the slices match the Endpoints."""
     plan = Plan()
     left = {}
     refusal = _not_mirrored(view)
@@ -70,7 +70,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
 
 
 def _not_mirrored(view: View) -> str:
-    """Why there shall be no slices; empty: there shall be."""
+    """Why the Endpoints are not mirrored; empty: they are."""
     endpoints, service = view.endpoints, view.service
     if endpoints is None or endpoints.deleting:
         return "the Endpoints are gone"

@@ -22,7 +22,7 @@ NAME: Final = "ephemeral-volume-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A pod, and the names of the claims that there are of those it needs."""
+    """A pod, and the names of those of its claims that exist."""
 
     pod: Pod
     present: frozenset[str] = frozenset()

@@ -15,12 +15,12 @@ from steersman.clock import parse_time
 
 NAME = "event-expiry-controller"
 EVENT_TTL_S = 3600.0
-SLACK_S = 1.0  # several that end together go in one batch
+SLACK_S = 1.0  # several that expire together go in one batch
 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The event to judge."""
+    """The event that may have expired."""
 
     event: EventAge
 

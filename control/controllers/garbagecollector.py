@@ -4,13 +4,13 @@ Owners are named by `metadata.ownerReferences`, by uid. The three ways to delete
 - background: the API removes it at once; its dependents are found ownerless here and deleted.
 - foreground: the API sets the finalizer `foregroundDeletion`; dependents are deleted first, and when none is left that
   blocks its owner's deletion, the finalizer is removed.
-  Objects that own each other in a circle do not wait for one another.
+  Objects that own each other in a cycle do not wait for one another.
 - orphan: the finalizer `orphan`; dependents lose their reference, then the finalizer is removed.
 
-An owner that no cache shows is read live before it counts as absent: a cache may be behind, and deleting wrongly cannot
-be mended. An owner that was seen absent stays absent, since uids are never used twice. A reference to a kind that is
+An owner that no cache shows is read live before it counts as absent: a cache may be behind, and a wrong deletion cannot
+be undone. An owner that was seen absent stays absent, since uids are never used twice. A reference to a kind that is
 not served counts as present, because nothing can be known of it. The caches of most kinds keep only what can matter
-here: what has owners, finalizers or a mark of deletion (`informers`); of other objects only the deletion is reported.
+here: what has owners, finalizers or a deletion timestamp (`informers`); of other objects only the deletion is reported.
 Source of the rules: k8s.io/kubernetes/pkg/controller/garbagecollector.
 """
 
@@ -157,7 +157,7 @@ def _foreground(view: View, plan: Plan) -> None:
 
 
 def _orphan(view: View, plan: Plan) -> None:
-    """Take the reference from every dependent, then let the owner go."""
+    """Remove the reference from every dependent, then let the owner go."""
     for dependent in view.dependents:
         plan.add(
             _drop_references(dependent.key, dependent.obj, [view.obj.uid]),
@@ -230,19 +230,21 @@ class GarbageCollector(Controller[Key, View]):
         one.cache.on_gap(partial(self._look_at_all, enqueue))
 
     def _owners_stay(self, obj: KubeObject) -> bool:
-        """Whether caches show all its owners, and none is going: their end will be seen, and nothing is to do before."""
+        """Whether the caches show all its owners, and none is being deleted. Their deletion will be seen; until then
+        there is nothing to do.
+        """
         owners = (self._cached(ref, obj.namespace) for ref in obj.metadata.owner_references)
         return all(owner is not None and not owner[1].deleting for owner in owners)
 
     def _look_at_all(self, enqueue: Enqueue) -> None:
-        """Owners may have gone unseen."""
+        """Owners may have been deleted without our noticing."""
         for one in self._informers:
             for obj in one.cache.list():
                 if obj.metadata.owner_references:
                     enqueue(Key(one.kind, obj.namespace, obj.name), one.cache.revision)
 
     def _gone(self, one: Informer, old: Any, enqueue: Enqueue) -> None:
-        """An object went: look at what it owned, and at owners that waited for it."""
+        """An object was deleted: look at what it owned, and at owners that waited for it."""
         self._remember_absent(old.uid)
         cause = one.cache.revision
         for dependent in self._dependents(old.uid):
@@ -250,7 +252,7 @@ class GarbageCollector(Controller[Key, View]):
         self._enqueue_waiting(old.metadata.owner_references, old.namespace, cause, enqueue)
 
     def _enqueue_waiting(self, refs: Iterable[OwnerReference], namespace: str, cause: int, enqueue: Enqueue) -> None:
-        """Look at owners that may have waited for a dependent of theirs that is none any more."""
+        """Look at owners that may have waited for an object that is no longer their dependent."""
         for ref in refs:
             owner = self._cached(ref, namespace)
             if owner is not None and owner[1].deleting:

@@ -1,8 +1,8 @@
 """The kinds that the cluster serves, each with the one cache that all controllers share.
 
 A controller asks for the cache of a kind when it is made, and says by which view it reads it. Of all other kinds only
-metadata is kept, and of most objects not even that: what has owners, finalizers or a mark of deletion is all that
-garbage collection and the end of namespaces need to see. Custom kinds come and go while the controllers run.
+metadata is kept, and of most objects not even that: what has owners, finalizers or a deletion timestamp is all that
+garbage collection and namespace deletion need to see. Custom kinds come and go while the controllers run.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ RETRY_S: Final = 1.0  # before the cache of a custom kind that ended is started 
 K = TypeVar("K", bound=KubeObject)
 Keep = Callable[[pb.Object], bool]
 
-# Stands in the documents of all objects that garbage collection looks at. A text of a user's that looks like one of them
-# does no harm: the object is kept for nothing.
+# Appears in the documents of all objects that garbage collection looks at. A user's string that looks like one of these
+# does no harm: the object is just cached needlessly.
 _collectable: Final = re.compile(b'"(?:ownerReferences|finalizers|deletionTimestamp)":').search
 
 
@@ -39,7 +39,7 @@ class Informer:
     Attributes:
         kind: as intents name it, "apps/v1/Deployment".
         name: "Deployment".
-        resource: the plural that people and error messages use.
+        resource: the plural that users and error messages use.
     """
 
     kind: str
@@ -77,7 +77,7 @@ class Informers:
 
     @property
     def caches(self) -> dict[str, Cache[Any]]:
-        """By the kind's name alone; of several kinds of one name the built-in one."""
+        """By the kind's name alone; if several kinds share a name, the built-in one wins."""
         return {one.name: one.cache for one in reversed(self._informers.values())}
 
     # --- for controllers that are being made ---
@@ -101,7 +101,7 @@ class Informers:
         return cache
 
     def subscribe(self, added: Callable[[Informer], None]) -> None:
-        """Call `added` for each kind that there is, and for each that is served from some time on."""
+        """Call `added` for each kind that is served now, and for each that is added later."""
         self._subscribers.append(added)
         for informer in self:
             added(informer)
@@ -134,7 +134,7 @@ class Informers:
     async def follow(self, group: asyncio.TaskGroup, changed: Callable[[], asyncio.Event]) -> None:
         """Look at custom kinds as they come, and no longer when they are gone.
 
-        `changed` answers the event of the next such change.
+        `changed` returns an event that is set at the next such change.
         """
         while True:
             next_change = changed()
@@ -155,7 +155,9 @@ class Informers:
         self._running[informer.kind] = task
 
     async def _keep_running(self, informer: Informer) -> None:
-        """Run a cache. A custom kind that goes ends it and nothing else, unless all wait for their first look."""
+        """Run a cache. When a custom kind is removed, only its cache ends, unless all caches are still waiting for
+        their first sync.
+        """
         while True:
             try:
                 await informer.cache.run()

@@ -1,7 +1,7 @@
 """Intents: the writes that a decision asks for, as data.
 
 A decision returns them in a `Result`; the runtime carries out those of many decisions together. They are independent of
-each other: any may fail by itself, so a decision must be right whichever of its intents came true. What failed is
+each other: any may fail by itself, so a decision must be right whichever of its intents succeeded. What failed is
 handed to the next decision about the same key as a `Failure`.
 """
 
@@ -20,7 +20,7 @@ NORMAL, WARNING = "Normal", "Warning"
 
 @dataclass(frozen=True, slots=True)
 class RecordEvent:
-    """Tell people something about an object. `{name}` in the message becomes the name of the object just written."""
+    """Record an event about an object. `{name}` in the message becomes the name of the object just written."""
 
     about: ObjectReference
     type: str
@@ -107,7 +107,7 @@ def kind_name(kind: Kind) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What a decision came to.
+    """The result of a decision.
 
     Attributes:
         intents: what to write, in no promised order.
@@ -125,7 +125,7 @@ NOTHING = Result()
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """Why the last round's intents for a key did not all come true; handed to the next decision about it."""
+    """Why the last round's intents for a key did not all succeed; handed to the next decision about it."""
 
     reason: str
     message: str
@@ -151,7 +151,7 @@ class Plan:
             self.reasons.append(reason)
 
     def again(self, seconds: float) -> None:
-        """Look again after so many seconds, or earlier if asked for before."""
+        """Look again after this many seconds, or earlier if asked for before."""
         self.requeue_after = seconds if self.requeue_after is None else min(self.requeue_after, seconds)
 
     def result(self) -> Result:

@@ -1,13 +1,13 @@
-"""Job: run pods until enough of them ended well, or too many failed.
+"""Job: run pods until enough of them have succeeded, or too many failed.
 
-Each pod is counted exactly once, though it may be deleted at any moment. Pods carry the finalizer
+Each pod is counted exactly once, though it may be deleted at any time. Pods carry the finalizer
 batch.kubernetes.io/job-tracking, which means "not counted yet" and keeps an ended pod's object in the store:
 
 1. an ended pod's uid is written into status.uncountedTerminatedPods (an indexed success into status.completedIndexes);
 2. once the status shows that, the pod's finalizer is removed;
 3. once the pod shows no finalizer, or is gone, one write takes the uid out and adds one to the count.
 
-A crash between any two of them is made up for by the next leader, and no pod is lost or counted twice: the runtime
+A crash between any two of them is recovered from by the next leader, and no pod is lost or counted twice: the runtime
 never decides on a state older than its own writes.
 
 A Job ends in two steps as well. The condition SuccessCriteriaMet or FailureTarget says how it will end, and its active
@@ -62,7 +62,7 @@ from steersman.types.meta import Condition
 
 NAME = "job-controller"
 MANAGED_BY = "kubernetes.io/job-controller"
-NO_JOB = ""  # in place of a Job's name, of pods that none controls
+NO_JOB = ""  # stands in for the Job's name, for pods that no Job controls
 SUCCESS_CRITERIA_MET, FAILURE_TARGET = "SuccessCriteriaMet", "FailureTarget"
 
 
@@ -108,7 +108,7 @@ class _Round:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Count what ended, decide whether that is the end, and else see that enough pods run."""
+    """Count what ended, decide whether that is the end, and otherwise make sure that enough pods run."""
     plan, job = Plan(), view.job
     if job is not None and job.spec.managed_by not in ("", MANAGED_BY):
         return NOTHING
@@ -208,7 +208,7 @@ def _restarted_too_often(state: _Round) -> bool:
 
 
 def _time_left(state: _Round) -> float | None:
-    """Seconds until the Job has been active for too long; None: it may be for ever, or is not now."""
+    """Seconds until the Job has been active for too long; None: it has no deadline, or is not active now."""
     seconds, began = state.job.spec.active_deadline_seconds, state.job.status.start_time
     if seconds is None or state.job.spec.suspend:
         return None
@@ -239,14 +239,14 @@ def _reached() -> Ending:
 
 
 def _manage(state: _Round) -> None:
-    """Delete pods that are too many; else create those that are missing, when no pause is due."""
+    """Delete surplus pods; else create those that are missing, when no pause is due."""
     job, plan = state.job, state.plan
     wanted = _wanted(state)
     gone = surplus(job, state.active, wanted)
     if gone:
         for pod in gone[:BURST]:
             if tracked(pod):
-                plan.add(_untrack(pod))  # nobody's fault: it is not counted
+                plan.add(_untrack(pod))  # not a failure: it is not counted
             plan.add(
                 delete_pod(job, pod), f"delete pod {pod.name}: {len(state.active)} are active, {wanted} are wanted"
             )
@@ -294,7 +294,7 @@ def _untrack(pod: Pod) -> Patch:
 
 
 def _write(state: _Round, ending: Ending | None) -> None:
-    """Count, and say how things are."""
+    """Count, and update the status."""
     job, plan, now = state.job, state.plan, state.now
     uncounted, counted = _count(state, ending)
     status = JobStatus(
@@ -359,7 +359,7 @@ def _resumed(job: Job) -> bool:
 
 
 def _start_time(state: _Round) -> str | None:
-    """When it was begun, or resumed."""
+    """When the Job was started, or resumed."""
     job = state.job
     if job.spec.suspend or (job.status.start_time is not None and not _resumed(job)):
         return job.status.start_time
@@ -367,7 +367,7 @@ def _start_time(state: _Round) -> str | None:
 
 
 def _ended(state: _Round, status: JobStatus, ending: Ending, over: bool) -> JobStatus:
-    """The status with how it ends, and when all is over with that it has ended."""
+    """The status with the condition that says how the Job will end and, once all is over, the one that says it has ended."""
     job, now = state.job, state.now
     reason, message = ending.reason, ending.message
     found = status.conditions
@@ -385,7 +385,7 @@ def _ended(state: _Round, status: JobStatus, ending: Ending, over: bool) -> JobS
 
 
 def _suspension(job: Job, now: dt.datetime, plan: Plan) -> tuple[Condition, ...]:
-    """The conditions with whether the Job is suspended; one that never was says nothing about it."""
+    """The conditions with whether the Job is suspended; a Job that never was gets no such condition."""
     found = job.status.conditions
     if job.spec.suspend == job.status.holds("Suspended"):
         return found
@@ -405,7 +405,7 @@ def _condition(
 
 
 def _document(status: JobStatus) -> dict[str, Any]:
-    """Every field that is ours, those that are not there as null: the patch takes them out."""
+    """Every field that is ours, with null for the absent ones, so that the patch removes them."""
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     document: dict[str, Any] = {
         "active": status.active or None,
@@ -464,7 +464,7 @@ class JobController(Controller[NamespacedName, View]):
 
 
 def waiting_for(pod: Pod) -> tuple[str, ...]:
-    """The index "job" of a cache of pods: who has yet to count a pod, as "namespace/name".
+    """The index "job" of a cache of pods: the Job that has yet to count a pod, as "namespace/name".
 
     The name is NO_JOB for a pod that was taken from its Job, as `--cascade=orphan` does.
     """

@@ -1,4 +1,4 @@
-"""Sets of completion indexes, and the text that a Job's status holds them as: "0,2-4"; three in a row make a span."""
+"""Sets of completion indexes, and their string form in a Job's status: "0,2-4"; three in a row make a range."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 
 def parse(text: str | None, limit: int) -> set[int]:
-    """The indexes below `limit` that a text names: an elastic Job may have shrunk since it was written."""
+    """The indexes below `limit` that a string names: an elastic Job may have shrunk since it was written."""
     found: set[int] = set()
     for part in (text or "").split(","):
         first, _, last = part.partition("-")
@@ -16,7 +16,7 @@ def parse(text: str | None, limit: int) -> set[int]:
 
 
 def text(indexes: Iterable[int]) -> str:
-    """The indexes as text, in order."""
+    """The indexes as a string, in order."""
     spans: list[list[int]] = []
     for index in sorted(indexes):
         if spans and index == spans[-1][1] + 1:

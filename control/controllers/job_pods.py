@@ -1,4 +1,4 @@
-"""The pods of a Job: what they look like, which indexes they stand for, and which of them are too many.
+"""The pods of a Job: what they look like, which indexes they stand for, and which of them are surplus.
 
 An indexed pod has its index as an annotation, a label, the variable JOB_COMPLETION_INDEX and the end of its host name.
 A Job that limits failures for each index has each pod say how often its index failed before; the last failed pod of an
@@ -111,7 +111,7 @@ def index_failed(pod: Pod, job: Job) -> bool:
 
 
 def last_failures(pods: Iterable[Pod], job: Job, settled: set[int]) -> dict[int, Pod]:
-    """The last failed pod of each index that is to be tried again: neither `settled` nor taken by an active pod."""
+    """The last failed pod of each index that is to be tried again: neither `excluded` nor taken by an active pod."""
     found: dict[int, Pod] = {}
 
     def rank(pod: Pod) -> tuple[int, dt.datetime]:
@@ -129,7 +129,7 @@ def last_failures(pods: Iterable[Pod], job: Job, settled: set[int]) -> dict[int,
 def next_indexes(
     job: Job, count: int, taken: set[int], failures: Mapping[int, Pod], now: dt.datetime
 ) -> tuple[list[int], float | None]:
-    """The lowest free indexes, at most `count`; and seconds until a failed one of the others may be tried again."""
+    """The lowest free indexes, at most `count`; and seconds until one of the other, failed indexes may be tried again."""
     found: list[int] = []
     soonest: float | None = None
     for index in range(job.spec.completions or 0):
@@ -147,12 +147,12 @@ def next_indexes(
 
 
 def surplus(job: Job, active: Sequence[Pod], wanted: int) -> list[Pod]:
-    """The active pods that must go: with no index of their own, and those that are missed least above `wanted`."""
+    """The active pods to delete: those without an index of their own, and the least needed ones above `wanted`."""
     ranked = sorted(active, key=lambda pod: deletion_rank(pod, {}))
     gone: list[Pod] = []
     if indexed(job):
         held: set[int] = set()
-        for pod in reversed(ranked):  # of two with one index, the one further on stays
+        for pod in reversed(ranked):  # of two with one index, the more advanced one stays
             index = index_of(pod)
             if index is None or index >= (job.spec.completions or 0) or index in held:
                 gone.append(pod)

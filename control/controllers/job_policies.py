@@ -1,8 +1,8 @@
 """What an ended pod means for its Job: failure policy, success policy, and the pause before the next try.
 
-All are read from the pods that exist, and nothing is kept in memory: a new leader comes to the same decisions. Deleting a
-Job's failed pods by hand shortens the pause, but never changes the counts, which are in the status. Source of the rules:
-k8s.io/kubernetes/pkg/controller/job, KEP-3329, KEP-3850, KEP-3998.
+All are read from the pods that exist, and nothing is kept in memory: a new leader reaches the same decisions. Deleting
+a Job's failed pods by hand shortens the pause, but never changes the counts, which are in the status. Source of the
+rules: k8s.io/kubernetes/pkg/controller/job, KEP-3329, KEP-3850, KEP-3998.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ COUNT, FAIL_INDEX, FAIL_JOB, IGNORE = "Count", "FailIndex", "FailJob", "Ignore"
 def failed(pod: Pod, job: Job) -> bool:
     """Whether the pod counts as failed.
 
-    One that is being deleted does when it is to be replaced at once (podReplacementPolicy TerminatingOrFailed), and
-    in any case when its end is confirmed: only a finalizer keeps the object then.
+    One that is being deleted counts as failed when it is to be replaced at once (podReplacementPolicy
+    TerminatingOrFailed), and in any case when its end is confirmed: only a finalizer keeps the object then.
     """
     if pod.status.phase in ("Failed", "Succeeded") or not pod.deleting:
         return pod.status.phase == "Failed"
@@ -110,7 +110,7 @@ def pause(failures: int, last: dt.datetime | None, now: dt.datetime) -> float:
 def failures_in_a_row(pods: Iterable[Pod], job: Job) -> tuple[int, dt.datetime | None]:
     """How many pods failed since the last that succeeded, and when the last of them did.
 
-    One that was deleted asks for no pause, though it counts as failed: nothing is known against its program.
+    One that was deleted causes no pause, though it counts as failed: there is no sign that its program is at fault.
     """
     ended = [pod for pod in pods if pod.finished and not pod.deleting]
     count, last = 0, None

@@ -1,8 +1,9 @@
 """Addresses for Services of type LoadBalancer, from the pool that the administrator names.
 
 All such Services are looked at together, so that two never get what only one can have. A Service keeps its address for as long as
-it wants one, also when the pool is another by then. It gets the address that it asks for (`spec.loadBalancerIP`), else a free
-one, else one that others have on other ports. Who announces an address on the network is decided elsewhere (`announcer`).
+it wants one, even if the pool has changed since. It gets the address that it asks for (`spec.loadBalancerIP`), else a
+free one, else one that others have on other ports. Which node announces an address on the network is decided elsewhere
+(`announcer`).
 
 Services with a `loadBalancerClass` other than ours are left to others, and so are all while there is no pool.
 Source: Kubernetes' service controller, whose place this takes; the rules of sharing are MetalLB's.
@@ -36,7 +37,7 @@ class NoAddressError(Exception):
 class View:
     """Attributes:
     services: those of type LoadBalancer, and those that were and still say so in their status.
-    changed: keys of the Services that changed since the last look: only these are told what is wrong with them.
+    changed: keys of the Services that changed since the last look: only these get events about their problems.
     """
 
     services: tuple[Service, ...]
@@ -45,7 +46,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Give addresses to those that have none, the oldest first, and take them from those that are no load balancers now."""
+    """Give addresses to those that have none, the oldest first, and take them from those that are no longer load balancers."""
     plan = Plan()
     balanced = [service for service in view.services if service.spec.type == "LoadBalancer"]
     for service in view.services:
@@ -109,7 +110,7 @@ def _complain_of_no_pool(services: Iterable[Service], view: View, plan: Plan) ->
 
 @dataclass(slots=True)
 class _Held:
-    """Who has which address."""
+    """Which Services have which address."""
 
     by_address: dict[str, dict[str, Service]] = field(default_factory=dict)
 
@@ -151,7 +152,7 @@ def _ports(service: Service) -> set[tuple[str, int]]:
 
 
 def _go_together(one: Service, other: Service) -> bool:
-    """Whether one node can serve both: with Local it must have pods of either."""
+    """Whether one node can serve both: with Local it must have pods of both."""
     return "Local" not in (one.spec.external_traffic_policy, other.spec.external_traffic_policy) or (
         one.namespace == other.namespace and one.spec.selector == other.spec.selector
     )

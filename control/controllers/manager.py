@@ -3,9 +3,9 @@
     manager = ControllerManager(client, clock, entropy, options=[nodelifecycle.Options(heartbeats)])
     await manager.run()        # until cancelled, when leadership ends
 
-A member that does not lead runs none of this and keeps none of these caches. Caches are full before the first decision.
-When a part ends with an error, all of them end and `run` raises it: a control plane that decides with half its parts
-would be worse than one that starts over.
+A member that does not lead runs none of this and keeps none of these caches. Caches are synced before the first
+decision. When a part ends with an error, all of them end and `run` raises it: a control plane that decides with half
+its parts would be worse than one that starts over.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from steersman.types import Namespace, Node
 
 log = logging.getLogger(__name__)
 
-# Every controller: its module in this package, and its class. What a controller is stands in `controller.py`.
+# Every controller: its module in this package, and its class. Controllers are described in `controller.py`.
 CONTROLLERS: Final = (
     "announcer:Announcer",
     "attachdetach:AttachDetachController",
@@ -85,7 +85,8 @@ def load() -> None:
 class ControllerManager:
     """The controllers and the scheduler of a leading member.
 
-    Make a new one for each term of leadership: the time since it was made is how long nodes have had to be heard of.
+    Make a new one for each term of leadership: the time since it was made is how long nodes have had to send a
+    heartbeat.
 
     Args:
         client: over the member's own handlers, or any other transport.
@@ -93,7 +94,7 @@ class ControllerManager:
         profiles: the schedulers that pods may name.
         kinds_changed: the event of the next change of the kinds that are served; None: they do not change.
         without: names of controllers that do not run.
-        extender: who else has a say in where pods go.
+        extender: external rules about where pods go.
     """
 
     def __init__(
@@ -172,7 +173,7 @@ class ControllerManager:
             self.runtimes.append(runtime)
             runtime.start()
         self.scheduler.start()
-        await self.informers.start(group)  # last: subscribers hear of what there is page by page, not of all at once
+        await self.informers.start(group)  # last: subscribers get the existing objects page by page, not all at once
 
     def _controllers(self, context: ControllerContext) -> Iterator[Controller[Any, Any]]:
         for place in CONTROLLERS:

@@ -2,7 +2,7 @@
 
 A terminating namespace takes no new objects (admission sees to that). Pods are deleted first, with their own grace, and
 the rest when they are gone: while a pod still runs, nothing that protects it, such as a NetworkPolicy, may be missing
-(KEP-5080). What has finalizers is waited for. When the caches show nothing any more, every kind is asked once live,
+(KEP-5080). What has finalizers is waited for. When the caches show nothing any more, every kind is listed live once,
 because an object may have been created at the last moment; only then the finalizer `kubernetes` is removed and the API
 removes the namespace. Conditions say what is waited for, in Kubernetes' words.
 """
@@ -27,7 +27,7 @@ NAME = "namespace-controller"
 FINALIZER = "kubernetes"
 POD = "v1/Pod"  # how an intent names them
 ROUND_MAX = 400  # deletions asked for at once: one batch
-POLL_S = 5.0  # look again at what no watch tells of; everything else comes by watch
+POLL_S = 5.0  # look again at what no watch reports; everything else comes by watch
 
 CONTENT_DELETED = "All content successfully deleted, may be waiting on finalization"
 CONTENT_GONE = "All content successfully removed"
@@ -36,7 +36,7 @@ FINALIZERS_GONE = "All content-preserving finalizers finished"
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """One object in the namespace; `kind` as an intent names it, `resource` as people do ("pods")."""
+    """One object in the namespace; `kind` as an intent names it, `resource` as users do ("pods")."""
 
     kind: str
     resource: str
@@ -176,7 +176,7 @@ class NamespaceController(Controller[str, View]):
         ]
         to_list = (
             [one for one in kinds if one.cache.skip is not None] if found else kinds
-        )  # the last look is at all, live
+        )  # the last look lists all kinds live
         try:
             for one in to_list:
                 listed = await self._client.list(one.cache.kind, key, limit=ROUND_MAX)

@@ -1,9 +1,9 @@
-"""Leases of nodes: in `kube-node-lease` each tells when its node was last heard from, for people and tools that look
+"""Leases of nodes: in `kube-node-lease` each records when its node was last heard from, for people and tools that look
 there.
 
 Heartbeats stay in the leader's memory, and nothing is decided by these objects (`nodelifecycle` decides, by the
-heartbeats themselves). So they are renewed once in a while, not at every heartbeat; that of a silent node keeps its
-last time. A Lease goes with its Node, which owns it.
+heartbeats themselves). So they are renewed once in a while, not at every heartbeat; the Lease of a silent node keeps
+its last time. A Lease goes with its Node, which owns it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from steersman.types import Lease, Namespace, Node
 
 NAME: Final = "node-lease-controller"
 NAMESPACE: Final = "kube-node-lease"
-RENEW_S: Final = 60.0  # how old a living node's time may be; each renewal is a write
+RENEW_S: Final = 60.0  # how old a live node's renewal time may be; each renewal is a write
 DURATION_S: Final = 240  # four renewals, as a kubelet's
 
 
@@ -38,7 +38,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Make or renew the Lease of a node that was heard from since."""
+    """Create or renew the Lease of a node that was heard from since the last renewal."""
     plan = Plan(requeue_after=RENEW_S)
     if view.silence is None:
         return plan.result()
@@ -61,7 +61,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 
 
 class NodeLeaseController(Controller[str, View]):
-    """Looks at a node when it appears or is ready or not any more, and once in a while."""
+    """Looks at a node when it appears or its readiness changes, and once in a while."""
 
     name = NAME
     options = Options

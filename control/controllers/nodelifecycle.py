@@ -1,10 +1,11 @@
 """Node life cycle: notice lost nodes, keep new pods off them, and have the pods that were there replaced.
 
 Heartbeats stay in the leader's memory and come here as the seconds since the last one. A node is silent when that is
-more than its lease plus a margin; a new leader, who has heard from nobody, counts from the start of its leadership and
-a second for each hundred nodes, or from the node's creation if that is later. A silent node's Ready becomes Unknown,
-its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when they tolerate that no
-longer (DefaultTolerationSeconds of admission). `tainteviction` decides which of them are replaced, and when.
+more than its lease plus a margin; a new leader, which has heard from no node yet, counts from the start of its
+leadership plus a second for each hundred nodes, or from the node's creation if that is later. A silent node's Ready
+becomes Unknown, its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when they no
+longer tolerate it (DefaultTolerationSeconds of admission). `tainteviction` decides which of them are replaced, and
+when.
 
 Silent is not dead: the agent and its pods run on without us. So when many nodes are silent at once, which is then more
 likely our network than all of theirs, their pods are replaced slowly or not at all (`nodezones`), and while no node is
@@ -41,10 +42,10 @@ from steersman.types.meta import Condition
 
 NAME = "node-controller"
 LEASE_S = 8.0
-# Beyond the lease: covers the way of a heartbeat and the drift of clocks; lengthens fail-over by as much.
+# Beyond the lease: covers a heartbeat's travel time and the drift of clocks; lengthens fail-over by as much.
 MARGIN_S = 2.0
 CHECK_SLACK_S = 0.05  # look just after the lease ends, not just before
-LOOK_AGAIN_S = 5.0  # while so many nodes are silent that none has its turn
+LOOK_AGAIN_S = 5.0  # while so many nodes are silent that evictions are paused
 AGENT_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 CONDITION_TAINTS = {  # condition type -> taint when it is True
     "MemoryPressure": "node.kubernetes.io/memory-pressure",
@@ -54,7 +55,7 @@ CONDITION_TAINTS = {  # condition type -> taint when it is True
 }
 OURS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
 REUNION_S = 0.01  # for each node, until a new leader can have heard from all of them
-HEARTBEATS_PER_S = 100.0  # that cost a leader little
+HEARTBEATS_PER_S = 100.0  # that a leader handles cheaply
 HEARTBEATS_PER_LEASE = 4  # at least, however large the cluster is
 
 
@@ -85,7 +86,7 @@ class View:
     silence: seconds since it was last heard from, or since this leader began.
     lease: seconds after its last acknowledged heartbeat that the agent may run pods that are fenced by it.
     missing: seconds since it was first noticed that the node does not exist.
-    turn: in how many seconds its pods may be replaced, if it is lost; infinity: not while so many nodes are.
+    turn: in how many seconds its pods may be replaced, if it is lost; infinity: not while so many nodes are lost.
     deaf: no node at all is heard from.
     exclusive: the uids of its pods with volumes that one node at a time may use.
     """
@@ -121,7 +122,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     lost = view.silent and status != "Unknown"
     if not view.silent:
         plan.again(view.grace - view.silence + CHECK_SLACK_S)
-    taints = _taint(view, view.node, "Unknown" if lost else status, now, plan)  # first: it insists on the revision seen
+    # first: it is conditional on the revision seen
+    taints = _taint(view, view.node, "Unknown" if lost else status, now, plan)
     if lost:
         _mark_unknown(view, now, plan)
     if not view.silent:
@@ -175,9 +177,9 @@ def _mark_unknown(view: View, now: dt.datetime, plan: Plan) -> None:
 
 
 def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> tuple[Taint, ...]:
-    """Bring our taints in line with the conditions; answers the taints as they then are.
+    """Bring our taints in line with the conditions; returns the taints as they then are.
 
-    Pods are made to leave (NoExecute) when it is the node's turn.
+    Pods are made to leave (NoExecute) when the node's turn for eviction comes.
 
     Users' NoExecute taints get the time from which tolerations count, if they have none.
     """
@@ -238,7 +240,7 @@ def _rounded_up(now: dt.datetime) -> str:
 
 
 def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
-    """Take the pods out of their Services, for nobody can say that they are well; and say what becomes of them."""
+    """Take the pods out of their Services, since their health is unknown; and report what becomes of them."""
     timestamp = rfc3339(now)
     for pod in view.pods:
         before = pod.condition("Ready")
@@ -261,7 +263,7 @@ def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
 
 
 def _replace(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan: Plan) -> None:
-    """Have the pods of a silent node replaced, as far as that may be without its word."""
+    """Have the pods of a silent node replaced, where that is safe without the node's confirmation."""
     leaving = []
     for pod in view.pods:
         fenced = tainteviction.fence_over(pod, view.grace)
@@ -291,7 +293,8 @@ def _remove_stranded(view: View, plan: Plan) -> None:
 class Options:
     """Attributes:
     heartbeats: when each node was last heard from.
-    lease: seconds after its last acknowledged heartbeat that an agent may run pods; the gateway tells agents the same.
+    lease: seconds after its last acknowledged heartbeat that an agent may run pods; the gateway gives agents the same
+    value.
     """
 
     heartbeats: Heartbeats

@@ -22,7 +22,7 @@ from steersman.types import Node
 EVERY_S: Final = 10.0  # --node-eviction-rate=0.1
 RARELY_S: Final = 100.0  # --secondary-node-eviction-rate=0.01
 MANY: Final = 0.55  # --unhealthy-zone-threshold
-FEW: Final = 2  # so many lost nodes never slow anything
+FEW: Final = 2  # this many lost nodes never slow eviction down
 LARGE: Final = 50  # --large-cluster-size-threshold, in nodes of a zone
 
 Zone = tuple[str, str]
@@ -35,7 +35,7 @@ def zone_of(node: Node) -> Zone:
 
 
 class Zones:
-    """The nodes by zone, and who of the lost has had its turn. Times are monotonic."""
+    """The nodes by zone, and which of the lost ones have had their turn. Times are monotonic."""
 
     def __init__(self) -> None:
         self._zones: dict[str, Zone] = {}  # of each node
@@ -45,7 +45,7 @@ class Zones:
         self._next: dict[Zone, float] = {}
 
     def note(self, node: Node, *, ready: bool) -> None:
-        """A node is as it is now."""
+        """Record a node's current state."""
         zone = zone_of(node)
         if self._zones.get(node.name) != zone:
             self.forget(node.name)

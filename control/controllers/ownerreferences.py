@@ -1,7 +1,8 @@
 """Which objects belong to which controller: references, adoption, release.
 
 An object has at most one controlling owner. A controller adopts an object without one whose labels its selector
-matches, and releases one of its own that its selector matches no longer. Both are patches that insist on the uid.
+matches, and releases one of its own that its selector no longer matches. Both are patches with the uid as a
+precondition.
 """
 
 from __future__ import annotations

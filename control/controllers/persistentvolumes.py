@@ -1,15 +1,16 @@
 """Volumes and claims: which claim has which PersistentVolume, and that neither goes while it is in use.
 
 A claim takes the volume that names it (claimRef), else the smallest free one that has its class, modes, labels and
-size. The volume's claimRef is written first, by the revision that was seen, and decides; what the claim says follows
-from it, so a stop in between leaves nothing half bound. A claim of a class that waits for its first consumer gets its volume
-when the scheduler, or who made the pod, has chosen the node. What no volume fits is handed to the class's provisioner
-(`provisioning`); a claim without a class gets the default one, if there is one by now.
+size. The volume's claimRef is written first, conditional on the revision that was seen, and is authoritative; what the
+claim says follows from it, so a stop in between leaves nothing half bound. A claim of a class that waits for its first
+consumer gets its volume when the scheduler, or the pod's author, has chosen the node. A claim that no volume fits is
+handed to the class's provisioner (`provisioning`); a claim without a class gets the default one, if there is one by
+now.
 
 A volume whose claim is gone is Released. One that was made here is then deleted, if its reclaim policy says so, and
-goes when its node has deleted the directory; those of drivers are theirs, and all others are kept. Finalizers hold a
-bound volume, and a claim that a pod uses, until that is over.
-Source: Kubernetes' persistent volume and protection controllers.
+goes when its node has deleted the directory; drivers' volumes are left to the drivers, and all others are kept.
+Finalizers hold a bound volume, and a claim that a pod uses, until that is over. Source: Kubernetes' persistent volume
+and protection controllers.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ class View:
         volumes: all of them, where a claim has none yet.
         storage_class: of a claim that has no volume yet.
         waits: whether that class waits for a pod, which has got no node yet.
-        placed: the node of a pod that names the claim and was put there past the scheduler.
+        placed: the node of a pod that names the claim and was put there without the scheduler.
         default_class: the one that a claim without any gets.
         original: the volume of the claim that this one is to copy.
         node: where the claim's pod goes, or where the volume is.
@@ -108,7 +109,7 @@ def _claim(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
 
 
 def _sync_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None, plan: Plan) -> None:
-    """Make the claim say what its volume is."""
+    """Record the claim's volume in the claim."""
     if volume is None:
         if claim.status.phase == "Bound":
             plan.add(_phase(claim, "Lost"), f"volume {claim.spec.volume_name} of {claim.key} is gone")
@@ -133,13 +134,13 @@ def _sync_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None, p
 
 
 def _grow(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:
-    """Give a claim the size that it asks for by now. Of a volume that was made here it is a number."""
+    """Give a claim the size that it now requests. For a volume that was made here, the size is only a number."""
     if requested_size(claim) > size(volume) and is_local(volume):
         capacity = {"storage": claim.spec.resources.requests["storage"]}
         plan.add(
             Patch(PersistentVolume, volume.name, {"spec": {"capacity": capacity}}, uid=volume.uid), f"{claim.key} grows"
         )
-    elif volume.spec.csi is not None:  # its driver's resizer makes it larger, and its nodes say when they know
+    elif volume.spec.csi is not None:  # its driver's resizer expands it, and its nodes report the new size
         if requested_size(claim) > size(volume):
             text = "waiting for an external controller to expand this PVC"
             plan.add(RecordEvent(reference(claim), NORMAL, "ExternalExpanding", text))
@@ -206,7 +207,7 @@ def _suits(volume: PersistentVolume, claim: PersistentVolumeClaim, node: Node | 
 
 
 def _is_of(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
-    """Whether a volume is this claim's, or may become so."""
+    """Whether a volume is bound to this claim, or may be."""
     held = volume.spec.claim_ref
     return held is None or (
         (held.namespace, held.name) == (claim.namespace, claim.name) and held.uid in ("", claim.uid)
@@ -248,7 +249,7 @@ def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) 
 
 
 def _reclaimed_by_nobody(volume: PersistentVolume) -> bool:
-    """Whether a volume is to be emptied or deleted, and is neither ours nor a driver's."""
+    """Whether a volume is to be recycled or deleted, and is neither ours nor a driver's."""
     driver = volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations
     return volume.spec.persistent_volume_reclaim_policy != "Retain" and not driver
 
@@ -337,7 +338,9 @@ class PersistentVolumeController(Controller[Key, View]):
         self._pods.subscribe(pod_changed)
 
     def _place(self, claim: Key, pod: Pod | None, enqueue: Enqueue) -> None:
-        """Note where a claim is used; None: no longer. Of the scheduler's pods the claims have their volumes by then."""
+        """Note where a claim is used; None: no longer. For pods that the scheduler placed, the claims have their
+        volumes by then.
+        """
         if pod is None:
             self._placed.pop(claim, None)
         elif pod.spec.node_name and self._placed.get(claim) != pod.spec.node_name:
@@ -355,7 +358,7 @@ class PersistentVolumeController(Controller[Key, View]):
             if held is not None and held.uid and (claim is None or claim.uid != held.uid):
                 claim = await self._newest_claim(
                     held.namespace, held.name
-                )  # data hangs on it: no cache shall be too old
+                )  # data safety depends on it, so a stale cache will not do
             return View(claim, volume, node=self._nodes.get("", node_of(volume)), of_claim=False)
         claim = self._claims.get(namespace, name)
         if claim is None:
@@ -391,7 +394,7 @@ class PersistentVolumeController(Controller[Key, View]):
         )
 
     def _default_class(self) -> str:
-        """The newest class that is said to be the default; "" without any."""
+        """The newest class that is marked as the default; "" without any."""
         found = [one for one in self._classes.list() if "true" in map(one.metadata.annotations.get, DEFAULT)]
         newest = max((one.metadata.creation_timestamp for one in found), default="")
         return min((one.name for one in found if one.metadata.creation_timestamp == newest), default="")
@@ -405,7 +408,7 @@ class PersistentVolumeController(Controller[Key, View]):
             return None
 
     async def _used(self, claim: PersistentVolumeClaim) -> bool:
-        """Whether a pod that has a node and is not over names the claim. Data hangs on it, so no cache is asked."""
+        """Whether a pod that has a node and has not finished names the claim. Read live, since data safety depends on it."""
         if not claim.deleting:
             return False
         pods = await self._client.list(core.Pod, claim.namespace)

@@ -1,9 +1,9 @@
 """HorizontalPodAutoscaler: every `SYNC_S`, measure, decide (`control.autoscale`), set the target's scale, and say why.
 
-Any kind with a scale subresource can be a target, custom ones too. Measurements are asked for side by side; one that is
-not answered is a metric without a number, never a zero. Two autoscalers of the same pods would fight: both then stop,
-and say so. What earlier rounds recommended is kept here in memory and begins anew with a new leader: scaling down then
-waits its full window again.
+Any kind with a scale subresource can be a target, custom ones too. Metrics are queried concurrently; an unanswered
+query is a metric without a number, never a zero. Two autoscalers of the same pods would fight: both then stop, and say
+so. What earlier rounds recommended is kept here in memory and starts empty with a new leader: scaling down then waits
+its full window again.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalP
 
 NAME = "horizontal-pod-autoscaler"
 SYNC_S: Final = 15.0  # Kubernetes' --horizontal-pod-autoscaler-sync-period; a metric is at most one interval old
-MEASURE_S: Final = 10.0  # for all of an autoscaler's metrics: one that hangs must not keep the others' rounds
+MEASURE_S: Final = 10.0  # for all of an autoscaler's metrics: one that hangs must not delay the other autoscalers
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +110,7 @@ def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
 
 
 def _unmoved(view: View, *why: Condition) -> Outcome:
-    """Nothing is decided, because of a condition."""
+    """The result when a condition prevents any decision."""
     return Outcome(None, view.autoscaler.status.desired_replicas, conditions=why)
 
 
@@ -134,12 +134,12 @@ def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) ->
 
 
 def kind_of(target: CrossVersionObjectReference) -> str:
-    """A reference's kind as the client reads it."""
+    """A reference's kind as the client names it."""
     return f"{target.api_version}/{target.kind}" if target.api_version else target.kind
 
 
 def metrics_info(pod: Pod, resource: str) -> PodMetricsInfo:
-    """What of a pod matters to the arithmetic."""
+    """The parts of a pod that the calculation needs."""
     condition = pod.condition("Ready")
     restartable = tuple(c for c in pod.spec.init_containers if c.restart_policy == "Always")
     whole = pod.spec.resources.requests
@@ -237,7 +237,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
             refused = failure.message
             history = (
                 replace(history, changes=history.changes[:-1]) if history is not None else None
-            )  # the last did not happen
+            )  # the last scaling did not happen
         view = View(autoscaler, None, history=history, refused=refused, sync_s=self._sync_s)
         target = autoscaler.spec.scale_target_ref
         try:

@@ -15,7 +15,7 @@ from steersman.types import KubeObject
 
 
 class PodState(NamedTuple):
-    """What the status of its owner depends on. Most pods of one template share theirs with many."""
+    """What the status of its owner depends on. Most pods of one template have the same state."""
 
     labels: tuple[tuple[str, str], ...]
     active: bool
@@ -35,7 +35,7 @@ def count(pods: Iterable[Pod]) -> Mapping[PodState, int]:
 
 
 class PodCounts:
-    """Of the pods that objects of a kind control, from now on and as `pods` has them."""
+    """Counts the pods that objects of one kind control, following the cache `pods` from now on."""
 
     def __init__(self, pods: Cache[Pod], kind: type[KubeObject]) -> None:
         self._kind = kind
@@ -43,7 +43,9 @@ class PodCounts:
         pods.subscribe(self._changed)
 
     def of(self, owner: KubeObject, *, times: bool = True) -> Mapping[PodState, int]:
-        """How many of its pods are in each state. Without `times` none says since when it is ready, and there are few."""
+        """How many of its pods are in each state. Without `times` the states omit when a pod became ready, so there are
+        few of them.
+        """
         return dict(self._counts.get((owner.uid, times), {}))
 
     def _changed(self, old: Pod | None, new: Pod | None) -> None:

@@ -45,7 +45,7 @@ def template_of(raw: msgspec.Raw) -> Document:
 
 
 def create_pod(owner: KubeObject, document: Document) -> Create:
-    """Create a pod, and tell of it on its owner."""
+    """Create a pod, and record an event on its owner."""
     about = reference(owner)
     return Create(
         document,
@@ -56,7 +56,7 @@ def create_pod(owner: KubeObject, document: Document) -> Create:
 
 
 def delete_pod(owner: KubeObject, pod: Pod) -> Delete:
-    """Delete that very pod, and tell of it on its owner."""
+    """Delete exactly that pod, and record an event on its owner."""
     about = reference(owner)
     return Delete(
         Pod,
@@ -94,7 +94,7 @@ _PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 
 def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
-    """Sorts pods by how little they are missed: the smallest goes first.
+    """Sorts pods by how little they are needed: the smallest goes first.
 
     Unassigned before assigned, pending before running, unready before ready, cheaper by annotation, on a crowded node
     before alone, ready for a shorter time, restarted more often, younger.

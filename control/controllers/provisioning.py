@@ -103,7 +103,7 @@ def _refusal(claim: PersistentVolumeClaim, storage_class: StorageClass) -> str:
 
 
 def _no_copy(claim: PersistentVolumeClaim, original: PersistentVolume | None) -> str:
-    """Why a claim can't begin as a copy of what it names; "" when it can, or names nothing."""
+    """Why a claim can't be created as a copy of its data source; "" when it can, or names nothing."""
     source = claim.spec.data_source
     if source is None:
         return ""
@@ -180,7 +180,7 @@ def claim_reference(claim: PersistentVolumeClaim) -> dict[str, str]:
 
 
 def is_copied(volume: PersistentVolume, node: Node | None) -> bool:
-    """Whether a volume holds all that it is to begin with."""
+    """Whether a volume has received all of its initial data."""
     return COPY_OF not in volume.metadata.annotations or not directory_is_gone(volume, node)
 
 

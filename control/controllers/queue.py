@@ -16,7 +16,7 @@ from steersman.clock import Clock
 
 Key = TypeVar("Key", bound=Hashable)
 
-BACKOFF_FIRST_S = 0.005  # conflicts pass at once
+BACKOFF_FIRST_S = 0.005  # conflicts clear up at once
 BACKOFF_MAX_S = 60.0  # a refused object is retried about once a minute: quota may have been raised meanwhile
 
 
@@ -52,7 +52,7 @@ class WorkQueue(Generic[Key]):
         heapq.heappush(self._heap, (due, self._sequence, key))
 
     def retry(self, key: Key, cause: int = 0) -> float:
-        """Look again after the key's back-off; answers its seconds."""
+        """Look again after the key's back-off; returns its seconds."""
         failures = self._failures.get(key, 0)
         self._failures[key] = failures + 1
         delay = min(BACKOFF_FIRST_S * 2.0 ** min(failures, 32), BACKOFF_MAX_S)

@@ -1,8 +1,8 @@
 """ReplicaSet and ReplicationController: keep as many matching pods as the spec says.
 
 A pod counts while it is active: not finished, not being deleted. Too few: create the rest in one batch; too many:
-delete those that are missed least (`deletion_rank`). Pods without a controller that the selector matches are adopted,
-own pods that it matches no longer are released. Source of the rules: k8s.io/kubernetes/pkg/controller/replicaset.
+delete those that are needed least (`deletion_rank`). Pods without a controller that the selector matches are adopted,
+own pods that it no longer matches are released. Source of the rules: k8s.io/kubernetes/pkg/controller/replicaset.
 
 Single pods are looked at only when some must be deleted, adopted or released. Otherwise it is enough to know how many
 are in which state (`podcounts`), and a decision costs the same at any size.
@@ -65,7 +65,7 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Adopt, release, create, delete, and say how things are."""
+    """Adopt, release, create, delete, and update the status."""
     plan = Plan()
     rs = view.replica_set
     states, active = view.states, []
@@ -139,7 +139,8 @@ def _conditions(view: View, now: dt.datetime) -> tuple[Any, ...]:
     reason = "FailedCreate" if failure.verb == "create" else "FailedDelete"
     told = conditions.find(present, "ReplicaFailure")
     if told is not None and (told.status, told.reason) == ("True", reason):
-        return present  # messages name the pod tried: to write each would be a change, and so another try at once
+        # messages name the pod that was tried: writing each would be a change, which would trigger another try at once
+        return present
     return conditions.put(present, conditions.build(present, "ReplicaFailure", "True", reason, failure.message, now))
 
 

@@ -1,4 +1,4 @@
-"""Keeps `status.hard` of a ResourceQuota equal to `spec.hard`, whoever else writes it.
+"""Keeps `status.hard` of a ResourceQuota equal to `spec.hard`, even if others write it.
 
 What is used is counted with each write (`control.api.writes.quota`), and bounded by the spec: nothing depends on how soon
 this controller acts.
@@ -29,7 +29,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the pro
     wanted, reported = quota.spec.hard, quota.status.hard
     if wanted == reported:
         return NOTHING
-    hard = {**dict.fromkeys(reported), **wanted}  # a merge patch: null takes a name away
+    hard = {**dict.fromkeys(reported), **wanted}  # a merge patch: null removes a name
     update = UpdateStatus(ResourceQuota, quota.name, {"hard": hard}, quota.namespace, quota.uid)
     return Result((update,), None, (f"the status of quota {quota.name} tells other bounds than its spec",))
 

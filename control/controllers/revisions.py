@@ -1,7 +1,7 @@
 """The history of a StatefulSet's or DaemonSet's pod template: a ControllerRevision for each template it had.
 
 A revision's data is the strategic merge patch that brings its template back; `rollout undo` sends it as it is. Its name
-is made of its owner's and of the template's hash, so a pod can be labelled with it in the same round in which it is
+is made of its owner's name and the template's hash, so a pod can be labelled with it in the same round in which it is
 stored. A template that comes back gets its old revision with a new number. Source of the rules:
 k8s.io/kubernetes/pkg/controller/history.
 """
@@ -67,7 +67,7 @@ def record(
     same_name: ControllerRevision | None,
     plan: Plan,
 ) -> History:
-    """See that the owner's present template has the newest revision.
+    """Make sure that the owner's present template has the newest revision.
 
     `candidates` are those that the owner controls or could adopt, `same_name` is whatever has the name `revision_name`.
     """
@@ -114,7 +114,7 @@ def _document(owner: StatefulSet | DaemonSet, name: str, digest: str, number: in
 
 
 def _sorted(template: Document) -> Document:
-    """A template with its members by name, as Kubernetes stores it: kubectl compares the bytes to tell whether a
+    """A template with its fields sorted by name, as Kubernetes stores it: kubectl compares the bytes to tell whether a
     revision is the present one.
     """
     ordered: Document = msgspec.json.decode(msgspec.json.encode(template, order="sorted"))

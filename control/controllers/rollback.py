@@ -1,8 +1,8 @@
-"""A Deployment whose rollout missed its deadline goes back by itself, if it asks for that.
+"""A Deployment whose rollout missed its deadline is rolled back automatically, if it asks for that.
 
 With the annotation `steersman.io/rollback: "true"`, a template whose pods made no progress for progressDeadlineSeconds
 gives way to the newest one that still has available pods, else to the newest of the others. The template that failed is
-noted on the Deployment, so that it is never gone back to, and two that both fail do not take turns.
+noted on the Deployment, so that it is never rolled back to, and two that both fail do not take turns.
 """
 
 from __future__ import annotations
@@ -17,11 +17,13 @@ from control.events import reference
 from control.views import Deployment, ReplicaSet
 from steersman.annotations import ROLLBACK, ROLLED_BACK
 
-KEPT: Final = 10  # names of failed ReplicaSets noted; as many revisions are kept
+KEPT: Final = 10  # how many names of failed ReplicaSets are noted; the same as the number of revisions kept
 
 
 def target(deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> ReplicaSet | None:
-    """The ReplicaSet whose template takes over; None: the Deployment does not ask for it, goes on, or has no other."""
+    """The ReplicaSet whose template takes over; None: the Deployment does not ask for it, is still progressing, or has
+    no other.
+    """
     if deployment.metadata.annotations.get(ROLLBACK) != "true" or new is None or deployment.spec.paused:
         return None
     progressing = conditions.find(deployment.status.conditions, PROGRESSING)

@@ -1,7 +1,7 @@
 """The arithmetic of a Deployment: names, revisions, surge, proportions. Pure functions on numbers and ReplicaSets.
 
 Source of the rules: k8s.io/kubernetes/pkg/controller/deployment/util. One rule is stricter here: a ReplicaSet's
-available pods never count for more than its wanted ones (`available`), because a set that was just scaled down still
+available pods never count for more than its desired ones (`available`), because a set that was just scaled down still
 reports the pods it is about to lose; counting them would break maxUnavailable.
 """
 
@@ -39,7 +39,7 @@ NAME_MAX = 253
 
 
 def template_document(raw: msgspec.Raw) -> dict[str, Any]:
-    """A template as a document, without the hash label, so that a ReplicaSet's compares with its Deployment's."""
+    """A template as a document, without the hash label, so that a ReplicaSet's can be compared with its Deployment's."""
     document: dict[str, Any] = msgspec.json.decode(raw)
     meta = document.get("metadata")
     if meta and HASH_LABEL in (meta.get("labels") or {}):
@@ -145,10 +145,10 @@ def proportions(deployment: Deployment, sets: Sequence[ReplicaSet]) -> dict[str,
     """
     total = sum(rs.spec.replicas for rs in sets)
     change = maximum(deployment) - total
-    if change > 0:  # larger first, of equals the newer
+    if change > 0:  # larger first, then newer first
         newest_first = sorted(sets, key=_age, reverse=True)
         ordered = sorted(newest_first, key=lambda rs: -rs.spec.replicas)
-    else:  # larger first, of equals the older
+    else:  # larger first, then older first
         ordered = sorted(oldest_first(sets), key=lambda rs: -rs.spec.replicas)
     sizes = {rs.name: rs.spec.replicas for rs in ordered}
     added = 0

@@ -8,8 +8,8 @@ stale view would create what exists already.
 
 Failure: an intent that is refused sends its key back with a back-off and, as `Failure`, into the key's next decision,
 which may write it into a status. What is gone already counts as deleted. No leader, or a call that failed as a whole,
-retries every key of the round. An exception in one key's decision is logged and retried; the other keys go on. So does
-one of the round itself: no controller ends, and none takes the others with it.
+retries every key of the round. An exception in one key's decision is logged and retried; the other keys go on. The same
+holds for an exception in the round itself: no controller ends, and none takes the others with it.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ ROUND = Histogram(
     ["controller"],
     buckets=(0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0),
 )
-# These two under Kubernetes' names, which its dashboards and alerts know: a queue is called after its controller.
+# These two have Kubernetes' names, which its dashboards and alerts know: a queue is named after its controller.
 DEPTH = Gauge("workqueue_depth", "Keys that wait for a decision", ["name"])
 RETRIES = Counter("workqueue_retries_total", "Keys sent back after a failure", ["name"])
 WRITES = Counter("steersman_controller_writes_total", "Writes by their result", ["controller", "verb", "result"])
@@ -93,7 +93,7 @@ class ControllerRuntime(Generic[Key, View]):
         self._wake = asyncio.Event()
         self._failures: dict[Key, Failure] = {}
         self._over_quota: dict[tuple[str, str], set[Key]] = {}  # by the namespace and name of the quota that refused
-        self._long: set[Key] = set()  # about which a decision took long
+        self._long: set[Key] = set()  # keys whose last decision took long
         self._reconcile_time = RECONCILE.labels(self.name)
         self._round_time = ROUND.labels(self.name)
         self._depth = DEPTH.labels(self.name)
@@ -106,7 +106,9 @@ class ControllerRuntime(Generic[Key, View]):
             self._caches["ResourceQuota"].subscribe(self._quota_changed)
 
     def _quota_changed(self, old: Any, _new: Any) -> None:
-        """What it refused is tried at once, and in an order: else room would go to whose back-off happens to end first."""
+        """Retry what the quota refused at once, in a fixed order: otherwise the room would go to the key whose back-off
+        ends first.
+        """
         if old is not None:
             for key in sorted(self._over_quota.pop((old.namespace, old.name), ()), key=str):
                 self.enqueue(key, self._caches["ResourceQuota"].revision)
@@ -130,7 +132,7 @@ class ControllerRuntime(Generic[Key, View]):
                     await self._wake.wait()
 
     async def round(self) -> bool:
-        """Decide about the keys that are due; answers whether there were any."""
+        """Decide about the keys that are due; returns whether there were any."""
         taken = self.queue.take(KEYS_PER_ROUND)
         self._depth.set(len(self.queue))
         if not taken:
@@ -171,7 +173,7 @@ class ControllerRuntime(Generic[Key, View]):
         self._round_time.observe(self._clock.monotonic() - began)
 
     async def _decide_all(self, taken: Sequence[tuple[Key, int]]) -> Sequence[Result | None]:
-        """One after the other, or side by side where observing waits for others: the slowest shall not add up."""
+        """One after the other, or concurrently where observing waits for other services, so that the waits do not add up."""
         if self._controller.observes_concurrently:
             return await asyncio.gather(*(self._decide(key, cause) for key, cause in taken))
         results, turn = [], TimeSlice(self._clock)
@@ -188,7 +190,7 @@ class ControllerRuntime(Generic[Key, View]):
                 self._failures.pop(key, None)
                 return NOTHING
             decide, now, started = self._controller.reconcile, self._clock.now(), self._clock.monotonic()
-            # Decisions are pure: one about very many objects does not need the event loop, and shall not hold it.
+            # Decisions are pure: one about very many objects does not need the event loop, and must not block it.
             result = await asyncio.to_thread(decide, view, now) if key in self._long else decide(view, now)
             if self._clock.monotonic() - started > LONG_S:
                 self._long.add(key)
@@ -214,7 +216,7 @@ class ControllerRuntime(Generic[Key, View]):
         self.queue.retry(key, cause)
 
     async def _execute(self, writes: Sequence[tuple[Key, int, Write]]) -> dict[Key, Failure | None]:
-        """Carry intents out; answers the keys that must be retried, with what a status may say about it."""
+        """Carry intents out; returns the keys that must be retried, with what a status may say about it."""
         failed: dict[Key, Failure | None] = {}
         reached: dict[str, int] = {}
         for start in range(0, len(writes), BATCH_MAX):
@@ -242,7 +244,7 @@ class ControllerRuntime(Generic[Key, View]):
 
     def _refused(self, key: Key, intent: Write, error: ApiError, failed: dict[Key, Failure | None], cause: int) -> None:
         if any(why.reason == "NamespaceTerminating" for why in error.causes):
-            return  # whoever wants it made goes, too
+            return  # the object that wants it created is being deleted too
         transient = error.reason in ("Conflict", "NotFound", "ServiceUnavailable", "Timeout")
         level = logging.DEBUG if transient else logging.INFO
         log.log(level, "%s: %s: %s was refused: %s", self.name, key, type(intent).__name__, error)
@@ -315,7 +317,7 @@ class ControllerRuntime(Generic[Key, View]):
 
 
 def _preconditioned(intent: Patch) -> Any:
-    """The patch with the uid and revision that it insists on."""
+    """The patch with the uid and revision as preconditions."""
     insists = {}
     if intent.uid:
         insists["uid"] = intent.uid

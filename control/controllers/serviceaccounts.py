@@ -27,7 +27,7 @@ class View:
     """Attributes:
     has_account: whether the account is there.
     config_map: the data of the ConfigMap; None: it is not there.
-    root_ca: what it should tell.
+    root_ca: what it should contain.
     """
 
     namespace: str
@@ -68,7 +68,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
 @dataclass(frozen=True, slots=True)
 class Options:
     """Attributes:
-    root_ca: the CA that pods know the API by (PEM).
+    root_ca: the CA with which pods verify the API server (PEM).
     """
 
     root_ca: str

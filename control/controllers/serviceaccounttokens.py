@@ -1,8 +1,8 @@
 """Secrets of type kubernetes.io/service-account-token: filled with a token of the account that they name.
 
-Such a token never ends; it is for what cannot ask for tokens by itself. The Secret names its account in an annotation;
-this adds the token, the cluster's CA and the namespace, and the account's uid. It removes the Secret when the account
-is gone (or is another of the name), and with it the token's power.
+Such a token never expires; it is for clients that cannot ask for tokens by itself. The Secret names its account in an
+annotation; this adds the token, the cluster's CA and the namespace, and the account's uid. It removes the Secret when
+the account is gone (or replaced by another of the same name), which invalidates the token.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
 @dataclass(frozen=True, slots=True)
 class Options:
     """Attributes:
-    root_ca: the CA that a token's holder knows the API by (PEM).
+    root_ca: the CA with which a token's holder verifies the API server (PEM).
     sign: makes a token.
     """
 

@@ -1,12 +1,12 @@
-"""StatefulSet: pods with names, host names and volumes that stay.
+"""StatefulSet: pods with names, host names and volumes that are stable.
 
-With OrderedReady, pod N is created when all before it are available, and deleted when all after it are gone, and itself or
-all before it are well; with Parallel, nothing waits. In either case there is never a second pod of a name: the name is free when
-its pod has ended.
+With OrderedReady, pod N is created when all before it are available, and deleted when all after it are gone, and either
+it or all before it are healthy; with Parallel, nothing waits. In either case there is never a second pod of a name: the
+name is free when its pod has ended.
 
 RollingUpdate replaces pods from the highest ordinal down to `partition`, at most `maxUnavailable` at a time. A pod that
 is broken by an older template is replaced first: nobody misses it, and a template that never got ready does not
-hold up the one that mends it. (Kubernetes waits for such a pod until somebody deletes it.) Source of the rules:
+hold up the one that fixes it. (Kubernetes waits for such a pod until somebody deletes it.) Source of the rules:
 k8s.io/kubernetes/pkg/controller/statefulset, KEP-961, KEP-1847, KEP-3335.
 """
 
@@ -57,7 +57,7 @@ class View:
     stateful_set: what to keep.
     pods, revisions: of its namespace, those that it controls and those without a controller that its selector matches.
     claims: those that have the names of its pods' claims.
-    same_name: whatever ControllerRevision has the name that the present template's gets.
+    same_name: whatever ControllerRevision has the name that the current template's revision would get.
     failure: why the last round's writes were refused.
     """
 
@@ -71,7 +71,7 @@ class View:
 
 @dataclass(slots=True)
 class _Round:
-    """What one decision works on: `pods` by ordinal, `available` the ordinals of those that are."""
+    """What one decision works on: `pods` by ordinal, `available` the ordinals of the available ones."""
 
     sts: StatefulSet
     history: revisions.History
@@ -80,7 +80,7 @@ class _Round:
     claims: Mapping[str, PersistentVolumeClaim]
     plan: Plan
     burst: int  # pods that may be created in this round
-    handing_over: set[int]  # ordinals whose pods get claims of their own now, that go with them
+    handing_over: set[int]  # ordinals whose pods get claims of their own now, that are deleted with them
     created: int = 0
 
     @property
@@ -98,7 +98,7 @@ class _Round:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Bring the pods one step further, and say how things are."""
+    """Bring the pods one step further, and update the status."""
     plan, sts = Plan(), view.stateful_set
     history = revisions.record(sts, view.revisions, view.same_name, plan)
     members = claim(sts, selector_of(sts), (pod for pod in view.pods if ordinal_of(sts, pod.name) is not None), plan)
@@ -118,7 +118,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 
 
 def _fill(state: _Round) -> bool:
-    """See that every ordinal has a pod; answers whether all are available."""
+    """Make sure that every ordinal has a pod; returns whether all are available."""
     settled = True
     for ordinal in ordinals(state.sts):
         pod = state.pods.get(ordinal)
@@ -172,7 +172,7 @@ def _keep_identity(pod: Pod, plan: Plan) -> None:
 
 
 def _scale_down(state: _Round) -> bool:
-    """Delete pods that are too many, the highest first; answers whether none is left.
+    """Delete surplus pods, the highest first; returns whether none is left.
 
     In order, a pod that is not available is waited for as long as one before it is not either: something is wrong with
     more than one then, and taking more away might lose what they share.
@@ -180,7 +180,8 @@ def _scale_down(state: _Round) -> bool:
     surplus = sorted(state.pods.keys() - set(ordinals(state.sts)), reverse=True)
     for ordinal in surplus[:1] if state.ordered else surplus[:BURST]:
         pod = state.pods[ordinal]
-        if pod.deleting or ordinal in state.handing_over:  # claims that go with a pod are told so before it goes
+        # claims that are deleted with a pod get their owner reference before the pod is deleted
+        if pod.deleting or ordinal in state.handing_over:
             continue
         if state.ordered and ordinal not in state.available and not state.available.issuperset(surplus[1:]):
             state.plan.reasons.append(f"keep pod {pod.name} until it, or all before it, are available")
@@ -190,7 +191,7 @@ def _scale_down(state: _Round) -> bool:
 
 
 def _update(state: _Round, settled: bool) -> None:
-    """Replace pods of older templates; while others are waited for (not `settled`), only broken ones."""
+    """Replace pods of older templates; while others are waited for (not `stable`), only broken ones."""
     sts, rolling = state.sts, state.rolling
     if rolling is None:
         return
@@ -247,7 +248,7 @@ def _write_status(state: _Round) -> None:
 
 
 def _document(status: StatefulSetStatus) -> dict[str, Any]:
-    """The status as it is written: a count of zero takes the field away, as Kubernetes leaves it out."""
+    """The status as it is written: a count of zero removes the field, as Kubernetes leaves it out."""
     return {
         "observedGeneration": status.observed_generation,
         "replicas": status.replicas,

@@ -5,7 +5,7 @@ finds its data again. `persistentVolumeClaimRetentionPolicy` says when a claim g
 StatefulSet (whenDeleted) or, once scaling down took its ordinal away, by its pod (whenScaled), and garbage collection
 does the rest.
 
-A template whose size has grown grows the claims that were made from it; where the storage class cannot grow volumes the
+Raising a template's size expands the claims that were made from it; where the storage class cannot expand volumes the
 API refuses, and an event says so.
 """
 
@@ -32,7 +32,7 @@ Claims = Mapping[str, PersistentVolumeClaim]  # by name
 
 
 def ordinal_of(sts: StatefulSet, name: str) -> int | None:
-    """The ordinal that a pod's name says; None: it is no name of this StatefulSet's."""
+    """The ordinal in a pod's name; None: the name does not belong to this StatefulSet."""
     base, _, number = name.rpartition("-")
     canonical = number.isdecimal() and str(int(number)) == number
     return int(number) if base == sts.name and canonical else None
@@ -60,7 +60,7 @@ def is_claim_of(sts: StatefulSet, claim: str) -> bool:
 
 
 def stateful_pod(sts: StatefulSet, template: Document, revision: str, ordinal: int) -> Document:
-    """The pod of an ordinal: the template with a name, a host name and claims that stay."""
+    """The pod of an ordinal: the template with a stable name, host name and claims."""
     name = f"{sts.name}-{ordinal}"
     document = pod_document(sts, template, name=name)
     labels = document["metadata"].get("labels", {})
@@ -88,7 +88,7 @@ def delete_pod(sts: StatefulSet, pod: Pod) -> Delete:
 
 
 def _events(sts: StatefulSet, verb: str, what: str) -> tuple[RecordEvent, RecordEvent]:
-    """How it is told that something was done, or was refused."""
+    """The events for an action that succeeded, and for one that was refused."""
     about = reference(sts)
     return (
         RecordEvent(about, NORMAL, f"Successful{verb.title()}", f"{verb} {what} successful"),
@@ -100,7 +100,7 @@ def _events(sts: StatefulSet, verb: str, what: str) -> tuple[RecordEvent, Record
 
 
 def create_claims(sts: StatefulSet, ordinal: int, present: Claims, plan: Plan) -> str:
-    """Create the claims that a pod lacks; answers which one the pod must wait for because it is on its way out."""
+    """Create the claims that a pod lacks; returns which one the pod must wait for because it is on its way out."""
     for template, name in zip(sts.spec.volume_claim_templates, claim_names(sts, ordinal).values(), strict=True):
         claim = present.get(name)
         if claim is None:
@@ -124,8 +124,8 @@ def _claim_document(sts: StatefulSet, template: Document, name: str) -> Document
 
 
 def keep_claims(sts: StatefulSet, pods: Mapping[int, Pod], present: Claims, plan: Plan) -> set[int]:
-    """See that claims have the owners that the retention policy gives them, and the size of their template; answers the
-    pods that get some.
+    """Make sure that claims have the owners that the retention policy gives them, and the size of their template;
+    returns the pods that get some.
     """
     handed_over = set()
     for ordinal, claim, template in _present(sts, {*ordinals(sts), *pods}, present):
@@ -146,7 +146,7 @@ def keep_claims(sts: StatefulSet, pods: Mapping[int, Pod], present: Claims, plan
 def _present(
     sts: StatefulSet, numbers: Iterable[int], present: Claims
 ) -> Iterator[tuple[int, PersistentVolumeClaim, Document]]:
-    """The claims that there are, each with its ordinal and its template."""
+    """The existing claims, each with its ordinal and its template."""
     for ordinal in sorted(numbers):
         for template, name in zip(sts.spec.volume_claim_templates, claim_names(sts, ordinal).values(), strict=True):
             if name in present:
@@ -154,7 +154,7 @@ def _present(
 
 
 def _our_references(sts: StatefulSet, ordinal: int, claim: PersistentVolumeClaim) -> list[OwnerReference]:
-    """A claim's owners that it got here, of whatever life: the StatefulSet, or its pod."""
+    """The owner references that this controller gave a claim, whatever their uid: the StatefulSet, or its pod."""
     names = ((sts.KIND, sts.name), (Pod.KIND, f"{sts.name}-{ordinal}"))
     return [ref for ref in claim.metadata.owner_references if (ref.kind, ref.name) in names]
 
@@ -166,7 +166,7 @@ def _goes_with_a_pod(sts: StatefulSet, ordinal: int, claim: PersistentVolumeClai
 
 
 def _owner(sts: StatefulSet, ordinal: int, pod: Pod | None) -> KubeObject | None:
-    """With what a claim goes."""
+    """The owner with which a claim is deleted."""
     policy = sts.spec.persistent_volume_claim_retention_policy
     if policy.when_scaled == DELETE and pod is not None and ordinal not in ordinals(sts):
         return pod

@@ -1,7 +1,7 @@
 """Which pods leave a node for its NoExecute taints, and when. Pure.
 
-A pod leaves when it tolerates one of them no longer. From a node that is heard from it leaves in order, and its object
-goes when the agent has stopped it. Of a node that is lost nobody knows what it still runs, so it depends on the pod:
+A pod leaves when it no longer tolerates one of them. From a node that is heard from it leaves gracefully, and its
+object goes when the agent has stopped it. Nobody knows what a lost node still runs, so it depends on the pod:
 
 - One that its controller replaces is deleted with its own grace: the replacement starts elsewhere at once, and what is
   deleted stays as Terminating until the node is back and has stopped it. Both may run for a while, which does such pods
@@ -33,7 +33,7 @@ LOST: Final = Taint(key=UNREACHABLE, effect=NO_EXECUTE)
 
 
 def stays_on_a_lost_node(pod: Pod, *, exclusive: bool) -> bool:
-    """Whether a pod is not replaced before its node, or a person, has said that it runs no more."""
+    """Whether a pod is replaced only after its node, or an administrator, has confirmed that it has stopped."""
     owner = pod.metadata.controller
     return owner is None or owner.kind == "StatefulSet" or exclusive
 
@@ -49,14 +49,14 @@ def fence_over(pod: Pod, grace_s: float) -> float:
 
 
 def tolerated(pod: Pod) -> float:
-    """Seconds that a pod stays on a lost node; infinity: for ever."""
+    """Seconds that a pod stays on a lost node; infinity: forever."""
     zero = dt.datetime.min.replace(tzinfo=dt.UTC)
     leave = eviction_time(pod.spec.tolerations, (LOST,), zero)
     return (leave - zero).total_seconds() if leave is not None else math.inf
 
 
 def evict(pods: Iterable[Pod], taints: Sequence[Taint], node: str, now: dt.datetime, plan: Plan) -> None:
-    """Delete the pods that tolerate the taints no longer, with the grace that they ask for."""
+    """Delete the pods that no longer tolerate the taints, with the grace that they ask for."""
     executing = [taint for taint in taints if taint.effect == NO_EXECUTE]
     if not executing:
         return
@@ -84,12 +84,12 @@ def evict(pods: Iterable[Pod], taints: Sequence[Taint], node: str, now: dt.datet
 
 
 def remove(pod: Pod, plan: Plan, reason: str) -> None:
-    """Delete a pod that surely runs no more."""
+    """Delete a pod that has certainly stopped."""
     plan.add(_deletion(pod, grace=0), f"delete pod {pod.key}: {reason}")
 
 
 def out_of_service(pod: Pod, taints: Iterable[Taint]) -> bool:
-    """Whether a person has said that what ran on the pod's node runs no more."""
+    """Whether an administrator has marked the pod's node out of service: nothing runs there any more."""
     out_of_service = [taint for taint in taints if taint.key == OUT_OF_SERVICE and taint.effect == NO_EXECUTE]
     return any(not any(tolerates(one, taint) for one in pod.spec.tolerations) for taint in out_of_service)
 

@@ -17,7 +17,7 @@ OVERLOAD: Final = 0.2  # how much more than its share an endpoint may have to ca
 
 
 def wants_hints(annotations: Mapping[str, str]) -> bool:
-    """Whether a Service wants hints; the older annotation counts more."""
+    """Whether a Service wants hints; the older annotation takes precedence."""
     mode = next((annotations[name] for name in ANNOTATIONS if name in annotations), "")
     return mode in ("Auto", "auto")
 

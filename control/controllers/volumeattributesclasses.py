@@ -1,4 +1,4 @@
-"""A VolumeAttributesClass stays while a claim or a volume has it, or is on its way to it. Source: Kubernetes'
+"""A VolumeAttributesClass stays while a claim or a volume uses it, or is changing to it. Source: Kubernetes'
 protection controller.
 """
 
@@ -18,14 +18,14 @@ FINALIZER: Final = "kubernetes.io/vac-protection"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A class, and whether anything has it; looked up only when it is to go."""
+    """A class, and whether anything uses it; looked up only when the class is being deleted."""
 
     found: VolumeAttributesClass
     used: bool = False
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
-    """Hold a class, and let it go when nothing has it."""
+    """Keep a finalizer on a class, and remove it when nothing uses the class."""
     plan, found = Plan(), view.found
     held, revision = FINALIZER in found.metadata.finalizers, found.metadata.resource_version
     if not found.deleting and not held:
@@ -41,7 +41,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
 
 
 class VolumeAttributesClassController(Controller[NamespacedName, View]):
-    """Looks at a class when it, or what has it, changes."""
+    """Looks at a class when it, or what uses it, changes."""
 
     name = "volumeattributesclass-protection-controller"
     reconcile = staticmethod(reconcile)

@@ -2,7 +2,7 @@
 
 Pods are taken in the order given; each is placed into the table before the next is looked at, so a batch of pods never
 overbooks a node. Filters run in order, each only about nodes that the ones before left; the reasons of all are kept.
-Of equally rated nodes the pod's uid picks one, so equal nodes fill evenly without chance.
+Of equally rated nodes the pod's uid picks one, so equal nodes fill evenly without randomness.
 
 Answers that depend on labels, taints and names of nodes alone are remembered per signature of pod until nodes change:
 the pods of one Deployment share them. Cost per pod is a few dozen NumPy operations over all nodes.
@@ -112,7 +112,7 @@ def place(nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: Filter
 
 
 def _chosen(marks: Marks, tied: npt.NDArray[np.intp], pod: PodInfo) -> int:
-    """One of several rows that are as good: another for each pod, and the same whatever order the nodes came in."""
+    """One of several rows that are equally good: another for each pod, and the same whatever order the nodes came in."""
     mixed = (marks[tied] ^ np.uint32(zlib.crc32(pod.uid.encode()))) * MIXER
     return int(tied[int(mixed.argmin())])
 

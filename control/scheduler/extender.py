@@ -28,7 +28,7 @@ class Opinion:
 
 
 class Extender(Protocol):
-    """Who has opinions."""
+    """A source of opinions."""
 
     async def opinions(self, pods: Sequence[PodInfo]) -> Mapping[str, Opinion]:
         """By the pods' uids; never raises."""
@@ -43,7 +43,7 @@ class Opinions:
         self._known: Mapping[str, Opinion] = {}
 
     async def ask(self, pods: Sequence[PodInfo]) -> None:
-        """Have opinions about these pods."""
+        """Fetch opinions about these pods."""
         self._known = await self._extender.opinions(pods)
 
     def extended(self, profile: Profile) -> Profile:

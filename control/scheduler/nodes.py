@@ -36,7 +36,7 @@ COUNTERS_MAX = 128  # selectors whose counts are kept: 4 bytes per node each
 BASIC = ("cpu", "memory", "ephemeral-storage", PODS)
 HOSTNAME = "kubernetes.io/hostname"
 
-Group = str | PodSelection  # which pods a counter counts; a text is their owner's uid
+Group = str | PodSelection  # which pods a counter counts; a string is their owner's uid
 
 
 class NodeTable:
@@ -53,7 +53,7 @@ class NodeTable:
         )  # cpu and memory with defaults for no request
         self.alive: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.unschedulable: Mask = np.zeros(FIRST_ROWS, np.bool_)
-        self.marks: Marks = np.zeros(FIRST_ROWS, np.uint32)  # by which equals are told apart; of the nodes' names alone
+        self.marks: Marks = np.zeros(FIRST_ROWS, np.uint32)  # breaks ties; depends on the nodes' names alone
         self.labels: list[dict[str, str]] = []
         self.taints: list[tuple[Taint, ...]] = []
         self.ports: dict[int, dict[str, frozenset[tuple[str, str, int]]]] = {}
@@ -182,7 +182,7 @@ class NodeTable:
     # --- namespaces ---
 
     def label_namespace(self, name: str, labels: Mapping[str, str]) -> None:
-        """Note the labels of a namespace, none when it is gone. Counts that depend on them are made anew."""
+        """Note the labels of a namespace, none when it is gone. Counts that depend on them are recomputed."""
         before = self._namespace_labels.pop(name, {})
         if labels:
             self._namespace_labels[name] = labels
@@ -222,7 +222,7 @@ class NodeTable:
             _add(self.weighted_terms, term, row, 1)
 
     def remove(self, uid: str) -> bool:
-        """Forget a pod; answers whether it was placed."""
+        """Forget a pod; returns whether it was placed."""
         known = self.pods.pop(uid, None)
         if known is None:
             return False
@@ -332,7 +332,7 @@ class NodeTable:
 
 
 def _add(numbers: dict[Any, dict[int, int]], key: object, row: int, step: int) -> None:
-    """Count on a row; what comes to nothing is not kept."""
+    """Count on a row; counts of zero are dropped."""
     rows = numbers.setdefault(key, {})
     rows[row] = rows.get(row, 0) + step
     if not rows[row]:

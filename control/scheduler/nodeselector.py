@@ -1,6 +1,6 @@
-"""Whether one node is meant by a node selector, as pods and volumes have them.
+"""Whether one node matches a node selector, as pods and volumes have them.
 
-The scheduler asks about all nodes at once (`filters.node_affinity`); this is for who looks at a single one.
+The scheduler asks about all nodes at once (`filters.node_affinity`); this is for code that looks at a single one.
 """
 
 from __future__ import annotations

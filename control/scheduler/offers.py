@@ -1,7 +1,7 @@
 """Room for other schedulers, in the same table of nodes that this one places its pods in.
 
 What another scheduler books counts at once, like a decision of our own, and is given back when its binding is refused.
-Nothing here waits, so between looking and booking nobody else comes.
+Nothing here waits, so between looking and booking nothing else can run.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Offers:
             self._came = asyncio.Event()
 
     async def waiting(self, scheduler: str, wait_s: float) -> list[Waiting]:
-        """The pods that wait for a scheduler; none when none came for so long."""
+        """The pods that wait for a scheduler; none when none came within the time-out."""
         try:
             async with asyncio.timeout(wait_s):
                 while not (found := self._present(scheduler)):
@@ -87,7 +87,7 @@ class Offers:
             yield nodes.names[row], amounts, nodes.labels[row], bool(nodes.unschedulable[row])
 
     def book(self, wanted: Sequence[tuple[str, str, str, str]], *, together: bool) -> list[str]:
-        """Keep room for pods (namespace, name, uid, node); answers why not, for each; nothing for those that have it.
+        """Keep room for pods (namespace, name, uid, node); returns for each why it was refused, or "".
 
         `together`: all of them or none.
         """

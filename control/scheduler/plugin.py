@@ -39,7 +39,7 @@ class Refusal:
     nodes: those that are refused for it.
     detail: the numbers behind it for the nodes that it was decisive for; called only when no node is left.
     kind: the reason without its values, for metrics; `reason` when empty.
-    of_pod: the reason lies in the pod, so it is told without a number of nodes.
+    of_pod: the reason lies in the pod, so it is reported without a number of nodes.
     """
 
     reason: str

@@ -172,7 +172,7 @@ def _shared(signature: bytes) -> bytes:
 def pod_requests(pod: Pod) -> dict[str, int]:
     """What the pod occupies of its node, overhead included.
 
-    While it is resized, that is the most of what it asks for, was promised and has; what it asks for in vain doesn't
+    While it is resized, that is the maximum of what it requests, was allocated and has; an infeasible request doesn't
     count (KEP-1287).
     """
     total = _together(pod, _amounts)

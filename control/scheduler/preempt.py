@@ -3,10 +3,10 @@
 On every node that it may use at all, the pods of lower priority are taken off the table. Where it fits then, they are
 put back one after the other, the most important first, as long as it still fits; the others are its victims. All nodes
 take this step together, so a step costs one run of the filters, however many nodes there are. Pods that are on their
-way out already count as gone: who had places made for it waits for them, also when another member leads meanwhile, and
-takes no more.
+way out already count as gone: a pod that has already preempted others waits for them, even across a change of leader,
+and preempts no more.
 
-Of the nodes that are left, the one is taken where the fewest disruption budgets are broken, then where those who go
+Of the nodes that are left, the one is taken where the fewest disruption budgets are broken, then where the victims
 matter least. Source of these rules: Kubernetes' DefaultPreemption.
 """
 
@@ -31,7 +31,7 @@ BudgetViolations = Callable[[Iterable[PodInfo]], frozenset[str]]
 
 @dataclass(frozen=True, slots=True)
 class Preemption:
-    """The node that a pod waits for, and who still has to be told to leave it."""
+    """The node that a pod waits for, and the victims that still have to be evicted."""
 
     node: str
     victims: tuple[PodInfo, ...] = ()
@@ -40,7 +40,7 @@ class Preemption:
 def preempt(
     nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache, violations_of: BudgetViolations
 ) -> Preemption | None:
-    """Find a place for a pod that was refused everywhere; the table is afterwards as it was.
+    """Find a place for a pod that was refused everywhere; the table is left unchanged.
 
     `violations_of` says of pods which of them break a disruption budget when they go, by uid.
     """
@@ -53,7 +53,7 @@ def preempt(
         violating = {row: violations_of(one for one in others if not one.deleting) for row, others in some.items()}
         victims = _victims(nodes, pod, profile, some, violating)
         for row in sorted(victims, key=lambda row: _cost(victims[row], violating[row])):
-            # Rules about zones look at other nodes, too: now with everybody there in their places.
+            # Rules about zones look at other nodes, too: now with all their pods in place.
             alone = _victims(nodes, pod, profile, {row: below[row]}, violating)
             if row in alone:
                 return Preemption(nodes.names[row], tuple(alone[row]))
@@ -61,7 +61,7 @@ def preempt(
 
 
 def _usable(nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache) -> Mask:
-    """Nodes that would take the pod whoever is on them."""
+    """Nodes that would take the pod regardless of the pods on them."""
     usable = nodes.alive.copy()
     for rule in profile.filters:
         if rule.static:
@@ -99,7 +99,7 @@ def _victims(
     below: Mapping[int, Sequence[PodInfo]],
     violating_budgets: Mapping[int, frozenset[str]],
 ) -> dict[int, list[PodInfo]]:
-    """Who has to leave each row for the pod; rows where it has no room even then are absent."""
+    """The pods that have to leave each row for the pod; rows where it has no room even then are absent."""
     with _without(nodes, below):
         fits = _fits(nodes, pod, profile)
         victims: dict[int, list[PodInfo]] = {row: [] for row in below if fits[row]}
@@ -122,12 +122,12 @@ def _reprieve_order(pods: Iterable[PodInfo], violating_budgets: frozenset[str]) 
 
 
 def _importance(pod: PodInfo) -> tuple[int, str, str]:
-    """The most important first: by priority, then who is older."""
+    """The most important first: by priority, then by age."""
     return -pod.priority, pod.created, pod.key
 
 
 def _cost(victims: Sequence[PodInfo], violating_budgets: frozenset[str]) -> tuple[int, int, int, int]:
-    """How bad it is that these go; the least is best."""
+    """The cost of evicting these pods; the least is best."""
     priorities = [one.priority for one in victims]
     broken = sum(one.uid in violating_budgets for one in victims)
     return broken, max(priorities, default=LOWEST), sum(one - LOWEST for one in priorities), len(victims)
@@ -149,7 +149,7 @@ def _without(nodes: NodeTable, pods: Mapping[int, Sequence[PodInfo]]) -> Iterato
 
 @contextmanager
 def with_nominated(nodes: NodeTable, places: Mapping[str, tuple[PodInfo, str]], pod: PodInfo) -> Iterator[None]:
-    """Count the pods for which places are made (by uid) as being there, while one is looked at that matters no more."""
+    """Count the nominated pods (by uid) as placed while a pod of equal or lower priority is considered."""
     held = [
         (one, node)
         for one, node in places.values()
@@ -167,7 +167,7 @@ def with_nominated(nodes: NodeTable, places: Mapping[str, tuple[PodInfo, str]], 
 def violating_budgets(
     pods: Iterable[PodInfo], budgets: Callable[[str], Iterable[PodDisruptionBudget]]
 ) -> frozenset[str]:
-    """Those whose going breaks a disruption budget when all of them go, the most important asked first."""
+    """The pods whose eviction breaks a disruption budget if all are evicted, checking the most important first."""
     known: dict[str, list[tuple[PodDisruptionBudget, Selector]]] = {}  # by namespace
     left: dict[str, int] = {}
     found = set()

@@ -1,7 +1,7 @@
 """The scheduling queue: pods to place now, pods that wait out a back-off, pods that nothing could be found for.
 
 A refused pod waits until something happens that one of the filters that refused it names (`Filter.requeue_on`), or for
-five minutes. Higher priority goes first, then who came first. Source of the scheme: Kubernetes' scheduling queue
+five minutes. Higher priority goes first, then the earlier arrival. Source of the scheme: Kubernetes' scheduling queue
 (KEP-4247).
 """
 
@@ -36,7 +36,7 @@ class SchedulingQueue:
     """Pods without a node, by uid.
 
     Args:
-        filters: of all profiles, to know which events concern whom.
+        filters: of all profiles, to know which events concern which pods.
     """
 
     def __init__(self, clock: Clock, filters: Iterable[Filter]) -> None:
@@ -125,7 +125,7 @@ class SchedulingQueue:
             self._after_backoff(one)
 
     def requeue(self, event: ClusterEvent) -> int:
-        """Something happened: look again at the pods that it may help; answers how many."""
+        """Something happened: look again at the pods that it may help; returns how many."""
         groups = (group for plugins, group in self._unschedulable.items() if self._concerns(plugins, event))
         return self._requeue([uid for group in groups for uid in group])
 
@@ -137,7 +137,7 @@ class SchedulingQueue:
         )
 
     def next_delay(self) -> float | None:
-        """Seconds until a pod is due: 0.0 now, None never (but for changes)."""
+        """Seconds until a pod is due: 0.0 now, None never (unless something changes)."""
         if self._active:
             return 0.0
         times = [next(iter(group.values())) + UNSCHEDULABLE_MAX_S for group in self._unschedulable.values()]

@@ -130,8 +130,10 @@ class Scheduler:
         self._profiles: Mapping[str, Profile] = {profile.name: profile for profile in profiles}
         self.queue = SchedulingQueue(clock, [rule for profile in profiles for rule in profile.filters])
         self._filter_caches = {profile.name: FilterCache() for profile in profiles}
-        self._nominated: dict[str, tuple[PodInfo, str]] = {}  # by uid: who waits for which node that others leave
-        self._claimants: dict[str, PodInfo] = {}  # by uid: who waits for volumes; some of them have a place already
+        # by uid: the node that a pod waits for while its victims leave
+        self._nominated: dict[str, tuple[PodInfo, str]] = {}
+        # by uid: pods that wait for volumes; some of them have a place already
+        self._claimants: dict[str, PodInfo] = {}
         self._wake = asyncio.Event()
         self.offers = Offers(self.nodes, pods)  # for other schedulers
 
@@ -245,7 +247,7 @@ class Scheduler:
                 self.queue.requeue_stale()
 
     async def round(self) -> bool:
-        """Decide about a batch of pods and carry it out; answers whether there were any."""
+        """Decide about a batch of pods and carry it out; returns whether there were any."""
         taken = self.queue.pop(BATCH_MAX)
         for name, length in self.queue.lengths().items():
             PENDING.labels(name).set(length)
@@ -306,7 +308,7 @@ class Scheduler:
             found = preempt(self.nodes, pod, profile, filter_cache, self._violating_budgets)
         if found is not None:
             self._nominated[pod.uid] = (pod, found.node)
-            for victim in found.victims:  # until the watch tells it
+            for victim in found.victims:  # until the watch reports it
                 self.nodes.place(replace(victim, deleting=True, revision=0), found.node)
         return decision, found
 
@@ -354,7 +356,7 @@ class Scheduler:
             self._claimants[pod.uid] = pod
 
     async def _select_node_for_claims(self, waiting: Sequence[tuple[QueuedPod, Decision]]) -> None:
-        """Tell the claims of pods that have a place which node it is on, so that they get their volumes there."""
+        """Annotate the claims of placed pods with the chosen node, so that they get their volumes there."""
         requests: list[tuple[QueuedPod, Any]] = []
         for one, decision in waiting:
             self.queue.refused(one, frozenset((volume_binding.NAME,)))
@@ -434,7 +436,7 @@ class Scheduler:
     def _unbound(self, one: QueuedPod, decision: Decision, error: ApiError) -> None:
         """A write failed. The cache may know better meanwhile: then the pod is bound or gone, and nothing is left to do."""
         if not decision.node:
-            return  # only its condition was not written; the event tells the same
+            return  # only its condition was not written; the event says the same
         ATTEMPTS.labels(one.pod.scheduler, "error").inc()
         log.info("binding %s to %s was refused: %s", one.pod.key, decision.node, error)
         current = self._pod_cache.get(one.pod.namespace, one.pod.name)
@@ -505,12 +507,12 @@ def _placing_differs(old: Pod, new: Pod) -> bool:
 
 
 def _is_only_bound(old: Pod, new: Pod) -> bool:
-    """Whether nothing but its node tells a pod from what it was."""
+    """Whether a pod differs from its previous state only in its node."""
     return not _placing_differs(replace(old, spec=replace(old.spec, node_name=new.spec.node_name)), new)
 
 
 def _node_event(old: Node | None, new: Node) -> ClusterEvent:
-    """What of a node changed that matters here; nothing for most status reports."""
+    """The changes of a node that matter here; nothing for most status reports."""
     if old is None:
         return ClusterEvent.NODE_ADDED
     change = ClusterEvent(0)

@@ -1,4 +1,4 @@
-"""The rules that a node must keep to take a pod, in the order in which they are tried: cheap and final ones first."""
+"""The rules that a node must satisfy to take a pod, in the order in which they are tried: cheap and final ones first."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
 
 
 def _volume(nodes: NodeTable, claim: PersistentVolumeClaim | None) -> DriverVolume | None:
-    """What a claim will take of a driver's room; None: it is no driver's."""
+    """What a claim will take of a driver's room; None: it does not belong to a driver."""
     if claim is None:
         return None
     volume = nodes.volumes.volume_of(claim)

@@ -99,7 +99,7 @@ def _in_topologies(storage_class: StorageClass, nodes: NodeTable) -> Mask:
 
 
 def _has_room(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
-    """The nodes for which a claim's driver, if it tells how much room it has (CSIStorageCapacity), has enough."""
+    """The nodes for which a claim's driver, if it reports how much room it has (CSIStorageCapacity), has enough."""
     lookup = nodes.volumes
     storage_class = lookup.storage_class(claim.spec.storage_class_name)
     driver = lookup.driver(storage_class.provisioner) if storage_class is not None else None

@@ -1,4 +1,4 @@
-"""BalancedAllocation: better where CPU and memory are used to like parts, so that neither is left over alone."""
+"""BalancedAllocation: better where CPU and memory are used in similar proportions, so that neither is left over alone."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ def replay(behavior: Any, start: int, wanted: list[int], every_s: float) -> list
     [(200, 8), (50, 2), (100, 4), (109, 4), (111, 5), (91, 4), (89, 4), (74, 3)],
 )
 def test_the_number_of_pods_follows_the_ratio_but_for_a_tenth(measured: int, replicas: int) -> None:
-    """Four pods that measure so many thousandths each where 100 are wanted."""
+    """Four pods that measure this many thousandths each where 100 are wanted."""
     pods = [PodMetricsInfo(f"p{number}", started=LONG_AGO, ready_changed=LONG_AGO) for number in range(4)]
     samples = {pod.name: Sample(measured, NOW) for pod in pods}
     assert by_average(4, 100, pods, samples, NOW).replicas == replicas
@@ -173,7 +173,7 @@ def test_story_2_goes_down_by_one_pod_in_ten_minutes() -> None:
     ],
 )
 def test_pods_that_are_silent_or_not_ready(pods: str, target: int, utilization: int, replicas: int) -> None:
-    """Thousandths of a core that pods use that request one; "-" is not ready yet, "x" failed, "?" was not measured."""
+    """Thousandths of a core used by pods that request one core; "-" is not ready yet, "x" failed, "?" was not measured."""
     facts, samples = [], {}
     for number, text in enumerate(pods.split()):
         ready, phase = not text.endswith("-"), "Failed" if text.endswith("x") else "Running"

@@ -1,4 +1,4 @@
-"""What agents tell, as readers find it."""
+"""What agents report, as readers find it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Objects as a view would show them, written shortly."""
+"""Objects as a view would show them, written concisely."""
 
 from __future__ import annotations
 

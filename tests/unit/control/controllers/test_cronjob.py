@@ -30,7 +30,7 @@ def cron(
 
 
 def job(hours: int, condition: str = "", *, name: str = "", **meta: Any) -> Job:
-    """The Job of so many hours after noon."""
+    """The Job scheduled this many hours after noon."""
     scheduled = NOON + dt.timedelta(hours=hours)
     text = scheduled.strftime("%Y-%m-%dT%H:%M:%SZ")
     document: dict[str, Any] = {

@@ -24,7 +24,7 @@ def service(name: str, *ports: int, ingress: Any = (), annotations: Any = None, 
 
 
 def given(now: Any, *services: Service, pool: Any = POOL) -> tuple[dict[str, str], list[str]]:
-    """The addresses that are written, by Service, and what people are told."""
+    """The addresses that are written, by Service, and the events."""
     intents = reconcile(View(services, pool, frozenset(one.key for one in services)), now).intents
     written = {}
     for one in intents:

@@ -1,4 +1,4 @@
-"""A controller that nobody starts would be missed late."""
+"""A controller that nobody starts would go unnoticed for a long time."""
 
 from __future__ import annotations
 

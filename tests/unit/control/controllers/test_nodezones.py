@@ -31,7 +31,7 @@ def zones(**counts: tuple[int, int]) -> Zones:
         ({"a": (6, 10)}, [math.inf] * 6),
         ({"a": (40, 60)}, [0.0, RARELY_S, 2 * RARELY_S]),
         ({"a": (3, 3), "b": (0, 3)}, [0.0, EVERY_S, 2 * EVERY_S]),  # a zone without power
-        ({"a": (1, 1)}, [math.inf]),  # rather us than everybody
+        ({"a": (1, 1)}, [math.inf]),  # more likely our fault than everybody's
         ({"a": (3, 3), "b": (2, 2)}, [math.inf] * 3),
     ],
 )

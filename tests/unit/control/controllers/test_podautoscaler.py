@@ -1,4 +1,4 @@
-"""The autoscaler's rounds: what is written, and what is told."""
+"""The autoscaler's rounds: what is written, and what is reported."""
 
 from __future__ import annotations
 

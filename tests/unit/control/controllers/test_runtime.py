@@ -1,4 +1,4 @@
-"""The runtime against a transport that answers as told."""
+"""The runtime against a transport with scripted responses."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ ABOUT = ObjectReference(kind="ReplicaSet", name="rs", uid="u")
 
 
 class Answers:
-    """A transport whose batches succeed at rising revisions, but for those that `refuse` names."""
+    """A transport whose batches succeed at rising revisions, except for those that `refuse` names."""
 
     def __init__(self) -> None:
         self.batches: list[pb.BatchRequest] = []
@@ -207,7 +207,7 @@ async def test_time_alone_brings_a_key_back(parts: Any) -> None:
 
 
 class Patient(Scripted):
-    """Whose observing waits until everybody is being observed."""
+    """A controller whose `observe` waits until all keys are being observed."""
 
     observes_concurrently = True
 
