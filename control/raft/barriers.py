@@ -1,8 +1,8 @@
-"""Read points asked for on this member, sharing questions to the leader.
+"""Read points asked for on this member, sharing ReadIndex requests to the leader.
 
-One question is under way at a time and stands for everyone who waited when it was asked; later callers share the next
-one. (They must not share the one under way: it may have been answered before they called.) A question or its answer can
-be lost, so it is asked again after a few ticks, under another number.
+One request is under way at a time and serves all callers that were waiting when it was sent; later callers share the
+next one. (They must not share the one under way: it may have been answered before they called.) A request or its
+response can be lost, so it is sent again after a few ticks, under another number.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Barriers:
         self._metrics = metrics
         self._waiting: list[asyncio.Future[int]] = []
         self._asking: list[asyncio.Future[int]] = []
-        self._asked = False  # the question for `_asking` is on its way
+        self._asked = False  # the request for `_asking` is on its way
         self._age = 0
         self._confirmed: list[tuple[int, list[asyncio.Future[int]]]] = []
 
@@ -43,7 +43,7 @@ class Barriers:
         return future
 
     def ask(self, core: Core) -> None:
-        """Ask the leader, unless a question is under way or no leader is known."""
+        """Ask the leader, unless a request is under way or no leader is known."""
         if not self.due:
             return
         self._asking = [future for future in self._asking + self._waiting if not future.done()]
@@ -54,13 +54,13 @@ class Barriers:
             self._asked = core.read_index(self._context)
 
     def tick(self) -> None:
-        """Let a tick pass; a question that is too old is asked again."""
+        """Let a tick pass; a request that is too old is sent again."""
         self._age += 1
         if self._asked and self._age >= ASK_AGAIN_TICKS:
             self._asked = False
 
     def ask_again(self) -> None:
-        """Who leads changed: the answer to the present question will not come."""
+        """The leader changed: the response to the current request will not come."""
         self._asked = False
 
     def confirmed(self, context: int, index: int, applied: int) -> None:
@@ -74,7 +74,7 @@ class Barriers:
             self._confirmed.append((index, futures))
 
     def applied(self, applied: int) -> None:
-        """The state machine has got so far."""
+        """The state machine has applied up to this index."""
         if not self._confirmed:
             return
         still = []
@@ -86,7 +86,7 @@ class Barriers:
         self._confirmed = still
 
     def fail(self, why: str) -> None:
-        """Nobody will be answered."""
+        """Fail all waiting callers."""
         futures = self._waiting + self._asking + [future for _, waiting in self._confirmed for future in waiting]
         self._waiting, self._asking, self._confirmed, self._asked = [], [], [], False
         for future in futures:

@@ -1,4 +1,4 @@
-"""gRPC between members, with mutual TLS: for snapshots, and for the messages of members that know no `stream`."""
+"""gRPC between members, with mutual TLS: for snapshots, and for the messages of members that do not support `stream`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from steersman.cancellation import is_cancelled
 OPTIONS = [
     ("grpc.max_send_message_length", -1),  # batches are bounded by what the core sends
     ("grpc.max_receive_message_length", -1),
-    ("grpc.keepalive_time_ms", 2000),  # a peer that vanished without a word is noticed in 4 s
+    ("grpc.keepalive_time_ms", 2000),  # a peer that vanished silently is noticed in 4 s
     ("grpc.keepalive_timeout_ms", 2000),
     ("grpc.http2.ping_timeout_ms", 2000),  # gRPC heeds this one; without it, a frozen peer is noticed in a minute
     ("grpc.keepalive_permit_without_calls", 1),
@@ -46,7 +46,7 @@ def channel_credentials(tls: TlsFiles) -> grpc.ChannelCredentials:
 def server_credentials(tls: TlsFiles) -> grpc.ServerCredentials:
     """Read the files of a server, again at every connection; clients must show a certificate.
 
-    gRPC is told of a configuration only when it is another one: each replaces what other handshakes may be using at
+    gRPC is given a configuration only when it has changed: each replaces what other handshakes may be using at
     that moment, in other threads, and gRPC has been seen to crash on that.
     """
 
@@ -77,7 +77,7 @@ def server_credentials(tls: TlsFiles) -> grpc.ServerCredentials:
 def reason_of(error: BaseException) -> str:
     """Say why a call ended; whatever it was, the connection is tried again.
 
-    A call that gRPC cancelled raises CancelledError into whoever awaits it. Only when the task itself is being
+    A call that gRPC cancelled raises CancelledError in the task that awaits it. Only when the task itself is being
     cancelled does that mean "stop": then it is raised again.
     """
     if isinstance(error, asyncio.CancelledError) and is_cancelled():

@@ -20,7 +20,7 @@ itself (dissertation §10.2.1), because its own disk counts in the majority only
 member's. For the same reason a candidate's vote for itself counts only once it is durable.
 
 The module is longer than most here because the algorithm is one state machine whose invariants span elections,
-replication and reads; what can be told apart (quorum, tracker, log, membership, reads) has its own module.
+replication and reads; what can be separated (quorum, tracker, log, membership, reads) has its own module.
 
 Messages may be lost, repeated, late and out of order. Time is counted in ticks and used for liveness only: no safety
 property, reads included, depends on clocks.
@@ -69,7 +69,7 @@ PROMOTE_LAG_ENTRIES = 1000  # a learner this close to the end of the log catches
 
 
 class Role(Enum):
-    """What a member is at the moment. Learners are followers that are not among the voters."""
+    """A member's current role. Learners are followers that are not among the voters."""
 
     FOLLOWER = "follower"
     PRE_CANDIDATE = "pre-candidate"
@@ -83,7 +83,7 @@ class CoreConfig:
 
     name: str
     heartbeat_ticks: int = 2
-    election_ticks: int = 10  # the least; every wait is this plus a random part of as much again (§9.3)
+    election_ticks: int = 10  # the minimum; every wait is this plus a random part of as much again (§9.3)
     max_append_bytes: int = 1 << 20
     max_inflight_bytes: int = 8 << 20
     max_uncommitted_bytes: int = 64 << 20
@@ -159,8 +159,8 @@ class Core:
         self._uncommitted_bytes = 0
         self._elapsed = 0  # ticks since the leader was heard from, or (leader) since the quorum was checked
         self._heartbeat_elapsed = 0
-        # The first wait is shorter: a leader, if there is one, is heard within two heartbeats, and a question to those
-        # who have heard one lately does no harm.
+        # The first wait is shorter: a leader, if there is one, is heard within two heartbeats, and asking members that
+        # have heard one lately does no harm.
         self._jitter = entropy.jitter()  # the random part of this wait
         self._first_wait = True
 
@@ -178,7 +178,7 @@ class Core:
 
     @property
     def has_ready(self) -> bool:
-        """Whether `ready` would answer anything; cheap, and never wrongly False after something changed."""
+        """Whether `ready` would return anything; cheap, and never wrongly False after something changed."""
         return bool(
             self._now
             or self._reads_ready
@@ -240,10 +240,10 @@ class Core:
             if self.is_voter:
                 self._campaign_pre()
             else:
-                self.leader = ""  # it is silent: nobody is to be sent there
+                self.leader = ""  # it is silent: no client should be redirected to it
 
     def propose(self, datas: Sequence[bytes], kind: EntryKind = EntryKind.COMMAND) -> int:
-        """Append entries to the leader's log; answer the index of the first.
+        """Append entries to the leader's log; return the index of the first.
 
         Raises:
             NotLeaderError: this member does not lead, or is handing over.
@@ -266,7 +266,7 @@ class Core:
         return first
 
     def change_membership(self, change: Callable[[Membership], Membership]) -> int:
-        """Append the membership that `change` makes of the present one; answer its index.
+        """Append the membership that `change` makes of the present one; return its index.
 
         Raises:
             NotLeaderError: this member does not lead.
@@ -290,7 +290,7 @@ class Core:
     def read_index(self, context: int) -> bool:
         """Ask for an index to read at; it comes in `Ready.reads` under `context`, or never (lost: ask again).
 
-        Answers False when no leader is known.
+        Returns False when no leader is known.
         """
         if self.role is Role.LEADER:
             self._reads.add(self.name, context)
@@ -315,7 +315,7 @@ class Core:
         self._maybe_hand_over()
 
     def campaign(self) -> None:
-        """Ask for election at once, for a member that knows there is nobody to wait for."""
+        """Start an election at once, for a member that knows there is nobody to wait for."""
         if self.is_voter and self.role is not Role.LEADER:
             self._campaign_pre()
 
@@ -399,10 +399,11 @@ class Core:
                     self._campaign(transfer=True)
 
     def _accept_higher_term(self, message: Message) -> bool:
-        """Decide what a newer term means here; answer whether the message is to be handled."""
+        """Decide what a newer term means here; return whether the message is to be handled."""
         match message:
             case VoteRequest(transfer=False) if self.leader and self._elapsed < self.config.election_ticks:
-                return False  # a leader was heard from lately: whoever did not hear it shall not disturb (§4.2.3)
+                # a leader was heard from lately: a member that did not hear it must not disrupt it (§4.2.3)
+                return False
             case VoteRequest(pre=True) | VoteResponse(pre=True, granted=True):
                 return True  # the term is a hypothesis yet (§9.6)
             case Append() | Heartbeat() | InstallSnapshot():
@@ -414,8 +415,8 @@ class Core:
     def _answer_lower_term(self, message: Message) -> None:
         match message:
             case Append() | Heartbeat() | InstallSnapshot():
-                # A leader that was cut off does not know its term is over. With pre-vote nobody would tell it
-                # otherwise.
+                # A leader that was cut off does not know its term is over. With pre-vote it would not learn that any
+                # other way.
                 self._send(AppendResponse(self.name, message.sender, self.term, 0, rejected=True))
             case VoteRequest():
                 self._send(VoteResponse(self.name, message.sender, self.term, granted=False, pre=message.pre))
@@ -423,7 +424,7 @@ class Core:
                 pass
 
     def _follow(self, leader: str) -> None:
-        """A leader of this term speaks."""
+        """Handle a message from the leader of this term."""
         assert self.role is not Role.LEADER or leader == self.name, (
             f"two leaders in term {self.term}: {self.name} and {leader}"
         )
@@ -665,7 +666,7 @@ class Core:
         self.log.commit_to(index)
         if not self.is_voter and self.history.index <= index:
             logger.info("removed from the cluster: stepping down %s", fields(term=self.term))
-            self._replicate()  # a last word, so that the others need not time out to learn that it is committed
+            self._replicate()  # a last message, so that the others need not time out to learn that it is committed
             self._become_follower(self.term, "")
 
     def _has_news(self, item: tuple[str, Progress]) -> bool:

@@ -1,9 +1,9 @@
-"""How patient elections must be with this member's disk, and with its processor.
+"""How far election time-outs must stretch for this member's disk and processor.
 
 A vote counts only when it is on a disk: the candidate's own, then the voter's, and the leader's first entry after them. Where a
 sync takes as long as an election time-out, members would stand again before the votes for them are written, and leaders step
 down before anybody could have answered them. So a member measures its syncs and stretches its time-outs to fit. A tick
-that comes late counts as a sync that took as long: on a host that others keep busy, everything is.
+that comes late counts as a sync that took as long: on a host that others keep busy, everything is slow.
 
 A stretched time-out costs availability only: a lost leader is noticed later. Safety never depends on time.
 """
@@ -22,18 +22,18 @@ STATE_BYTES_PER_S = 512 << 20
 
 
 class DiskLatency:
-    """The slowest sync and the latest tick of late."""
+    """The slowest recent sync, and the longest recent delay of a tick."""
 
     def __init__(self) -> None:
         self.slowest_s = 0.0
         self._late_s = 0.0
 
     def observe(self, seconds: float) -> None:
-        """A sync took so long."""
+        """A sync took this long."""
         self.slowest_s = max(seconds, self.slowest_s * FORGET)
 
     def ticked(self, late_s: float, tick_s: float) -> bool:
-        """A tick came so much too late; answers whether that may change the time-out."""
+        """A tick came this much too late; returns whether that may change the time-out."""
         before, late_s = self._late_s, max(late_s, self._late_s * FORGET_LATE)
         self._late_s = late_s if late_s > tick_s else 0.0
         return self._late_s != before

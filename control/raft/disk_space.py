@@ -1,12 +1,12 @@
 """What a leader does about full disks: whom to hand over to, and when to take only what makes room.
 
-Every member whose log lives on its reserve, or that halted for want of room, says so with every message, in a problem
+Every member whose log lives on its reserve, or that halted for lack of room, says so with every message, in a problem
 that begins with `FULL`. Pure decisions; `node` acts on them.
 
 A write needs a majority's disks. While a majority of the voters has room, the others may spend what they have: the
-cluster does not depend on them. When none has, the next write spends somebody's reserve, so it had better be one that
-makes room. A member that cannot be reached counts as one without room, but only where somebody is known to be full:
-else it is a matter of votes, not of disks.
+cluster does not depend on them. When no majority has, the next write spends some member's reserve, so it had better be
+one that makes room. A member that cannot be reached counts as one without room, but only where some member is known to
+be full: else it is a matter of votes, not of disks.
 """
 
 from __future__ import annotations

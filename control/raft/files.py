@@ -19,10 +19,10 @@ from typing import Protocol
 
 
 class Closeable(Protocol):
-    """Something to give back."""
+    """Something that must be closed."""
 
     def close(self) -> None:
-        """Give it back."""
+        """Release it."""
         ...
 
 
@@ -78,7 +78,7 @@ class Files(Protocol):
         ...
 
     def remove(self, name: str) -> None:
-        """Remove a file; one that is not there is none."""
+        """Remove a file; a missing one is ignored."""
         ...
 
     def sync_folder(self) -> None:
@@ -273,8 +273,8 @@ class MemoryFiles:
     ) -> None:
         """Lose power: what was not synced is gone, except for the fraction of each write that `survives` says.
 
-        0 loses a write, 1 keeps it, anything between keeps its beginning only (a torn write); `spoils` makes of what
-        survives what the disk then has. Names are lost likewise with what was not synced of the folder.
+        0 loses a write, 1 keeps it, anything between keeps its beginning only (a torn write); `spoils` turns what
+        survives into what the disk then holds. Names are lost likewise with what was not synced of the folder.
         """
         self._files = dict(self._durable_names)
         self.used = 0
@@ -291,7 +291,7 @@ class MemoryFiles:
             self.used += len(content)
 
     def flip_bit(self, name: str, offset: int, bit: int = 0) -> None:
-        """Damage a file where it lies."""
+        """Damage a file in place."""
         file = self._files[name]
         file.content[offset] ^= 1 << bit
         file.durable = bytes(file.content)

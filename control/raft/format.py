@@ -1,9 +1,9 @@
 """The format of a member's folder: one number for all that is in it, so that no version touches what it does not
 understand.
 
-It stands in the file `format`; a folder without that file has format 1. A member reads the formats up to its own, and
-writes its own from its start on. It refuses a newer one before it has changed anything, and the version before opens
-what this one wrote as long as the number is the same.
+It is stored in the file `format`; a folder without that file has format 1. A member reads the formats up to its own,
+and writes its own from its start on. It refuses a newer one before it has changed anything, and the version before
+opens what this one wrote as long as the number is the same.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def check_format(files: Files, known: int = FORMAT) -> int:
 
 
 def mark_format(files: Files, number: int = FORMAT) -> None:
-    """Say durably which format the folder has, before anything of it is written. Raises OSError."""
+    """Record durably which format the folder has, before anything of it is written. Raises OSError."""
     with closing(files.open(NAME)) as file:
         file.write(0, b"%d\n" % number)
         file.sync()

@@ -14,12 +14,12 @@ class StateMachine(Protocol):
     """The state that the log builds. Every method is called from the event loop, never two at a time.
 
     Determinism is the state machine's duty: the same entries in the same order give the same state and results on every
-    member, now and after a restart. An exception from `apply` means that this member can no longer tell its state, so
+    member, now and after a restart. An exception from `apply` means that this member no longer knows its state, so
     it stops taking part and says so.
     """
 
     def apply(self, entries: Sequence[Entry]) -> list[object]:
-        """Apply committed entries in order; answer one result for each, which goes to its proposer if that is here."""
+        """Apply committed entries in order; return one result for each, which goes to its proposer if that is here."""
         ...
 
     def snapshot(self) -> Iterator[bytes]:

@@ -1,7 +1,7 @@
 """A thread that does one thing after the other for the event loop.
 
-As an executor of one thread, with less in between: a queue that is made of C, and one future, which the loop itself
-settles. Every write waits for a job of the log's thread, and an executor's two futures and their locks cost it 20 µs
+Like a single-thread executor with less overhead: a queue implemented in C, and one future, which the loop itself
+resolves. Every write waits for a job of the log's thread, and an executor's two futures and their locks cost it 20 µs
 more.
 """
 
@@ -18,10 +18,10 @@ T = TypeVar("T")
 
 
 class Jobs(Protocol):
-    """What does jobs beside the event loop, in the order in which they come."""
+    """Runs jobs beside the event loop, in the order in which they come."""
 
     def do(self, function: Callable[..., T], *args: Any) -> asyncio.Future[T]:
-        """Have a function called; the future is the running loop's, and has what it answers or raises."""
+        """Have a function called; the future belongs to the running loop and gets the result or the exception."""
         ...
 
     def end(self) -> None:
@@ -67,5 +67,5 @@ class JobThread:
 
 
 def _resolve(future: asyncio.Future[Any], settle: Callable[[Any], None], outcome: object) -> None:
-    if not future.done():  # else whoever waited was cancelled
+    if not future.done():  # else the caller was cancelled
         settle(outcome)

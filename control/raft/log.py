@@ -73,7 +73,7 @@ class Log:
         self._entries.extend(entries)
 
     def truncate(self, index: int) -> None:
-        """Drop the entries from `index` on: another leader's log has others there."""
+        """Drop the entries from `index` on: another leader's log has different ones there."""
         assert index > self.commit, f"entry {index} is committed (up to {self.commit}) and cannot be cut"
         del self._entries[index - self.offset - 1 :]
         self.stable = min(self.stable, index - 1)
@@ -96,11 +96,11 @@ class Log:
         return index
 
     def is_up_to_date(self, last_index: int, last_term: int) -> bool:
-        """Whether a log that ends so is at least as new as this one (§5.4.1)."""
+        """Whether a log that ends with this index and term is at least as new as this one (§5.4.1)."""
         return (last_term, last_index) >= (self.last_term, self.last_index)
 
     def commit_to(self, index: int) -> bool:
-        """Move the commit index forward; answer whether it moved.
+        """Move the commit index forward; return whether it moved.
 
         Raises:
             LostEntriesError: there is no such entry.
@@ -148,7 +148,7 @@ class Log:
         self.offset, self.offset_term = index, term
 
     def trailing(self, before: int, max_entries: int, max_bytes: int) -> int:
-        """Find how far the log may be compacted so that at most so much is kept up to `before`."""
+        """Find how far the log may be compacted so that at most this much is kept up to `before`."""
         index, total = before, 0
         while index > self.offset and before - index < max_entries:
             total += size(self._entries[index - self.offset - 1])

@@ -32,7 +32,7 @@ def add_learner(current: Membership, name: str, address: str) -> Membership:
 
 
 def promote(current: Membership, name: str) -> Membership:
-    """Make a learner a voter. Raises MembershipError when it is none."""
+    """Make a learner a voter. Raises MembershipError when it is not a learner."""
     if name in current.voters:
         raise MembershipError(f"{name} votes already")
     if name not in current.learners:
@@ -41,7 +41,7 @@ def promote(current: Membership, name: str) -> Membership:
 
 
 def remove(current: Membership, name: str) -> Membership:
-    """Take a member out. Raises MembershipError when it is none, or the last voter."""
+    """Take a member out. Raises MembershipError when it is not a member, or the last voter."""
     if name not in current:
         raise MembershipError(f"{name} is not a member; members are {', '.join(current.names)}")
     if current.voters == {name}:
@@ -80,7 +80,7 @@ class MembershipHistory:
             self._history.append((entry.index, Membership.decode(entry.data)))
 
     def truncate(self, index: int) -> bool:
-        """Forget what entries from `index` on said; answer whether the membership in force changed."""
+        """Forget what entries from `index` on said; return whether the membership in force changed."""
         length = len(self._history)
         while len(self._history) > 1 and self._history[-1][0] >= index:
             self._history.pop()

@@ -1,4 +1,4 @@
-"""The words of the protocol: entries, memberships, snapshots, and what members say to each other.
+"""The vocabulary of the protocol: entries, memberships, snapshots, and what members say to each other.
 
 Everything here is immutable and knows nothing of sockets or disks. One struct per remote procedure of the Raft paper
 (figure 2, figure 13) and the dissertation (§4.2 learners, §6.4 read index, §9.6 pre-vote, §3.10 leader transfer); each
@@ -102,7 +102,7 @@ class VoteRequest(msgspec.Struct, frozen=True):
 
 
 class VoteResponse(msgspec.Struct, frozen=True):
-    """The answer. `term` is the term asked for when granted in advance, else the answerer's own."""
+    """The answer. `term` is the term asked for when granted in advance, else the responder's own."""
 
     sender: str
     to: str
@@ -162,7 +162,7 @@ class InstallSnapshot(msgspec.Struct, frozen=True):
     """The receiver needs entries that the leader has compacted: it gets a snapshot instead.
 
     From the core the message is an order to stream the newest snapshot at or after `meta`; the receiver's core gets it
-    when the stream has arrived, with `source` telling its owner where (a path, bytes: the core does not look).
+    when the stream has arrived, with `source` saying where it is (a path, bytes: the core does not look).
     """
 
     sender: str
@@ -178,11 +178,11 @@ class ReadIndex(msgspec.Struct, frozen=True):
     sender: str
     to: str
     term: int
-    context: int  # the asker's own number for the request
+    context: int  # the requester's own number for the request
 
 
 class ReadIndexResponse(msgspec.Struct, frozen=True):
-    """Whoever has applied `index` sees every write acknowledged before the request was made."""
+    """A member that has applied `index` sees every write acknowledged before the request was made."""
 
     sender: str
     to: str

@@ -16,7 +16,7 @@ COMMIT_BUCKETS_S = (0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5
 
 
 class RaftMetrics:
-    """What a member tells about its part in the cluster. One per registry."""
+    """What a member exports about its part in the cluster. One per registry."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self.leader_changes = Counter(
@@ -77,7 +77,7 @@ class RaftMetrics:
 
 class ClusterMetrics:
     """Who leads and who answers, as one member sees it, on either store. Read when scraped; a member that is down
-    cannot tell it itself.
+    cannot report that itself.
     """
 
     def __init__(self, registry: CollectorRegistry, status: Callable[[], RaftStatus]) -> None:

@@ -118,10 +118,11 @@ class NetworkTransport:
         return self._problems.get(name, "")
 
     def _heard(self, name: str, address: str, problem: str) -> None:
-        """A member spoke. One of which the log here says nothing is answered at its `address` as long as it is there.
+        """A member sent something. One that the local log does not know is answered at its `address` as long as it is
+        there.
 
-        It may be a leader, or a candidate, that was added after the end of the log here. Who did not answer it would
-        never get the entries that say so (dissertation §4.2).
+        It may be a leader, or a candidate, that was added after the end of the log here. A member that did not answer
+        it would never get the entries that say so (dissertation §4.2).
         """
         if name not in self._members and address:
             self._connect(name, address, guest=True)

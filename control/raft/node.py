@@ -9,14 +9,14 @@ The loop never waits for the disk. A thread of its own writes the log, one batch
 next; another thread writes snapshots. The core decides what has to wait for which write (see `core`).
 
 When the disk fails (no room, an error, a sync that fails) nothing of the batch is acknowledged: the member halts. It
-gives up leadership to whoever is most advanced, refuses proposals, and says why in `status().problem`, also to the
+gives up leadership to the most advanced member, refuses proposals, and says why in `status().problem`, also to the
 other members. Once a second it tries whether the disk takes the log again, and then starts from the disk as after a
 crash, keeping the state machine, which has only ever applied what was durable. A state machine that raises, or a disk
 that has lost what it acknowledged, halts the member for good: going on would make it differ from the others.
 
 Before a disk is so full that the member halts, its log lives on a reserve (see `wal`, `disk_space`): the member says so,
 hands leadership to one with room, and tries to make some by a snapshot. A leader that counts no majority with room
-tells the store (`crowded`), which then takes removals only.
+notifies the store (`crowded`), which then takes removals only.
 
 The module is longer than most: it is the one place where the core's duties (persist, then send, then apply) meet disk,
 network and callers, and each duty's order against the others is what must be read together.
@@ -102,11 +102,12 @@ class RaftNode:
         self._timer: asyncio.TimerHandle | None = None
         self._proposals = Proposals(clock, self.metrics)
         self._barriers = Barriers(entropy, self.metrics)
-        self._members: Membership | None = None  # as last told to the transport
+        self._members: Membership | None = None  # as last given to the transport
         self._applied = 0
         self._progress = (0, 0, 0)  # as the metrics have it
         self._bytes_since_snapshot = 0
-        self._snapshot_length = 0  # of the last: a large state is written more rarely, so that a write costs the same
+        # of the last snapshot: a large state is written more rarely, so that a write costs the same
+        self._snapshot_length = 0
         self._snapshotting: asyncio.Task[None] | None = None
         self._snapshot_not_before = 0  # an applied index: after a failure, do not try again at once
         self._recovering: asyncio.Task[None] | None = None
@@ -121,7 +122,7 @@ class RaftNode:
         self._leadership_changed = asyncio.Event()
         self._stopped = False
 
-    # --- life -----------------------------------------------------------------------------------------------------------
+    # --- life cycle -----------------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
         """Read the disk, restore the state machine, listen, take part. Raises LogDamagedError, OSError."""
@@ -229,7 +230,7 @@ class RaftNode:
         return future
 
     async def barrier(self, timeout_s: float = 5.0) -> int:
-        """Wait until this member has applied everything acknowledged anywhere before the call; answer the applied
+        """Wait until this member has applied everything acknowledged anywhere before the call; return the applied
         index.
 
         Works on every member. Raises NotLeaderError when no leader confirms within `timeout_s`.
@@ -326,7 +327,7 @@ class RaftNode:
         return dict(self._core.membership.addresses) if self._core is not None else {}
 
     def snapshot(self) -> tuple[SnapshotMeta, Iterator[bytes]]:
-        """The state as of the last applied entry, to be read by whoever wants to keep it; see `StateMachine.snapshot`.
+        """The state as of the last applied entry, for a caller that wants to keep it; see `StateMachine.snapshot`.
 
         Raises NotLeaderError when this member does not take part.
         """
@@ -361,10 +362,11 @@ class RaftNode:
         return self._core.membership.cluster_id if self._core is not None else ""
 
     def stranger(self, name: str) -> str:
-        """What to tell a sender that is no member as far as this leader knows; empty: it is one, or this member cannot
-        tell.
+        """The message for a sender that is not a member as far as this leader knows; empty: it is one, or this member
+        cannot tell.
 
-        Only for its log: whoever was added by a newer leader is told wrongly, and nothing depends on it.
+        It is only for the sender's log: a member that a newer leader added gets it by mistake, and nothing depends on
+        it.
         """
         core = self._core
         if core is None or core.role is not Role.LEADER or name in core.membership:
@@ -426,7 +428,7 @@ class RaftNode:
             return
         late = now - before - self.config.tick_s
         if self._disk_latency.ticked(late, self.config.tick_s):
-            self._adapt(core)  # who gets its turns late answers late, as one with a slow disk does
+            self._adapt(core)  # a member whose event loop is late answers late, like one with a slow disk
         core.tick()
         self._barriers.tick()
         if core.has_ready or self._barriers.due:
@@ -547,7 +549,7 @@ class RaftNode:
         self._barriers.fail(why)
 
     def _note_leadership(self, core: Core) -> None:
-        """Tell those who follow it who leads now."""
+        """Notify subscribers of the current leader."""
         leads = core.role is Role.LEADER
         is_self = leads and self._applied >= core.term_start
         before = self._leadership
@@ -582,8 +584,8 @@ class RaftNode:
         self._snapshotting = self._begin_snapshot(core, 0 if self._wal.tight else self.config.trailing_entries)
 
     async def purge(self) -> None:
-        """Write a snapshot now and keep nothing of the log before it: for what must leave the disk, as a key that is
-        given up.
+        """Write a snapshot now and keep nothing of the log before it: for what must leave the disk, such as a retired
+        key.
 
         Followers that are behind get the snapshot. Entries that were written but not applied when this was called may
         stay: look, and call again.
@@ -738,7 +740,7 @@ class RaftNode:
                 self._begin(stored)
             except OSError as error:
                 self._problem = explain(error, self._files.describe(""), self.config.segment_bytes)
-            except Exception as error:  # the disk has lost something: nothing that waiting could mend
+            except Exception as error:  # the disk has lost something: nothing that waiting could fix
                 self._core = None
                 self._problem = explain(error, self._files.describe(""), self.config.segment_bytes)
                 self._transport.announce(self._problem)

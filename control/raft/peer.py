@@ -1,8 +1,8 @@
 """The messages to one other member.
 
 A message is never waited for: the queue is bounded, what does not fit or cannot be sent is dropped and the core is
-told, and Raft sends again what matters. A connection that fails is given up, and another is tried with growing pauses.
-It is a `stream`, or a gRPC call where the other member is of a version that knows none.
+notified, and Raft sends again what matters. A connection that fails is given up, and another is tried with growing
+pauses. It is a `stream`, or a gRPC call where the other member is of a version without streams.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from steersman.logs import fields
 logger = logging.getLogger(__name__)
 
 CONNECT_TIMEOUT_S = 2.0
-WRITE_TIMEOUT_S = 2.0  # a peer that takes nothing for so long has been replaced as leader, or will not be missed
+WRITE_TIMEOUT_S = 2.0  # a peer that takes nothing for this long has been replaced as leader, or will not be missed
 RECONNECT_MIN_S = 0.05
 RECONNECT_MAX_S = 1.0  # a member that comes back is found within a second
 MAX_QUEUED_MESSAGES = 4096
 MAX_BATCH_BYTES = 2 << 20
 MESSAGE_OVERHEAD_BYTES = 64
-# Of the event loop, that a commit index waits for the entries that those who waited for it bring: under load they share
-# a message.
+# Turns of the event loop for which a commit index waits for the next entries of the clients that it released: under
+# load they share a message.
 WAITING_TURNS = 12
 WAITING_S = 0.01  # at most: heartbeats wait behind it, and the turns of a busy loop are long
 
@@ -61,7 +61,7 @@ class Network(Protocol):
 
 
 class Peer:
-    """The stream to one other member; to a guest, which is none as far as the log here says, only while it lasts."""
+    """The stream to one other member; to a guest, which is not a member according to the local log, only while it lasts."""
 
     def __init__(self, transport: Network, name: str, address: str, *, guest: bool = False) -> None:
         self.name = name
@@ -76,7 +76,8 @@ class Peer:
         self._retry = asyncio.Event()
         self._poked = True  # say hello: who we are, what is wrong
         self._last_error = ""
-        self._response: AppendResponse | None = None  # the last: one that says the same again waits for company
+        # the last: one that says the same again waits to go with another message
+        self._response: AppendResponse | None = None
         self._task = asyncio.get_running_loop().create_task(self._run())
 
     async def stop(self) -> None:
@@ -244,5 +245,5 @@ def _bytes(message: Message) -> int:
 
 
 def _can_wait(message: Message) -> bool:
-    """Whether nobody waits for a message: it only tells how far is committed."""
+    """Whether nobody waits for a message: it only carries the commit index."""
     return isinstance(message, Append) and not message.entries

@@ -1,7 +1,7 @@
 """Proposals of this member: gathered until the next pump, then followed until they are applied.
 
 A proposal's fate is certain only when its index is applied: the entry there is the one proposed, or another (of another
-term), which means that it never will be. When leadership is lost before that, the proposer is told that it is
+term), which means that it never will be. When leadership is lost before that, the proposer learns that the outcome is
 uncertain: waiting could take as long as the next leader takes to come.
 """
 
@@ -60,7 +60,7 @@ class Proposals:
             self._followed[index + offset] = (core.term, outcome, started)
 
     def resolve(self, entry: Entry, result: object) -> None:
-        """An entry was applied: whoever proposed something at its index has an answer."""
+        """An entry was applied: resolve the proposal at its index, if any."""
         followed = self._followed.pop(entry.index, None)
         if followed is None:
             return
@@ -76,7 +76,7 @@ class Proposals:
             outcome.set_exception(NotLeaderError("another leader's entry took the place of this one"))
 
     def fail(self, why: str, leader: str) -> None:
-        """Leadership is over: tell everyone."""
+        """Leadership is over: fail all proposals."""
         waiting, self._waiting = self._waiting, []
         followed, self._followed = self._followed, {}
         self.term = 0

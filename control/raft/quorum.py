@@ -20,7 +20,7 @@ def has_majority(voters: Collection[str], agrees: Callable[[str], bool]) -> bool
 
 
 def vote_result(voters: Collection[str], votes: Mapping[str, bool]) -> VoteResult:
-    """Count the answers of voters; who has not answered may still go either way."""
+    """Count the answers of voters; a voter that has not answered may still go either way."""
     granted = sum(1 for name in voters if votes.get(name) is True)
     refused = sum(1 for name in voters if votes.get(name) is False)
     if 2 * granted > len(voters):

@@ -14,7 +14,7 @@ class ReadQueue:
 
     def __init__(self) -> None:
         self.round = 0
-        self.waiting: list[tuple[str, int]] = []  # (who asks, its number for the read), not yet part of a round
+        self.waiting: list[tuple[str, int]] = []  # (the requester, its number for the read), not yet part of a round
         self._confirming: list[tuple[str, int]] = []
         self._index = 0
         self._acknowledged: set[str] = set()
@@ -45,6 +45,6 @@ class ReadQueue:
         return name in self._acknowledged
 
     def finish(self) -> tuple[int, list[tuple[str, int]]]:
-        """End the round: the index to read at, and who may."""
+        """End the round: the index to read at, and the reads that may use it."""
         reads, self._confirming = self._confirming, []
         return self._index, reads

@@ -34,7 +34,7 @@ class _RefusedError(Exception):
 
 
 class Servicer(rpc.RaftTransportServicer):
-    """Of the member `name`; `heard` is told of each batch's sender, its address, and what is wrong with it."""
+    """Of the member `name`; `heard` is called with each batch's sender, its address, and what is wrong with it."""
 
     def __init__(self, name: str, receiver: Receiver, heard: Callable[[str, str, str], None]) -> None:
         self._name = name
@@ -112,7 +112,7 @@ class Servicer(rpc.RaftTransportServicer):
             await context.abort(refused.code, str(refused))
 
     def _admit(self, names: Sequence[str], sender: str, cluster_id: str) -> None:
-        """Refuse whoever is no member, speaks for another, or belongs to another cluster."""
+        """Refuse a sender that is not a member, speaks for another, or belongs to another cluster."""
         if names != [MEMBER_PREFIX + sender]:
             shown = ", ".join(names) or "none"
             raise _RefusedError(

@@ -47,7 +47,7 @@ class SnapshotStore:
         return self._read_meta(max(names)) if names else None
 
     def write(self, meta: SnapshotMeta, chunks: Iterable[bytes]) -> int:
-        """Write a snapshot durably; answer its size in bytes. Raises OSError."""
+        """Write a snapshot durably; return its size in bytes. Raises OSError."""
         temporary = f"writing-{meta.index:020d}-{meta.term:020d}"
         self._files.remove(temporary)
         with self._room_lock:
@@ -83,7 +83,7 @@ class SnapshotStore:
                 self._files.remove(name)
 
     def reserve_space(self, log_bytes: int) -> bool:
-        """Reserve room for the next snapshot, at most what the newest takes and the log since has; answer whether
+        """Reserve room for the next snapshot, at most what the newest takes and the log has grown since; return whether
         the disk has it.
         """
         with self._room_lock:

@@ -1,4 +1,4 @@
-"""What a member tells about itself and its cluster, and about what went wrong."""
+"""What a member reports about itself and its cluster, and about what went wrong."""
 
 from __future__ import annotations
 

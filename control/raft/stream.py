@@ -1,12 +1,12 @@
-"""Messages between two members on a TLS connection of their own, each behind its length.
+"""Messages between two members on a TLS connection of their own, each prefixed with its length.
 
 A message on a gRPC stream passes between threads at each end, and a write is six such messages. Here the event loop
 reads and writes them itself (ADR 020).
 
     client: GREETING    server: GREETING    both: TLS handshake    client: messages …    server: why it refuses, if it does
 
-The greeting tells these connections from gRPC's, which begin with TLS and share the port: `Listener` passes them on
-untouched. A member of an older version hangs up on it.
+The greeting distinguishes these connections from gRPC's, which begin with TLS and share the port: `Listener` passes
+them on untouched. A member of an older version hangs up on it.
 
 Each end sends an empty message when it had nothing to say for a second, and gives the connection up when it has heard
 nothing for `SILENT_S`.

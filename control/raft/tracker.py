@@ -47,9 +47,9 @@ class Progress:
         self.next = next_index
         self.state = ProgressState.PROBE
         self.paused = False  # PROBE: an Append is under way
-        self.poked = True  # send an Append even when there is nothing new: the answer tells whether something was lost
+        self.poked = True  # send an Append even when there is nothing new: the answer shows whether something was lost
         self.active = True  # heard from since the last check of the quorum; new peers get the benefit of the doubt
-        self.commit_sent = 0  # the newest commit index it was told
+        self.commit_sent = 0  # the newest commit index it was sent
         self.snapshot_index = 0  # SNAPSHOT: what is being sent
         self.max_inflight_bytes = max_inflight_bytes
         self._inflight: deque[tuple[int, int]] = deque()  # (last index, bytes) of Appends without an answer yet
@@ -70,7 +70,7 @@ class Progress:
             self.paused = True
 
     def accepted(self, index: int) -> bool:
-        """Take note that everything up to `index` is durable there; answer whether that is news."""
+        """Take note that everything up to `index` is durable there; return whether that is news."""
         while self._inflight and self._inflight[0][0] <= index:
             self._inflight_bytes -= self._inflight.popleft()[1]
         self.paused = False
@@ -81,7 +81,7 @@ class Progress:
         return True
 
     def rejected(self, index: int, retry_at: int) -> bool:
-        """Handle a refusal of an Append that followed `index`: probe at `retry_at` or before; answer whether it was
+        """Handle a refusal of an Append that followed `index`: probe at `retry_at` or before; return whether it was
         news.
 
         Answers that come late or twice are recognised: something at or below `match` cannot be missing, and a probe

@@ -18,7 +18,7 @@ class Receiver(Protocol):
         ...
 
     def stranger(self, name: str) -> str:
-        """What to tell a sender that is no member; empty: nothing."""
+        """The message for a sender that is not a member; empty: nothing."""
         ...
 
     def receive(self, messages: Sequence[Message]) -> None:
@@ -58,11 +58,11 @@ class Transport(Protocol):
         ...
 
     def send(self, messages: Sequence[Message]) -> None:
-        """Send, without waiting and without promise."""
+        """Send, without waiting and without a guarantee."""
         ...
 
     def send_snapshot(self, message: InstallSnapshot, file: File) -> None:
-        """Send a snapshot file, which the transport closes; the receiver's `snapshot_sent` tells how it went."""
+        """Send a snapshot file, which the transport closes; the receiver's `snapshot_sent` reports the outcome."""
         ...
 
     def set_members(self, addresses: Mapping[str, str]) -> None:
@@ -70,7 +70,7 @@ class Transport(Protocol):
         ...
 
     def announce(self, problem: str) -> None:
-        """Tell the other members what is wrong here (empty: nothing any more)."""
+        """Report to the other members what is wrong here (empty: nothing any more)."""
         ...
 
     def reachable(self, name: str) -> bool:
@@ -78,5 +78,5 @@ class Transport(Protocol):
         ...
 
     def problem(self, name: str) -> str:
-        """What a member last told to be wrong with it."""
+        """The problem that a member last reported."""
         ...

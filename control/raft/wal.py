@@ -17,8 +17,8 @@ segment, which the owner spends on what makes room (removals). The reserve is ma
 
 What the reader makes of damage, frame `n` being the first that does not check out:
 
-- Nothing after it has a number above `n`: the write of `n` was interrupted, so its fdatasync never returned and nobody
-  was told anything that depends on it. The tail is cut. (A flipped bit in the very last frame looks the same; no log
+- Nothing after it has a number above `n`: the write of `n` was interrupted, so its fdatasync never returned and nothing
+  that depends on it was acknowledged. The tail is cut. (A flipped bit in the very last frame looks the same; no log
   that is its own only witness can tell.)
 - A frame above `n` exists, in this segment or a later one: `n` was durable and promised. The member must not start, for
   it would break its promises; the message says what to do.
@@ -51,7 +51,7 @@ CHECKED_FROM = 8  # the checksum covers the header after itself, and the records
 ALIGN = 8
 RECORD_HARD_STATE = 1  # term, commit, length of vote, vote
 RECORD_ENTRY = 2  # index, term, kind, length of data, data
-RECORD_RESET = 3  # index, term of a snapshot: entries begin anew after it
+RECORD_RESET = 3  # index, term of a snapshot: entries restart after it
 HARD_STATE = struct.Struct("<BQQH")
 ENTRY = struct.Struct("<BQQBI")
 RESET = struct.Struct("<BQQ")
@@ -75,7 +75,7 @@ class _Segment:
 
 @dataclass
 class _Replay:
-    """What reading the frames one after the other comes to."""
+    """The result of reading the frames in order."""
 
     hard_state: HardState = field(default_factory=HardState)
     base: int = 0  # the first entry follows it
@@ -87,7 +87,7 @@ class _Replay:
         return self.base + len(self.entries)
 
     def add(self, entry: Entry) -> bool:
-        """Put an entry at its index, cutting what was there; answer False when it leaves a gap."""
+        """Put an entry at its index, cutting what was there; return False when it leaves a gap."""
         if self.base_term is None and (not self.entries or entry.index <= self.base):
             # The first entry to be read; or one that replaces it and what came before it in segments that are gone.
             self.base, self.entries = entry.index - 1, []
@@ -210,7 +210,7 @@ class Wal:
             )
 
     def _continue(self, segment: _Segment, file: File, offset: int) -> None:
-        """Take the last segment up again, with what is not a good frame blotted out."""
+        """Continue the last segment, erasing whatever is not a good frame."""
         if offset == 0:  # its very first frame was interrupted
             file.close()
             self._files.remove(segment.name)
@@ -249,7 +249,7 @@ class Wal:
                     )
 
     def _reconcile(self, snapshot: SnapshotMeta, replay: _Replay) -> tuple[StoredState, bool]:
-        """Join the newest snapshot and the entries; answer also whether the log must be begun anew after the snapshot.
+        """Join the newest snapshot and the entries; return also whether the log must restart after the snapshot.
 
         A snapshot becomes durable before the log knows of it. When the two do not meet at the snapshot's index, a crash
         came in between: the snapshot is committed state, so what does not agree with it goes (paper, figure 13).
@@ -303,7 +303,7 @@ class Wal:
         """Cut the log back to what is known to be durable, and make sure that there is room to go on.
 
         A log that had spent its reserve wants room for a segment and for the reserve: coming back to fail at the next
-        write helps nobody. The log is to be opened anew afterwards. Raises OSError while the disk still refuses.
+        write helps nobody. The log must be reopened afterwards. Raises OSError while the disk still refuses.
         """
         self._failed = True
         if self._file is not None:

@@ -13,7 +13,7 @@ class UnknownMessageError(ValueError):
 
 
 def encode(message: m.Message) -> pb.Message:
-    """Write a message. An InstallSnapshot does not travel so: it is a stream of its own."""
+    """Write a message. An InstallSnapshot is not sent this way: it is a stream of its own."""
     match message:
         case m.Append(term=term):
             entries = [pb.Entry(index=e.index, term=e.term, kind=e.kind, data=e.data) for e in message.entries]

@@ -14,7 +14,7 @@ from control.store.watch import Watcher, WatchHub
 
 
 class AppliedState:
-    """The applied state and those who look at it. Everything happens in one event loop; nothing here waits."""
+    """The applied state and its readers. Everything happens in one event loop; nothing here waits."""
 
     def __init__(self, budget: Budget | None = None, state: Mvcc | None = None) -> None:
         self.state = Mvcc(budget) if state is None else state
@@ -23,7 +23,7 @@ class AppliedState:
         self.history = History(self.state)
 
     def apply(self, txns: Sequence[Txn], time: int) -> list[TxnResult]:
-        """Apply transactions proposed at `time` (ms since the epoch), then tell watchers and indexes."""
+        """Apply transactions proposed at `time` (ms since the epoch), then notify watchers and indexes."""
         state = self.state
         results: list[TxnResult] = []
         for txn in txns:

@@ -1,4 +1,4 @@
-"""What a member needs of whatever keeps its state: a store with a life, leadership, and administration.
+"""What a member needs of whatever keeps its state: a store with a life cycle, leadership, and administration.
 
 The embedded store (`embedded`) and the one on etcd (`etcd.store`) are backends. What a backend has no use for, its
 `raft` refuses with an error that says what to do instead.
@@ -65,7 +65,7 @@ class Backend(Store, Protocol):
         ...
 
     async def stop(self) -> None:
-        """Leave in order."""
+        """Shut down gracefully."""
         ...
 
     def leadership(self) -> AsyncIterator[LeaderState]:

@@ -4,7 +4,7 @@ One byte of format version, then MessagePack: an array of the time (milliseconds
 each an array of operations (tagged by kind) and its cause. Encoding costs about 1 µs and 30 bytes beside key and value.
 
 A member that meets a version it does not know must not guess: it raises, which stops the member (another version
-already applied the command, and skipping it would make the states differ). Upgrading the member mends that.
+already applied the command, and skipping it would make the states differ). Upgrading the member fixes that.
 """
 
 from __future__ import annotations

@@ -1,14 +1,14 @@
 """The store over Raft: what a member of the control plane runs.
 
 Mechanism. `commit` encodes transactions into a command and proposes it; every member applies the committed commands to
-its own state machine (`AppliedState`), in the log's order, so revisions are the same everywhere. Whoever proposed gets
+its own state machine (`AppliedState`), in the log's order, so revisions are the same everywhere. The proposer gets
 the results of the apply. Reads and watches are answered from the member's own state; `barrier` before a read makes it
 linearizable. Concurrent commits share log entries (`group_commit`).
 
-Secrets (`encryption`): with a cipher, what it covers is encrypted before it is proposed and opened when it is applied,
-so the log, the snapshots and the members' messages hold ciphertext, the state plaintext. A value whose key this member
-lacks stays encrypted in the state, and reading it is refused with SealedError; `rekey` opens what waited for the keys
-it brings.
+Secrets (`encryption`): with a cipher, what it covers is encrypted before it is proposed and decrypted when it is
+applied, so the log, the snapshots and the members' messages hold ciphertext, the state plaintext. A value whose key
+this member lacks stays encrypted in the state, and reading it is refused with DecryptionError; `rekey` decrypts what
+waited for the keys it brings.
 
 Failure. A member that does not lead refuses writes with NoLeaderError naming the leader; `uncertain` says whether the
 write may still happen. While no majority of the members has room on its disk, everything but removals (and the updates
@@ -73,12 +73,12 @@ from steersman.clock import Clock, Entropy
 GIB = 1 << 30
 QUOTA_BYTES = 2 * GIB  # of live keys and values: all of it is in memory, and a snapshot of it must fit the disk twice
 PROGRESS_S = 5.0  # how often idle watchers learn the newest revision: bookmarks stay this fresh, at one wake-up
-PRUNE = 1_000  # unopened values before those that history forgot are looked for, and again at twice what is left
+PRUNE = 1_000  # undecrypted values before those that history forgot are looked for, and again at twice what is left
 REFRESH_KEYS = 500  # index work per slice of an idle moment: about 2 ms of the event loop
 
 
 class StoreMachine:
-    """The applied state as Raft sees it: what comes in is opened, what goes out is encrypted.
+    """The applied state as Raft sees it: what comes in is decrypted, what goes out is encrypted.
 
     Attributes:
         undecrypted: the versions whose values could not be decrypted, until `decrypt_waiting` can.
@@ -135,7 +135,7 @@ class StoreMachine:
         self.undecrypted = [version for version in self._applied.state.versions() if is_encrypted(version.kv.value)]
 
     def decrypt_waiting(self) -> int:
-        """Open what waited for keys that are here now; answers how many values still wait."""
+        """Decrypt what waited for keys that are here now; returns how many values still wait."""
         assert self._cipher is not None
         state = self._applied.state
         waiting: list[Version] = []
@@ -186,7 +186,7 @@ class EmbeddedStore(Store):
         self._idle = asyncio.get_running_loop().create_task(self._run_background())
 
     async def stop(self) -> None:
-        """End every watch and every pending commit, then leave the cluster in order."""
+        """End every watch and every pending commit, then leave the cluster gracefully."""
         stopping = NoLeaderError("this member is stopping")
         self._group_commit.close(stopping)
         self._applied.hub.close(stopping)
@@ -278,7 +278,7 @@ class EmbeddedStore(Store):
     # Encryption
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> None:
-        """Encrypt with the first of these keys from now on, and open what waited for any of them."""
+        """Encrypt with the first of these keys from now on, and decrypt what waited for any of them."""
         if self._cipher is not None and self._cipher.rekey(keys):
             self._machine.decrypt_waiting()
 
@@ -326,7 +326,7 @@ class EmbeddedStore(Store):
         return StoreError(str(error))
 
     def _not_leader(self, message: str, leader: str, *, uncertain: bool) -> StoreError:
-        """The refusal of a member that does not lead: a full disk is the reason to tell, unless another member can
+        """The refusal of a member that does not lead: a full disk is the reason given, unless another member can
         help.
         """
         status = None if leader or uncertain else self.raft.status()
@@ -356,12 +356,12 @@ class EmbeddedStore(Store):
                     )
 
     def _forget_half(self) -> None:
-        """A snapshot did not fit on the disk: the past goes before the present does."""
+        """A snapshot did not fit on the disk: drop history to make room for the current state."""
         state = self._applied.state
         state.compact(state.revision - (state.revision - state.compacted) // 2)
 
     async def _run_background(self) -> None:
-        """Tell idle watchers how far they are, and keep the wanted indexes fresh."""
+        """Send progress to idle watchers, and keep the wanted indexes fresh."""
         announced = -1
         while True:
             if self.revision != announced:
@@ -373,7 +373,7 @@ class EmbeddedStore(Store):
 
 
 def _makes_room(op: Put | Delete | Check) -> bool:
-    """Whether an operation removes something, or brings its removal on: finalizers and agents update what is marked
+    """Whether an operation removes something, or advances its removal: finalizers and agents update what is marked
     for it.
     """
     return not isinstance(op, Put) or (op.expect != 0 and b'"deletionTimestamp":' in op.value)

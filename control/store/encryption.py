@@ -7,17 +7,17 @@ reads, watches, indexes and history pay nothing; what Raft writes and sends neve
     MAGIC  key id (8)  salt (24)  counter (8)  ciphertext of (splice, value), with a tag of 16 bytes
 
 AES-256-GCM, bound by its additional data to the key it is stored at and to all that stands before the ciphertext: an
-envelope moved to another key, or with its head changed, does not open. Documents begin with `{`, so no plaintext looks
-like one.
+envelope moved to another key, or with its head changed, does not decrypt. Documents begin with `{`, so no plaintext
+looks like one.
 
-Nonces. Each process draws a salt of 124 bits of chance and derives its own key from it (HKDF-SHA256, RFC 5869), under
-which it counts nonces from 0: none is used twice however often snapshots encrypt everything anew, where random nonces
+Nonces. Each process draws a salt of 124 random bits and derives its own key from it (HKDF-SHA256, RFC 5869), under
+which it counts nonces from 0: none is used twice however often snapshots encrypt everything again, where random nonces
 would end at 2^32.
 
 Failure. A key that is missing here harms only the values that need it: the transaction is applied, the envelope is kept
-in the value's place, and whoever reads it gets `DecryptionError`, which names the key and the remedy. When the key
-comes (`rekey`), what waited is opened. A damaged envelope, or one at the wrong place, is not opened either, and says
-so.
+in the value's place, and reading it raises `DecryptionError`, which names the key and the remedy. When the key
+comes (`rekey`), the waiting values are decrypted. A damaged envelope, or one at the wrong place, is not decrypted
+either, and says so.
 """
 
 from __future__ import annotations
@@ -44,14 +44,15 @@ SALT_LENGTH: Final = 24  # of 36 characters each: 124 bits
 COUNTER_BYTES: Final = 8
 HEAD: Final = len(MAGIC) + ID_LENGTH + SALT_LENGTH + COUNTER_BYTES
 SPLICE_BYTES: Final = 4
-DERIVED_LIMIT: Final = 1_000  # derived keys remembered, one per process that ever sealed; forgotten all at once beyond
+# derived keys remembered, one per process that ever encrypted; forgotten all at once beyond
+DERIVED_LIMIT: Final = 1_000
 SCAN_BYTES: Final = 1 << 20
 DEFAULT_RESOURCES: Final = ("secrets", "jointokens")
 JOIN_TOKENS: Final = "jointokens"
 
 
 class DecryptionError(StoreError):
-    """A value cannot be opened here; the message says which key it needs and what to do."""
+    """A value cannot be decrypted here; the message says which key it needs and what to do."""
 
 
 class EncryptionKey(msgspec.Struct, frozen=True):
@@ -61,7 +62,7 @@ class EncryptionKey(msgspec.Struct, frozen=True):
 
     @property
     def id(self) -> str:
-        """The first digits of a hash of the key, which tells nothing about it."""
+        """The first digits of a hash of the key, which reveals nothing about it."""
         return sha256(b"steersman encryption key id\0" + self.secret).hexdigest()[:ID_LENGTH]
 
 
@@ -75,11 +76,12 @@ def prefixes_of(resources: Iterable[str]) -> tuple[str, ...]:
 
 
 class ValueCipher:
-    """Encrypts the values under `prefixes` with the first of `keys`, opens those encrypted with any.
+    """Encrypts the values under `prefixes` with the first of `keys`, decrypts those encrypted with any.
 
     Args:
-        keys: the first encrypts; without any, nothing is encrypted and nothing opens.
-        resources: what is encrypted, as `prefixes_of` reads it; empty: nothing, but what is encrypted still opens.
+        keys: the first encrypts; without any, nothing is encrypted and nothing is decrypted.
+        resources: what is encrypted, as `prefixes_of` reads it; empty: nothing, but what is encrypted is still
+            decrypted.
     """
 
     def __init__(
@@ -87,7 +89,7 @@ class ValueCipher:
     ) -> None:
         self._prefixes = prefixes_of(resources)
         self._salt = entropy.token(SALT_LENGTH).encode("ascii")
-        self._counter = itertools.count()  # `next` of it is atomic: snapshots are sealed in another thread
+        self._counter = itertools.count()  # `next` of it is atomic: snapshots are encrypted in another thread
         self._keys: dict[str, EncryptionKey] = {}
         self._derived: dict[tuple[str, bytes], AESGCM] = {}
         self._head = b""
@@ -100,7 +102,7 @@ class ValueCipher:
         return tuple(self._keys)
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> bool:
-        """Hold these keys from now on; answers whether that changes anything."""
+        """Hold these keys from now on; returns whether that changes anything."""
         fresh = {key.id: key for key in keys}
         if list(fresh) == list(self._keys):
             return False
@@ -123,7 +125,7 @@ class ValueCipher:
         return head + box.encrypt(bytes(4) + counter, plain, head + key.encode())
 
     def decrypt(self, key: str, envelope: bytes) -> tuple[bytes, int]:
-        """The value and its splice. Raises SealedError."""
+        """The value and its splice. Raises DecryptionError."""
         head, encrypted = envelope[:HEAD], envelope[HEAD:]
         identity = key_id(envelope)
         if identity not in self._keys:
@@ -158,7 +160,7 @@ class ValueCipher:
         return Txn(tuple(ops), txn.cause)
 
     def decrypt_txn(self, txn: Txn) -> Txn:
-        """The transaction as it is applied; values that cannot be opened stay encrypted."""
+        """The transaction as it is applied; values that cannot be decrypted stay encrypted."""
         ops = []
         for op in txn.ops:
             if not isinstance(op, Check) and op.value is not None and is_encrypted(op.value):
@@ -177,7 +179,7 @@ class ValueCipher:
 
     def decrypt_stored(self, key: str, value: bytes, revision: int) -> bytes:
         """A value of a snapshot as the state holds it, `revision` being that of its write; unchanged when it cannot
-        be opened.
+        be decrypted.
         """
         try:
             return self.read(key, value, revision)
@@ -185,7 +187,7 @@ class ValueCipher:
             return value
 
     def read(self, key: str, value: bytes, revision: int) -> bytes:
-        """The plaintext of a stored value. Raises SealedError."""
+        """The plaintext of a stored value. Raises DecryptionError."""
         if not is_encrypted(value):
             return value
         plain, splice = self.decrypt(key, value)
@@ -249,7 +251,7 @@ def require_decrypted(kvs: Iterable[KeyValue | None], decrypted: Callable[[str, 
 
 
 def require_decrypted_events(events: Iterable[Event], decrypted: Callable[[str, bytes], object]) -> None:
-    """As `require_decrypted`, for what a watch tells."""
+    """As `require_decrypted`, for a watch's events."""
     for event in events:
         if event.value is not None and is_encrypted(event.value):
             decrypted(event.key, event.value)

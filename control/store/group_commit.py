@@ -22,8 +22,8 @@ from control.store.interface import StoreError, Txn, TxnResult
 
 GROUP_BYTES = 1 << 20  # per proposal: one fsync of this size takes a few ms; larger ones delay everyone behind
 # What is worth a proposal while another is under way. A proposal costs the members about 1.5 ms of processor time
-# together, most of it for messages: with 64 clients, waiting for company saved a third of the time per write, and small
-# groups no latency.
+# together, most of it for messages: with 64 clients, waiting for more writes saved a third of the time per write, and
+# small groups no latency.
 FULL_GROUP_BYTES = 64 << 10
 # Turns of the event loop between the end of a proposal and the next: the answers go out and the next writes come in
 # meanwhile. An idle loop takes them in microseconds, a busy one has other work to do in them anyway.
@@ -56,7 +56,7 @@ class GroupCommit:
         self._closed: StoreError | None = None
 
     async def submit(self, txns: Sequence[Txn]) -> list[TxnResult]:
-        """Have the transactions proposed, in one entry when they fit; answer their results in order."""
+        """Have the transactions proposed, in one entry when they fit; return their results in order."""
         if self._closed is not None:
             raise self._closed
         loop = asyncio.get_running_loop()
@@ -89,7 +89,7 @@ class GroupCommit:
                 part.future.set_exception(error)
 
     def _schedule(self, turns: int) -> None:
-        """Propose after so many turns of the loop, unless that is about to happen."""
+        """Propose after this many turns of the loop, unless that is about to happen."""
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_soon(self._gather, turns)

@@ -17,7 +17,7 @@ from control.store.mvcc import Mvcc, moment
 
 
 class PastWrite(msgspec.Struct, frozen=True, gc=False):
-    """One write of a key. `kv` of a removal holds the last state that was told, or an empty value."""
+    """One write of a key. `kv` of a removal holds the last state that watchers were sent, or an empty value."""
 
     kv: KeyValue
     deleted: bool
@@ -71,7 +71,7 @@ class History:
     def search(self, after: int, most: int, wanted: Callable[[int, Cause], bool]) -> tuple[int, list[int]]:
         """Which of the next `most` revisions after one are wanted, by revision and cause, each asked in its order.
 
-        Answers where the search ended, too: 0 at the newest. What is forgotten is passed over.
+        Returns where the search ended, too: 0 at the newest. What is forgotten is passed over.
         """
         after = max(after, self._state.compacted)
         found, changes = [], self._state.changes(after, most)
@@ -83,7 +83,8 @@ class History:
         return (after + len(changes) if len(changes) == most else 0), found
 
     def part(self, after: int, shown: Callable[[str, bytes], bytes]) -> Iterator[bytes]:
-        """The state at a revision and every write after it, as a snapshot; `shown` makes of a key's value what is told.
+        """The state at a revision and every write after it, as a snapshot; `shown` turns a key's value into what is
+        included.
 
         Raises CompactedError.
         """

@@ -125,7 +125,7 @@ class Index:
     def lookup(self, prefix: str, index: IndexName, value: str, *, after: str = "", limit: int = 0) -> list[str]:
         """The keys of a resource ("/core/pods/"), or of one of its namespaces, that have `value` in `index`, in key order.
 
-        Costs the keys that it answers: those behind `after`, at most `limit` (0: all).
+        The cost is proportional to the keys returned: those after `after`, at most `limit` (0: all).
 
         Raises:
             ValueError: there is no such index.
@@ -143,7 +143,7 @@ class Index:
         return list(islice(found.under(prefix, after), limit or None))
 
     def catch_up(self, resource: str, limit: int) -> int:
-        """Bring up to `limit` stale keys of a resource into its indexes; answer how many stay stale."""
+        """Bring up to `limit` stale keys of a resource into its indexes; return how many stay stale."""
         resource_index = self._of(resource)
         self._freshen(resource, resource_index, limit)
         return len(resource_index.stale)
@@ -154,7 +154,7 @@ class Index:
         return self._resources[resource]
 
     def refresh(self, limit: int) -> int:
-        """Bring up to `limit` stale keys of resources that are looked up into their indexes; answer how many stay
+        """Bring up to `limit` stale keys of resources that are looked up into their indexes; return how many stay
         stale.
         """
         left = 0

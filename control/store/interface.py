@@ -53,7 +53,7 @@ class Put(Record, frozen=True, tag=1):
 class Delete(Record, frozen=True, tag=2):
     """Remove `key`; `expect` as for Put (None: also when the key does not exist, which then changes nothing).
 
-    `value` with `splice`, when given, is the last state that watchers are told, carrying the revision of the removal.
+    `value` with `splice`, when given, is the last state that watchers are sent, carrying the revision of the removal.
     """
 
     key: str
@@ -178,7 +178,7 @@ class OverloadedError(StoreError):
 
 
 class ElsewhereError(StoreError):
-    """Not what this store does; the message says what does."""
+    """The operation is not one of this store; the message says what performs it."""
 
 
 class TooSlowError(StoreError):
@@ -197,14 +197,14 @@ class Watch(Protocol):
         ...
 
     def drain(self) -> Sequence[Event] | None:
-        """What came since the last call, without waiting, for who does not iterate; everything this member has applied
-        by now is in it. None: the watch fell behind what is remembered, and its follower must begin again from
+        """What came since the last call, without waiting, for readers that do not iterate; everything this member has
+        applied by now is in it. None: the watch fell behind what is remembered, and its follower must begin again from
         `present`.
         """
         ...
 
     async def aclose(self) -> None:
-        """End the watch; whoever waits for its next batch sees the end."""
+        """End the watch; a reader that waits for its next batch sees the end."""
         ...
 
 
@@ -234,7 +234,7 @@ class Store(Protocol):
         ...
 
     async def barrier(self) -> int:
-        """Wait until this member has applied every write acknowledged anywhere before the call; answer its revision.
+        """Wait until this member has applied every write acknowledged anywhere before the call; return its revision.
 
         Raises NoLeaderError when no leader confirms in time.
         """
@@ -249,7 +249,7 @@ class Store(Protocol):
         ...
 
     def present(self, prefix: str) -> Range:
-        """The newest state applied here under a prefix, without waiting: for decisions that must not give way."""
+        """The newest state applied here under a prefix, without waiting: for decisions that must not yield to other tasks."""
         ...
 
     def peek(self, key: str) -> KeyValue | None:

@@ -1,7 +1,7 @@
 """A store without consensus, in memory: for tests, the simulator, and trying things out.
 
 It keeps the same state machine as the embedded store and promises the same, except that it forgets everything when the
-process ends. `commit` applies at once, without giving way to other tasks. `lead` makes it lose and regain leadership,
+process ends. `commit` applies at once, without yielding to other tasks. `lead` makes it lose and regain leadership,
 so that what depends on a leader can be tested without a cluster.
 """
 
@@ -83,7 +83,7 @@ class LocalStore(Store):
         return self._applied.watch(prefix, after)
 
     def progress(self) -> None:
-        """Tell waiting watchers how far they are; the embedded store does so by itself now and then."""
+        """Send progress to waiting watchers; the embedded store does so by itself now and then."""
         self._applied.hub.progress()
 
     def compact(self, revision: int) -> None:

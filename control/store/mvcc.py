@@ -58,7 +58,7 @@ Decrypt = Callable[[str, bytes, int], bytes]  # key, what was written, revision 
 class Version(msgspec.Struct, gc=False):
     """A key's state from one revision on, and how it came about."""
 
-    kv: KeyValue  # of a tombstone: value is what watchers are told, b"" for nothing
+    kv: KeyValue  # of a tombstone: value is what watchers are sent, b"" for nothing
     deleted: bool
     cause: Cause
     time: int  # milliseconds since the epoch, as the proposing member's clock said
@@ -116,7 +116,7 @@ class Mvcc:
         self.time = max(self.time, time)
         cause = txn.cause
         if cause == self._cause:
-            cause = self._cause  # one for all that somebody writes in a row
+            cause = self._cause  # consecutive writes with an equal cause share one object
         self._cause = cause
         revision = self.revision + 1
         digits = b"%d" % revision
@@ -324,9 +324,9 @@ class Mvcc:
 
     def snapshot(self, encrypt: Encrypt | None = None, after: int = 0) -> Iterator[bytes]:
         """Begin a snapshot of the state as of now, history included; the chunks may be taken later, by another thread.
-        With `after` history begins only behind that revision.
+        With `after` history begins only after that revision.
 
-        `encrypt` makes of each value what is written; `restore` is given its inverse.
+        `encrypt` turns each value into what is written; `restore` is given its inverse.
         """
         compacted = max(self.compacted, after)
         changes = self.changes(compacted)
@@ -413,7 +413,7 @@ def _spliced(value: bytes, splice: int, digits: bytes) -> bytes:
 
 
 def moment(milliseconds: int) -> dt.datetime:
-    """A version's time."""
+    """A version's time as a datetime."""
     return dt.datetime.fromtimestamp(milliseconds / 1000, dt.UTC)
 
 

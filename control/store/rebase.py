@@ -1,10 +1,10 @@
 """A state carried over into a new cluster: restored from a snapshot, or recovered from what a lost majority left.
 
-The new cluster goes on at a much higher revision than the old one can have reached. Whoever watched the old one may
-have seen revisions that the state at hand does not have: if the new cluster gave those numbers again, a watcher that
-comes back would wait for its next revision and miss, in silence, what happened under the numbers it knows. As it is,
-its revision is forgotten here, it is told so, and lists everything again. For the same reason no history is carried
-over: the revisions between do not exist.
+The new cluster goes on at a much higher revision than the old one can have reached. A client that watched the old one
+may have seen revisions that the state at hand does not have: if the new cluster gave those numbers again, a watcher
+that comes back would wait for its next revision and miss, in silence, what happened under the numbers it knows. As it
+is, its revision is forgotten here, so it gets an error and lists everything again. For the same reason no history is
+carried over: the revisions between do not exist.
 
 The one change that the new cluster begins with, at `ORIGIN`, says where it comes from. Everything is a function of what
 goes in, so members that restore the same snapshot begin with the same bytes.

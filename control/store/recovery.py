@@ -12,8 +12,8 @@ logs have every acknowledged write in at least one of them, and then the most ad
 leader completeness, paper §5.4.3). With fewer logs, only what the log itself knows to be committed is certain to be all
 there is up to that point.
 
-Entries beyond the known commit index are kept: some of them were acknowledged, and which cannot be told. A write whose
-client was told that its fate is uncertain may therefore turn out to have happened.
+Entries beyond the known commit index are kept: some of them were acknowledged, and there is no telling which. A write
+whose client got an uncertain outcome may therefore turn out to have happened.
 
 Encrypted values are carried over as they are, without the keys.
 """
@@ -82,7 +82,7 @@ class InspectedLog:
 
 
 class _ReadOnlyFile(OsFile):
-    """Takes no writes, and does not say so: the log's reader repairs what it reads, here in vain."""
+    """Silently ignores writes: the log's reader repairs what it reads, which has no effect here."""
 
     def __init__(self, path: Path) -> None:
         self._fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -260,7 +260,7 @@ def new_cluster_id(token: str, members: Iterable[tuple[str, str]], content: str)
 
 
 def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path | None:
-    """Make the folder of a member that begins a new cluster at `meta`; answers where the old log was put, if there was
+    """Make the folder of a member that begins a new cluster at `meta`; returns where the old log was put, if there was
     one.
 
     The new log takes the old one's place only when it is whole and durable.
@@ -293,7 +293,7 @@ def begin(data_dir: Path, meta: SnapshotMeta, chunks: Iterable[bytes]) -> Path |
 
 
 def recover(chosen: InspectedLog, name: str, address: str, cluster_id: str) -> Path | None:
-    """Make `chosen` the only member of a new cluster; answers where its old log was put. Raises OSError."""
+    """Make `chosen` the only member of a new cluster; returns where its old log was put. Raises OSError."""
     membership = Membership(frozenset((name,)), frozenset(), {name: address}, cluster_id)
     meta = SnapshotMeta(chosen.last_index + 1, chosen.last_term + 1, membership)
     return begin(chosen.data_dir, meta, rebase(chosen.state.snapshot(), chosen.membership.cluster_id, "recovery"))

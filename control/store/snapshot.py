@@ -88,7 +88,7 @@ def read(chunks: Iterable[bytes]) -> tuple[Header, Iterator[Record]]:
     """Read the header at once and the records as they come.
 
     Raises:
-        SnapshotDamagedError: now or while the records are taken; whoever builds a state must take them all first.
+        SnapshotDamagedError: now or while the records are taken; a caller that builds a state must take them all first.
     """
     source = _checked(chunks)
     kind, payload, _ = next(source, (b"", b"", 0))

@@ -1,4 +1,4 @@
-"""Watches: who is told of which change.
+"""Watches: which watcher gets which change.
 
 Mechanism. A watcher is a cursor on the history. While it is behind, it reads the history itself, some revisions at a
 step. When it has caught up it goes *live*: it is entered in a dictionary under the folder of its prefix, and each
@@ -41,7 +41,7 @@ class Watcher:
         self._started = False
         self._live = False
         self._position = after  # where reading history goes on; while live: where it stopped
-        self._delivered = after  # the newest revision that the reader was told of
+        self._delivered = after  # the newest revision that the reader was sent
         self._buffer: list[Event] = []
         self._waiter: asyncio.Future[None] | None = None
         self._forward: Callable[[Sequence[Event]], bool] | None = None
@@ -107,12 +107,12 @@ class Watcher:
         except Exception:
             taken = False  # the reader meets the same error, and no other watcher does
         if taken:
-            self._buffer = []  # how far it has come the reader learns by `progress`
+            self._buffer = []  # the reader learns the revision through `progress`
         else:
             self.wake()
 
     async def aclose(self) -> None:
-        """End the watch; whoever waits for its next batch sees the end."""
+        """End the watch; a reader that waits for its next batch sees the end."""
         self._end(None)
 
     def _take(self) -> EventBatch | None:
@@ -156,7 +156,7 @@ class Watcher:
         if len(self._buffer) > BUFFER_EVENTS:
             self._hub.overflowing[self] = None
         elif len(self._buffer) > 1:
-            pass  # the first one saw to it that they are taken
+            pass  # the first one made sure that they are taken
         elif self._forward is None:
             self.wake()
         else:
@@ -175,7 +175,7 @@ class Watcher:
             self.wake()
 
     def progress(self) -> None:
-        """Have the reader told the newest revision, when it waits and that is news."""
+        """Send the reader the newest revision, if it is waiting and has not seen it."""
         self._wants_progress = True
         self.wake()
 
@@ -197,7 +197,7 @@ class Watcher:
 
     @property
     def folder(self) -> str:
-        """Under which it is entered while live."""
+        """The folder under which it is registered while live."""
         return self._folder
 
 
@@ -226,7 +226,7 @@ class WatchHub:
         return watcher
 
     def publish(self, after: int) -> None:
-        """Tell the live watchers what changed since revision `after`; call it after every apply."""
+        """Send the live watchers what changed since revision `after`; call it after every apply."""
         self.published = self.state.revision
         if not self._count:
             return
@@ -257,7 +257,7 @@ class WatchHub:
             asyncio.get_running_loop().call_soon(self._flush)
 
     def progress(self) -> None:
-        """Tell every live watcher that waits how far it is: an empty batch, if the revision is news to it."""
+        """Send progress to every live watcher that waits: an empty batch, if the revision is news to it."""
         for watcher in self._live():
             watcher.progress()
 
@@ -291,7 +291,7 @@ class WatchHub:
 
 
 def event(version: Version) -> Event:
-    """A version as watchers are told of it."""
+    """A version as a watch event."""
     kv, old = version.kv, version.previous
     return Event(
         kv.key,

@@ -16,7 +16,7 @@ class EtcdAddress:
 
     Attributes:
         endpoints: host:port of etcd's members, tried in this order.
-        prefix: what every key begins with; clusters that share an etcd have one each, none the beginning of another.
+        prefix: what every key begins with; clusters that share an etcd have one each, none a prefix of another.
         compact: whether the leader compacts etcd to the budget of history. Compaction is of the whole etcd: "off"
             leaves it to etcd's own settings, where others use it too.
     """

@@ -1,8 +1,8 @@
-"""Members of a control plane whose state is in etcd: seen, handed leadership to, and nothing else to do.
+"""Members of a control plane whose state is in etcd: seen, handed leadership to, and nothing more.
 
-A member holds no part of the state, so any host with etcd's address and a certificate is one when it starts, and none
-when it ends. Snapshots, and changes of etcd's own members, are etcd's business: what refuses them names etcd's command,
-with the addresses and files that this member uses itself.
+A member holds no part of the state, so any host with etcd's address and a certificate is a member from when it starts
+until it stops. Snapshots, and changes of etcd's own members, are etcd's business: the error that refuses them names
+etcd's command, with the addresses and files that this member uses itself.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class EtcdAdministration:
         self._etcdctl = etcdctl
 
     def status(self) -> RaftStatus:
-        """The members as etcd shows them; what is of Raft's log counts revisions."""
+        """The members as etcd shows them; the fields for Raft's log indexes hold revisions."""
         state, present = self._election.state, self._election.members
         problem = self._follower.problem or self._election.problem
         members = tuple(

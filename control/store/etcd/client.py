@@ -123,7 +123,7 @@ class EtcdClient:
         return await self._ask(lambda endpoint: endpoint.kv.Range(request, timeout=CALL_S, metadata=METADATA))
 
     async def read(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
-        """Read several keys as of one moment."""
+        """Read several keys as of one point in time."""
         return await self._ask(lambda endpoint: endpoint.kv.Txn(request, timeout=CALL_S, metadata=METADATA))
 
     async def txn(self, request: rpc.TxnRequest, timeout: float = CALL_S) -> rpc.TxnResponse:
@@ -133,18 +133,18 @@ class EtcdClient:
         return await self._once(lambda endpoint: endpoint.kv.Txn(request, timeout=timeout, metadata=METADATA))
 
     async def compact(self, revision: int, *, physical: bool = False) -> None:
-        """Have etcd forget what was before `revision`; `physical`: wait until it is gone from the file's pages in
+        """Have etcd forget everything before `revision`; `physical`: wait until it is gone from the file's pages in
         use.
         """
         request = rpc.CompactionRequest(revision=revision, physical=physical)
         await self._once(lambda endpoint: endpoint.kv.Compact(request, timeout=30.0, metadata=METADATA))
 
     async def defragment(self, endpoint: Endpoint) -> None:
-        """Have one member write its file anew; it answers nobody meanwhile."""
+        """Have one member rewrite its file; it answers nobody meanwhile."""
         await self._once(lambda at: at.maintenance.Defragment(rpc.DefragmentRequest(), timeout=DEFRAGMENT_S), endpoint)
 
     async def status(self, endpoint: Endpoint) -> rpc.StatusResponse:
-        """How one member is."""
+        """One member's status."""
         return await self._once(lambda at: at.maintenance.Status(rpc.StatusRequest(), timeout=CALL_S), endpoint)
 
     async def member_list(self) -> rpc.MemberListResponse:
@@ -158,12 +158,12 @@ class EtcdClient:
         return await self._ask(lambda endpoint: endpoint.lease.LeaseGrant(request, timeout=CALL_S, metadata=METADATA))
 
     async def revoke(self, lease: int) -> None:
-        """End a lease, and what hangs on it."""
+        """Revoke a lease, and the keys attached to it."""
         request = rpc.LeaseRevokeRequest(ID=lease)
         await self._once(lambda endpoint: endpoint.lease.LeaseRevoke(request, timeout=CALL_S, metadata=METADATA))
 
     async def keep_alive(self, lease: int) -> int:
-        """Renew a lease; answers the seconds it has, 0 when it has ended."""
+        """Renew a lease; returns the seconds it has, 0 when it has expired."""
 
         async def once(endpoint: Endpoint) -> rpc.LeaseKeepAliveResponse:
             call: Any = endpoint.lease.LeaseKeepAlive(timeout=CALL_S, metadata=METADATA)
@@ -185,7 +185,8 @@ class EtcdClient:
         """Follow a range from a revision: gives a function that waits for the next response. It raises EtcdUnsureError,
         as beginning does.
 
-        Beginning has a time-out: whoever waits to send on a gRPC call that another task cancels is never told.
+        Beginning has a time-out: a task that waits to send on a gRPC call is never woken if another task cancels the
+        call.
         """
         endpoint = self.endpoint
         call: Any = endpoint.watch.Watch(metadata=METADATA)

@@ -1,12 +1,12 @@
 """Who leads, when the store is etcd: a key with a lease, and the fence that makes a lost leadership harmless.
 
-Mechanism. Every member holds one lease and keeps it alive; `control/members/NAME` hangs on it, so that the others see
-who runs. Whoever creates `control/leader`, on the same lease, leads; when the lease ends, so does the key, and the
-others, who watch it, try to create it. A leader hands over by writing the other's name and lease into the key.
+Mechanism. Every member holds one lease and keeps it alive; `control/members/NAME` is attached to it, so that the others
+see who runs. The member that creates `control/leader`, on the same lease, leads; when the lease ends, so does the key,
+and the others, who watch it, try to create it. A leader hands over by writing the other's name and lease into the key.
 
 The fence is the mod_revision of the leader's key. Every transaction of the leader compares it in etcd itself, so a
 write of a member that was deposed, paused or cut off fails, whatever that member believes and however late the write
-arrives. `refence` writes the key again: what was sent before can then no longer be applied, and its outcome is settled.
+arrives. `refence` writes the key again: what was sent before can then no longer be applied, and its outcome is final.
 
 Clocks decide nothing about writes. They only end a leader's other work (controllers, gateway) before its successor's
 begins: the lease counts from before the renewal was sent, and etcd counts from after it.
@@ -34,10 +34,10 @@ from steersman.clock import Clock
 
 log = logging.getLogger("control.store.etcd")
 
-LEASE_S: Final = 5  # a dead leader is replaced after so long; etcd's own elections, one to three seconds, must fit in
+LEASE_S: Final = 5  # a dead leader is replaced after this long; etcd's own elections, one to three seconds, must fit in
 RENEW_S: Final = LEASE_S / 5  # several may be lost
 RETRY_S: Final = 0.2
-# Without news for so long, what is known is read again: a watch may have fallen silent without an error.
+# Without news for this long, what is known is read again: a watch may have fallen silent without an error.
 LOOK_S: Final = 5.0
 TRANSFER_S: Final = 5.0  # how long a hand-over may take to be seen
 
@@ -87,7 +87,7 @@ class Election:
         self._lease = 0
         self._alive_until = 0.0  # by the monotonic clock
         self._key: tuple[int, Leader] | None = None  # the leader's key: mod_revision and value
-        self._returning = True  # until the first look: a leader's key of this name is of an earlier life
+        self._returning = True  # until the first look: a leader's key of this name is from an earlier run
         self._state = LeaderState("", 0, is_self=False)
         self._changed = asyncio.Event()
         self.members: dict[str, Presence] = {}
@@ -150,7 +150,7 @@ class Election:
         self._publish(LeaderState("", self._state.term, is_self=False))
 
     async def _session(self) -> None:
-        """One lease's life. Raises StoreError when it ends."""
+        """Run for the lifetime of one lease. Raises StoreError when it ends."""
         sent_at = self._clock.monotonic()
         grant = await self._client.grant(LEASE_S)
         self._lease = grant.ID
@@ -215,7 +215,7 @@ class Election:
                             self._note(event.kv.key, value, event.kv.mod_revision)
                         if response.events:
                             await self._act()
-            except (EtcdUnsureError, NoLeaderError) as error:  # what is known is asked anew, under the same lease
+            except (EtcdUnsureError, NoLeaderError) as error:  # what is known is read again, under the same lease
                 self.problem = str(error)
                 await asyncio.sleep(RETRY_S)
 
@@ -252,11 +252,11 @@ class Election:
         self.problem = ""
 
     async def _campaign(self, over: int) -> None:
-        """Write the leader's key if it still has revision `over` (0: does not exist); the watch tells who won."""
+        """Write the leader's key if it still has revision `over` (0: does not exist); the watch shows who won."""
         await self._write(over, Leader(self._name, self._lease))
 
     async def _write(self, over: int, leader: Leader) -> int:
-        """Write the leader's key over revision `over`; answers the new revision, 0 when it was not the present one.
+        """Write the leader's key over revision `over`; returns the new revision, 0 when it was not the present one.
 
         Without a lease (this member is stopping) the key is removed instead: it would outlive its writer.
         """

@@ -1,4 +1,4 @@
-"""How the store's keys and values lie in etcd.
+"""How the store's keys and values are laid out in etcd.
 
     PREFIX/store/data + KEY     an object: header, then the value
     PREFIX/store/txn            the record of the newest transaction: written by every transaction, as its first operation
@@ -10,7 +10,7 @@ read: the header says where. It also keeps who wrote the value, why and when, fo
 
     header: format (1 byte), length of the rest (2 bytes, big endian), MessagePack [splice, time, cause.revision, actor]
 
-The record makes three things of what etcd gives: its mod_revision is the newest revision of this store (other keys of
+The record serves three purposes: its mod_revision is the newest revision of this store (other keys of
 etcd raise the counter too), so one linearizable read of one key is a barrier; it carries the last states of removed
 objects, which etcd's deletions cannot; and its nonce tells a member whose connection broke whether its transaction was
 applied.
@@ -81,7 +81,7 @@ class Layout:
     """The keys under one prefix, and what of the values is encrypted.
 
     Attributes:
-        unopened: whether any value was met whose key is not here.
+        undecrypted: whether any value was met whose key is not here.
     """
 
     def __init__(self, prefix: str, cipher: ValueCipher | None = None) -> None:
@@ -95,7 +95,7 @@ class Layout:
         self.members = self.control + b"members/"
 
     def key(self, key: str) -> bytes:
-        """Where an object lies."""
+        """Where an object is stored."""
         return self.data + key.encode()
 
     def name(self, key: bytes) -> str | None:
@@ -111,7 +111,7 @@ class Layout:
         return txn if self.cipher is None else self.cipher.encrypt_txn(txn)
 
     def decrypted(self, key: str, value: bytes, splice: int) -> tuple[bytes, int]:
-        """A value and its splice as they came in; what cannot be opened stays encrypted."""
+        """A value and its splice as they came in; what cannot be decrypted stays encrypted."""
         if self.cipher is not None and is_encrypted(value):
             try:
                 return self.cipher.decrypt(key, value)

@@ -1,15 +1,15 @@
 """Maintenance of etcd itself: encrypting values with a new key, compaction, defragmentation, and the state of its
 members.
 
-A rotation of keys (`control/api/cluster/encryption`) has the embedded store write its disk anew. On etcd the disks are
+A rotation of keys (`control/api/cluster/encryption`) has the embedded store rewrite its disk. On etcd the disks are
 etcd's, so the leader writes every value that another key encrypted again: as a transaction that expects the revision it
 read, through the store's own `commit`, so that nobody's write is lost and a deposed leader changes nothing. The objects
-get new revisions by it. Then etcd is compacted to that moment, and each of its members defragmented, one after the
+get new revisions by it. Then etcd is compacted to that point, and each of its members defragmented, one after the
 other: its pages hold nothing of the old key then.
 
 What needs a key is looked up, not calculated: every value that is there, and, as etcd's history holds what was
-replaced, its compaction must have passed the moment when the key was found in use no more. With `compaction=off` that
-waits for whoever compacts.
+replaced, its compaction must have passed the revision at which the key was found unused. With `compaction=off` that
+waits until something else compacts.
 
 Not reached: etcd's own log and snapshots keep what they hold until etcd removes them (its last five of each), and so do
 its backups.
@@ -33,7 +33,7 @@ from control.store.interface import Cause, Put, StoreError, Txn, TxnResult
 
 log = logging.getLogger("control.store.etcd")
 
-REWRITTEN_AT_ONCE = 10  # values: of more, a busy etcd lets the last ones wait past their time
+REWRITTEN_AT_ONCE = 10  # values: with more, the last ones time out on a busy etcd
 PAGE: Final = 200  # values in one read: about 300 KB
 ACTOR: Final = "system:encryption"
 
@@ -76,7 +76,7 @@ class EtcdMaintenance:
         self._may_compact = compact
         self._commit = commit
         self._leads = leads
-        self._gone: dict[str, int] = {}  # key's id -> revision at which it was first found to be in use no more
+        self._gone: dict[str, int] = {}  # key's id -> revision at which it was first found unused
 
     async def key_ids(self, identities: Sequence[str]) -> set[str]:
         """Which of these keys anything in etcd still needs, its history included. Reads all of it. Raises
@@ -126,7 +126,7 @@ class EtcdMaintenance:
             log.info("%d values are encrypted with key %s now, and etcd is defragmented", written, cipher.primary)
 
     async def defragment(self) -> None:
-        """Have every member of etcd write its file anew, one after the other: each serves nobody meanwhile."""
+        """Have every member of etcd rewrite its file, one after the other: each serves nobody meanwhile."""
         for endpoint in self._client.endpoints:
             await self._client.defragment(endpoint)
 
@@ -142,7 +142,7 @@ class EtcdMaintenance:
         return sorted((_server(member, states) for member in listed), key=lambda server: (server.name, server.id))
 
     def _reencrypted(self, kv: mvcc_pb2.KeyValue, cipher: ValueCipher) -> Txn | None:
-        """What encrypts a value anew; None: nothing is to be done. Raises SealedError, LayoutError."""
+        """The write that re-encrypts a value; None: nothing is to be done. Raises DecryptionError, LayoutError."""
         _, value = decode_value(kv.value)
         name = self._layout.name(kv.key) or ""
         if not is_encrypted(value) or key_id(value) == cipher.primary:

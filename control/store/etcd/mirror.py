@@ -10,8 +10,8 @@ it takes the place of the old state only when it has reached what was newest whe
 revision's events together and in order, so the mirror moves from revision to revision as a whole.
 
 Failure. A broken watch goes on from where it was, on the next etcd member. When etcd was compacted beyond that, the
-state is loaded anew, and watchers learn from the history that is left whether they missed something. A watch that is
-alive but stuck is given up by whoever waits for a revision in vain (`restart_watch`).
+state is reloaded, and watchers learn from the history that is left whether they missed something. A watch that is
+alive but stuck is given up by a caller that waits for a revision in vain (`restart_watch`).
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ class Mirror(Mvcc):
         self.revision = revision
 
     def advance(self, done: Revision) -> list[str]:
-        """Follow one revision; answers the keys that changed."""
+        """Follow one revision; returns the keys that changed."""
         self._skip_to(done.number)
         record = done.record
         if record is not None:
@@ -139,7 +139,7 @@ class Mirror(Mvcc):
         return bool(versions) and versions[0].time < horizon
 
     def become(self, fresh: Mirror) -> None:
-        """Take over another mirror's state, in place: whoever holds this one sees it."""
+        """Take over another mirror's state, in place: everything that holds this mirror sees the change."""
         fresh.conflicts = self.conflicts
         self.__dict__.update(fresh.__dict__)
 
@@ -179,7 +179,8 @@ class Follower:
     """Keeps what is applied here, in a `Mirror`, equal to etcd's state.
 
     Args:
-        on_record: told of every transaction that is seen, with its revision, before anyone who waits for the revision.
+        on_record: called for every transaction that is seen, with its revision, before anyone who waits for the
+            revision.
     """
 
     def __init__(
@@ -205,7 +206,7 @@ class Follower:
         self._following: asyncio.Task[None] | None = None
         self.loaded = asyncio.Event()
         self._since = 0  # where the history that was loaded began
-        self.losses = 0  # how often the state was loaded anew with a part of the history missing
+        self.losses = 0  # how often the state was reloaded with a part of the history missing
         self.problem = ""
 
     async def run(self) -> None:
@@ -238,7 +239,7 @@ class Follower:
             await asyncio.sleep(pause)
 
     async def reached(self, revision: int) -> None:
-        """Wait until the mirror has come to `revision`; a watch that does not get there in time is opened anew."""
+        """Wait until the mirror has come to `revision`; a watch that does not get there in time is reopened."""
         while self._mirror.revision < revision or not self.loaded.is_set():
             future = asyncio.get_running_loop().create_future()
             self._count += 1
@@ -261,7 +262,7 @@ class Follower:
             self._following.cancel()
 
     def reload(self) -> None:
-        """Load the state anew, with what can be opened now."""
+        """Reload the state, decrypting what can be decrypted now."""
         self.loaded.clear()
         if self._following is not None:
             self._following.cancel()
@@ -308,7 +309,7 @@ class Follower:
     # Loading
 
     async def _load(self) -> None:
-        """Make the state anew and let it take the place of the present one."""
+        """Rebuild the state and let it take the place of the present one."""
         while True:
             try:
                 fresh, position = await self._loaded()
@@ -372,7 +373,7 @@ class Follower:
             key = page.kvs[-1].key + b"\0"
 
     async def close(self, error: StoreError) -> None:
-        """Tell whoever waits that nothing more will come."""
+        """Notify all waiters that nothing more will come."""
         while self._waiting:
             future = self._waiting.pop()[2]
             if not future.done():

@@ -1,18 +1,18 @@
-"""The store on etcd: a `Store` whose truth is an etcd cluster.
+"""The store on etcd: a `Store` whose source of truth is an etcd cluster.
 
 Mechanism. A commit sends each transaction to etcd as a transaction of its own (`txn`); independent ones are under way
-at the same time, those that share a key one after the other. It returns when the mirror has come to its revision, so
-whoever wrote reads what it wrote. `barrier` reads the newest transaction's record linearizably and waits for the mirror
-to reach it. Everything else is answered by the mirror.
+at the same time, those that share a key one after the other. It returns when the mirror has come to its revision, so a
+writer reads its own writes. `barrier` reads the newest transaction's record linearizably and waits for the mirror to
+reach it. Everything else is answered by the mirror.
 
 Leadership is by `election`: only the leader writes, and etcd itself refuses what a deposed leader sends.
 
-Failure. When no answer comes, the outcome is settled before anyone is told: the leader's key is written again
+Failure. When no answer comes, the outcome is determined before the call returns: the leader's key is written again
 (`refence`), after which the transaction either is in etcd, and the mirror sees its record, or never will be. One that
 is not is sent again, so writes ride over an election of etcd. Only when etcd cannot be reached at all for `PATIENCE_S`
-the caller is told that the outcome is uncertain; `barrier` fails on this member until that is settled, so that nobody
-takes an unsettled write for one that did not happen. A full etcd is told as StoreFullError; unlike the embedded store
-it refuses removals too, because they write a record: creations are refused before that, over `quota_bytes`.
+does the caller get an uncertain outcome; `barrier` fails on this member until that is resolved, so that nobody
+takes an unresolved write for one that did not happen. A full etcd is reported as StoreFullError; unlike the embedded
+store it refuses removals too, because they write a record: creations are refused before that, over `quota_bytes`.
 
 Order: transactions of different commits, and independent ones of one commit, may be applied in any order unless they
 share a key. Revisions have gaps where etcd's other keys changed.
@@ -68,7 +68,7 @@ MAX_TXN_BYTES: Final = 1_400_000  # etcd takes 1.5 MiB by default (--max-request
 QUOTA_BYTES: Final = (
     1 << 30
 )  # of live keys and values; etcd's file may hold twice that by default, history and waste included
-PATIENCE_S: Final = 6.0  # a write waits so long for an etcd that elects or restarts; less than clients' time-outs
+PATIENCE_S: Final = 6.0  # a write waits this long for an etcd that elects or restarts; less than clients' time-outs
 CONFIRM_S: Final = 5.0  # likewise a barrier
 RETRY_S: Final = 0.1
 COMPACT_EVERY_S: Final = 60.0  # how often the leader has etcd forget what the mirror forgot
@@ -224,25 +224,25 @@ class EtcdStore(Store):
         return self.revision
 
     async def get(self, key: str, revision: int = 0) -> KeyValue | None:
-        """See `Store.get`. Raises SealedError."""
+        """See `Store.get`. Raises DecryptionError."""
         kv = self._applied.get(key, revision)
         self._require_decrypted((kv,))
         return kv
 
     async def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
-        """See `Store.range`. Raises SealedError."""
+        """See `Store.range`. Raises DecryptionError."""
         found = self._applied.range(prefix, revision=revision, limit=limit, after=after)
         self._require_decrypted(found.kvs)
         return found
 
     def present(self, prefix: str) -> Range:
-        """See `Store.present`. Raises SealedError."""
+        """See `Store.present`. Raises DecryptionError."""
         found = self._applied.range(prefix)
         self._require_decrypted(found.kvs)
         return found
 
     def peek(self, key: str) -> KeyValue | None:
-        """See `Store.peek`. Raises SealedError."""
+        """See `Store.peek`. Raises DecryptionError."""
         kv = self._applied.get(key)
         self._require_decrypted((kv,))
         return kv
@@ -252,7 +252,7 @@ class EtcdStore(Store):
         return self._applied.watch(prefix, after)
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> None:
-        """Encrypt with the first of these keys from now on, and open what waited for any of them."""
+        """Encrypt with the first of these keys from now on, and decrypt what waited for any of them."""
         cipher = self._layout.cipher
         if cipher is not None and cipher.rekey(keys) and self._layout.undecrypted:
             self._layout.undecrypted = False
@@ -332,7 +332,7 @@ class EtcdStore(Store):
             except TimeoutError:
                 message = f"revision {result.revision} was committed, but etcd's watch does not bring it"
                 raise NoLeaderError(message, leader=self.leader, uncertain=True) from None
-            # Before the first transaction of all, the state is that of the moment when it was loaded.
+            # Before the first transaction of all, the state is as it was loaded.
             return result if result.revision else msgspec.structs.replace(result, revision=self.revision)
         finally:
             del self._under_way[nonce]
@@ -361,7 +361,7 @@ class EtcdStore(Store):
             if isinstance(outcome, Stale):
                 present = {**present, **outcome.found}
             elif isinstance(outcome, Fenced):
-                if self._election.fence == fence:  # etcd knows before the watch has told
+                if self._election.fence == fence:  # etcd knows before the watch has reported it
                     with contextlib.suppress(EtcdError, TimeoutError):
                         async with asyncio.timeout(PATIENCE_S):
                             await self._election.refence(fence)
@@ -426,7 +426,7 @@ class EtcdStore(Store):
     # Housekeeping
 
     async def _run_background(self) -> None:
-        """Tell idle watchers how far they are, keep the wanted indexes fresh, and see that the mirror follows."""
+        """Send progress to idle watchers, keep the wanted indexes fresh, and see that the mirror follows."""
         announced = -1
         while True:
             if self.revision != announced:
@@ -434,8 +434,8 @@ class EtcdStore(Store):
                 self._applied.hub.progress()
                 while self.index.refresh(REFRESH_KEYS):
                     await asyncio.sleep(0)
-            # A watch can fall silent without an error; nobody may be reading here who would notice, and those who watch
-            # must be told.
+            # A watch can fall silent without an error; nobody may be reading here who would notice, and watchers must
+            # be notified.
             with contextlib.suppress(StoreError, TimeoutError):
                 async with asyncio.timeout(CONFIRM_S):
                     head, _ = await self._follower.head()
@@ -453,7 +453,7 @@ class EtcdStore(Store):
                 done = await self.compact(self.compacted)
 
     async def compact(self, revision: int) -> int:
-        """Have etcd forget what was up to `revision`; answers that revision. What fails is tried again a minute
+        """Have etcd forget what was up to `revision`; returns that revision. What fails is tried again a minute
         later.
         """
         try:

@@ -1,9 +1,9 @@
 """A transaction of the store as one transaction of etcd, and etcd's answer as the store's. Pure.
 
-Every transaction compares the leader's key first, so that whoever lost leadership writes nothing, however late its
-request arrives; then each expectation, as the mod_revision of the key (0: it does not exist). Its first operation
+Every transaction compares the leader's key first, so that a member that lost leadership writes nothing, however late
+its request arrives; then each expectation, as the mod_revision of the key (0: it does not exist). Its first operation
 writes the record (`layout`). When a comparison fails, etcd reads the keys in the same step, so the conflict that is
-told is the one that happened.
+reported is the one that happened.
 
 A removal without an expectation changes nothing when there is nothing to remove, and then there must be no record and
 no revision either. etcd cannot say that in one step, so the state that the mirror shows is expected (an *assumption*),

@@ -25,7 +25,7 @@ class Turns(selectors.DefaultSelector):
 
 
 class TurningLoop(asyncio.SelectorEventLoop):
-    """An event loop whose time is that of its turns. What threads are asked for is done at once, and told a moment later."""
+    """An event loop whose time is that of its turns. Threads' jobs run at once, and their results arrive a moment later."""
 
     def __init__(self) -> None:
         self._turns = Turns()

@@ -165,7 +165,7 @@ class Fabric:
     def commands(self, name: str) -> list[bytes]:
         return [entry.data for entry in self.applied[name] if entry.kind is EntryKind.COMMAND]
 
-    # --- telling
+    # --- transcripts
 
     def note(self, line: str) -> None:
         self.lines.append(line)

@@ -1,4 +1,4 @@
-"""What a member tells of the others."""
+"""What a member reports about the others."""
 
 from __future__ import annotations
 

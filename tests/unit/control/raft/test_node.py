@@ -339,7 +339,7 @@ async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
 async def test_a_log_that_fills_the_disk_makes_room_by_a_snapshot(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The state stays small, however much is written: so a disk that is large enough for it is large enough for ever."""
+    """The state stays small, however much is written: so a disk that is large enough for it is large enough forever."""
     monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
     cluster.machine = Newest
     await cluster.start("a", members="a")
@@ -368,7 +368,7 @@ async def test_on_a_small_disk_the_log_is_compacted_while_the_snapshot_fits(clus
 
 
 class Sprawling(Tally):
-    """A state machine whose snapshot fits on no disk until it is told so."""
+    """A state machine whose snapshot fits on no disk until it is notified of that."""
 
     fits = False
 

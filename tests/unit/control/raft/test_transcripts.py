@@ -1,6 +1,6 @@
 """Whole conversations, as text files that people can read and reviewers can compare.
 
-After an intended change, write them anew with `STEERSMAN_WRITE_TRANSCRIPTS=1` and read the difference.
+After an intended change, regenerate them with `STEERSMAN_WRITE_TRANSCRIPTS=1` and read the difference.
 """
 
 from __future__ import annotations

@@ -230,7 +230,7 @@ def test_a_snapshot_whose_name_was_never_synced_is_made_durable_before_the_log_r
     meta = SnapshotMeta(42, 7, Membership(frozenset({"a"})))
     wal.snapshots.write(meta, (b"state",))
     disk._durable_names.pop(next(name for name in disk.names() if name.startswith("snapshot-") and "42-" in name))
-    reopened(disk)  # begins the log anew after the snapshot
+    reopened(disk)  # restarts the log after the snapshot
     disk.crash()
     _, stored = reopened(disk)
     assert stored.snapshot == meta

@@ -1,4 +1,4 @@
-"""What leaves the memory of a store is sealed, and only who holds the key reads it."""
+"""What leaves the memory of a store is encrypted, and can be read only with the key."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What a lost cluster's logs tell: which is the most advanced, what is certain, what may be lost."""
+"""What a lost cluster's logs show: which is the most advanced, what is certain, what may be lost."""
 
 from __future__ import annotations
 
