@@ -4,5 +4,5 @@ from __future__ import annotations
 
 import os
 
-# gRPC reads this when it is first imported; without it, it tells of every connection that ends, beside our own log.
+# gRPC reads this when it is first imported; without it, it logs every connection that ends, in addition to our own log.
 os.environ.setdefault("GRPC_VERBOSITY", "ERROR")

@@ -21,7 +21,7 @@ BOOTSTRAP_PORT_OFFSET: Final = 2  # node bootstrap is served this far above the 
 
 # A watcher whose connection broke resumes from history, and lists everything again otherwise.
 MIN_HISTORY_S: Final = 60.0
-MIN_HISTORY_BYTES: Final = 1 << 20  # likewise; the largest object fits
+MIN_HISTORY_BYTES: Final = 1 << 20  # for the same reason; the largest object fits
 
 OIDC_ALGORITHMS: Final = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS256", "PS384", "PS512")
 
@@ -30,7 +30,7 @@ _NAME = re.compile(r"[a-z0-9]([-a-z0-9]{0,50}[a-z0-9])?")
 
 
 class ConfigError(Exception):
-    """A flag is wrong or does not fit another; the message says which and how to mend it."""
+    """A flag is wrong or does not fit another; the message says which and how to fix it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,7 +77,7 @@ class MemberConfig:
     initial_cluster: Mapping[str, str] = field(default_factory=dict)
     advertise_grpc: str = ""  # empty: the host of the Raft address, at the gRPC port
     join: tuple[str, ...] = ()  # gRPC addresses of members of the cluster to join, when the data folder is empty
-    cluster_id: str = ""  # of the cluster to join, once one of those has told it
+    cluster_id: str = ""  # of the cluster to join, once one of those has reported it
     cluster_cidr: str = "10.244.0.0/16"
     service_cidr: str = "10.96.0.0/16"
     dns_ip: str = "10.96.0.10"
@@ -91,14 +91,15 @@ class MemberConfig:
     encrypt: tuple[str, ...] = DEFAULT_RESOURCES  # resources; empty: nothing
     store: str = EMBEDDED  # or etcd://HOST:PORT,…?prefix=/steersman
     store_ca: Path | None = None  # of etcd's certificates
-    store_cert: Path | None = None  # by which etcd knows this member
+    store_cert: Path | None = None  # this member's client certificate for etcd
     store_key: Path | None = None
     history_age_s: float = 3600.0
     history_bytes: int = 64 << 20
     image_storage: int = 20 << 30  # bytes that the cluster's own image registry may take in the data folder
     autoscaler_sync_s: float = 15.0
     autoscaler_metrics: Path | None = None  # of custom and external metrics; None: there are none
-    service_account_issuers: tuple[str, ...] = ()  # the first makes tokens, all count; empty: by the cluster's domain
+    # the first issues tokens, all are accepted; empty: derived from the cluster's domain
+    service_account_issuers: tuple[str, ...] = ()
     api_audiences: tuple[str, ...] = ()  # what tokens for the API are for; empty: the first issuer
     token_auth_file: Path | None = None
     oidc: OidcConfig | None = None
@@ -107,7 +108,7 @@ class MemberConfig:
     audit_log_path: str = ""  # "-": standard output; empty: no log
     audit_log_maxsize: int = 100  # MiB, at which the file is rotated
     audit_log_maxbackup: int = 0  # rotated files that are kept; 0: all
-    audit_log_maxage: int = 0  # days that they are kept; 0: always
+    audit_log_maxage: int = 0  # days that they are kept; 0: forever
     admission_control_config_file: Path | None = None  # an AdmissionConfiguration
 
     @property
@@ -121,12 +122,12 @@ class MemberConfig:
 
     @property
     def advertised_rest(self) -> str:
-        """Likewise its REST port."""
+        """The same for its REST port."""
         return f"{_host(self.advertised_grpc)}:{_port(self.rest_listen)}"
 
     @property
     def issuers(self) -> tuple[str, ...]:
-        """Whose service-account tokens count; the first is this cluster's own."""
+        """The issuers whose service-account tokens are accepted; the first is this cluster's own."""
         return self.service_account_issuers or (f"https://kubernetes.default.svc.{self.cluster_domain}",)
 
     @property
@@ -288,7 +289,7 @@ def _port(address: str) -> int:
 
 
 def check_name(what: str, name: str) -> None:
-    """Raises ConfigError unless a member may be called so."""
+    """Raises ConfigError unless this is a valid member name."""
     if not _NAME.fullmatch(name):
         raise ConfigError(
             f"{what} {name!r}: a member's name has 1 to 52 lower-case letters, digits and '-', "

@@ -1,7 +1,7 @@
 """Cron lines: their grammar, and the times that they name.
 
 Five fields (minute, hour, day of month, month, day of week), the @-names, and `@every DURATION`, as robfig/cron's
-standard parser reads them. A day is meant when both day fields allow it, or, when neither is `*`, when either does
+standard parser reads them. A day matches when both day fields allow it, or, when neither is `*`, when either does
 (crontab(5)).
 
 The caller gives the zone. Times that an hour change skips do not happen, those that it repeats happen twice.
@@ -35,21 +35,21 @@ NAMED: Final = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-SEARCH_YEARS: Final = 5  # a line that names no moment within them (30 February) names none
+SEARCH_YEARS: Final = 5  # a line that matches no time within them (30 February) never matches
 _DURATION = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
 _SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """A cron line, read. `every`: the seconds of an `@every`; otherwise the allowed numbers of each field."""
+    """A parsed cron line. `every`: the seconds of an `@every`; otherwise the allowed numbers of each field."""
 
     fields: tuple[frozenset[int], ...] = ()
     starred: tuple[bool, bool] = (False, False)  # day of month, day of week
     every: int = 0
 
     def after(self, when: dt.datetime) -> dt.datetime | None:
-        """The first moment after this one, in its zone; None: there is none within five years."""
+        """The first scheduled time after this one, in its zone; None: there is none within five years."""
         if self.every:
             return when.replace(microsecond=0) + dt.timedelta(seconds=self.every)
         months = self.fields[3]
@@ -64,7 +64,7 @@ class Schedule:
         return None
 
     def latest(self, now: dt.datetime, since: dt.datetime) -> dt.datetime | None:
-        """The last moment after `since` that is not after `now`; None: there is none.
+        """The last scheduled time after `since` that is not after `now`; None: there is none.
 
         However long ago `since` is, it looks at few of them: spans before `now` are tried, each twice as long.
         """
@@ -76,7 +76,7 @@ class Schedule:
             if start == since:
                 return None
             span *= 2
-        if self.every:  # its moments are counted from the last one
+        if self.every:  # its times are counted from the last one
             found = self.after(since)
             assert found is not None
             return found + dt.timedelta(seconds=(now - found).total_seconds() // self.every * self.every)
@@ -85,7 +85,7 @@ class Schedule:
         return found
 
     def _times(self, day: dt.date, zone: dt.tzinfo | None) -> Iterator[dt.datetime]:
-        """The moments of a day, in order."""
+        """The scheduled times of a day, in order."""
         found = (
             dt.datetime(day.year, day.month, day.day, hour, minute, tzinfo=zone)
             for hour in sorted(self.fields[1])
@@ -112,7 +112,7 @@ def parse(line: str) -> Schedule:
     """Read a cron line.
 
     Raises:
-        ValueError: it is none; the message says which field.
+        ValueError: it is not a valid line; the message says which field.
     """
     line = line.strip()
     if not line:

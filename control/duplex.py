@@ -11,14 +11,14 @@ BROKEN: Final = "the stream to the node broke: its agent, or the member that lea
 
 
 class Duplex(Protocol):
-    """A stream that was opened and authorised. Close it: the agent then lets go of what it did for it."""
+    """A stream that was opened and authorised. Close it: the agent then releases what it set up for the stream."""
 
     async def send(self, frame: StreamFrame) -> None:
         """Give a frame to the agent, as soon as it takes it; thrown away when its side has ended."""
         ...
 
     async def receive(self) -> StreamFrame | None:
-        """The next frame; `exit` or `refused` is the last one that tells something, None the end. Raises ApiError."""
+        """The next frame; `exit` or `refused` is the last one with content, and None marks the end. Raises ApiError."""
         ...
 
     async def close(self) -> None: ...

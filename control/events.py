@@ -1,4 +1,4 @@
-"""Events: what controllers tell people about objects, counted and rate limited.
+"""Events: what controllers report to users about objects, counted and rate limited.
 
 `record` only notes; `flush` writes what was noted in one batch. The same event about the same object again raises the
 count of the one that exists. More than `SIMILAR` different messages of one reason about one object are recorded as one
@@ -68,7 +68,7 @@ def reference(obj: KubeObject) -> ObjectReference:
 
 @dataclass(slots=True)
 class _Series:
-    """One Event object: how often it was told and whether it exists."""
+    """One Event object: how often it was recorded and whether it exists."""
 
     name: str
     first: str
@@ -132,8 +132,9 @@ class EventRecorder:
         self._wake.set()
 
     def _begun(self, about: ObjectReference) -> _Series:
-        """A series that begins now. Names order as the events happened (hexadecimal nanoseconds, as Kubernetes names
-        them): lists are in the order of names, and `kubectl describe` keeps it among events of one second.
+        """A series that begins now. Names sort in the order in which the events happened (hexadecimal nanoseconds, as
+        Kubernetes names them): lists are in the order of names, and `kubectl describe` keeps it among events of one
+        second.
         """
         now = self._clock.now()
         self._stamp = max(self._stamp + 1, nanoseconds(now))
@@ -160,7 +161,7 @@ class EventRecorder:
         return True
 
     async def flush(self) -> int:
-        """Write what was noted; answers how many events."""
+        """Write what was noted; returns how many events."""
         self._wake.clear()
         written = 0
         while self._pending:

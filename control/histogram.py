@@ -25,13 +25,13 @@ def cumulative(bounds: Sequence[float], counts: Iterable[float]) -> list[tuple[s
 
 
 class Counts:
-    """What a histogram counts, without a name: for who shows many of them under one."""
+    """What a histogram counts, without a name: for collectors that expose many of them under one name."""
 
     __slots__ = ("_bounds", "_counts", "total")
 
     def __init__(self, buckets: Sequence[float]) -> None:
         self._bounds = buckets
-        self._counts = [0] * (len(buckets) + 1)  # the last: of larger ones
+        self._counts = [0] * (len(buckets) + 1)  # the last one counts values above all bounds
         self.total = 0.0
 
     def add(self, value: float) -> None:
@@ -40,7 +40,7 @@ class Counts:
         self.total += value
 
     def buckets(self, at_once: int = 0) -> list[tuple[str, float]]:
-        """As `cumulative`, with so many more values of zero."""
+        """As `cumulative`, with this many additional values of zero."""
         return cumulative(self._bounds, (self._counts[0] + at_once, *self._counts[1:]))
 
     @property
@@ -55,7 +55,7 @@ class Histogram(Collector):
     def __init__(self, name: str, words: str, *, buckets: Sequence[float], registry: CollectorRegistry) -> None:
         self._name, self._words = name, words
         self._bounds = tuple(map(float, buckets))
-        self._counts = [0] * (len(self._bounds) + 1)  # the last: of larger ones
+        self._counts = [0] * (len(self._bounds) + 1)  # the last one counts values above all bounds
         self._sum = 0.0
         registry.register(self)
 

@@ -6,7 +6,7 @@ import aiohttp
 
 
 async def body_of(answer: aiohttp.ClientResponse, limit: int) -> bytes:
-    """An answer's body. Raises OSError when it has more than `limit` bytes, aiohttp.ClientError when it breaks off."""
+    """A response's body. Raises OSError when it has more than `limit` bytes, aiohttp.ClientError when it breaks off."""
     body = bytearray()
     async for piece in answer.content.iter_any():
         body += piece

@@ -1,9 +1,9 @@
-"""Who calls: a user and groups, as a verified client certificate (or, see `control.api.authentication`, a token) names
-them.
+"""The caller's identity: a user and groups, as a verified client certificate (or, see `control.api.authentication`, a
+token) names them.
 
 A certificate's common name is the user and its organisations are the groups, as in Kubernetes. TLS has checked it
 against the cluster's CA before any code here runs. A member may speak for someone else: it forwards a caller's request
-to the leader and names the caller, whole, in the call's metadata, which counts only from a member.
+to the leader and names the caller, whole, in the call's metadata, which is trusted only from a member.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ class Caller(msgspec.Struct, frozen=True):
     groups: what the user belongs to.
     via: the member that forwarded the call, if one did.
     request_id: identifies a forwarded creation over its repetitions: the uid that the object gets.
-    uid: tells users of one name apart (a service account that was made anew); empty where nothing tells it.
+    uid: distinguishes users of the same name (a service account that was recreated); empty where it is not known.
     extra: what else the credential says of its holder: the pod of a token, which credential it was.
-    behind: who really calls, when they act as this one (impersonation): for the audit log.
+    behind: the real caller, when it impersonates this one; for the audit log.
     """
 
     user: str
@@ -87,7 +87,7 @@ def service_account(
 
 
 def anonymous() -> Caller:
-    """Who shows no credentials."""
+    """A caller without credentials."""
     return Caller(ANONYMOUS, frozenset((UNAUTHENTICATED,)))
 
 
@@ -108,7 +108,7 @@ def from_auth_context(auth: Mapping[str, Iterable[bytes]] | None, subjects: Subj
 class SubjectCache:
     """Reads the subject of each client certificate once: parsing X.509 takes longer than a whole request.
 
-    gRPC tells the common name of a peer but not its organisations, so its certificate is read here.
+    gRPC provides the common name of a peer but not its organisations, so its certificate is read here.
     """
 
     LIMIT = 1_000  # certificates; forgotten all at once beyond, which costs each caller one parse
@@ -154,7 +154,7 @@ def forwarded_metadata(caller: Caller, request_id: str = "") -> list[tuple[str, 
 
 
 def forwarded_caller(peer: Caller, metadata: Sequence[tuple[str, Any]]) -> Caller:
-    """Whom the request is from: the peer, or whoever a member says it forwards for.
+    """The caller of a request: the peer, or the user that a member says it forwards for.
 
     Raises:
         PermissionError: someone who is not a member claims to forward.

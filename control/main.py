@@ -38,11 +38,12 @@ from steersman.version import KUBERNETES_VERSION, VERSION
 
 log = logging.getLogger("control.main")
 
-# glibc's malloc: few arenas, or a member with many objects keeps a fifth more memory; and what a long list took is kept
-# for the next one, because memory that comes fresh from the kernel costs more than all that is done with it.
+# glibc's malloc: few arenas, or a member with many objects keeps a fifth more memory; and the memory that a long list
+# took is kept for the next one, because memory that comes fresh from the kernel costs more than all that is done with
+# it.
 M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8
-# How many new containers make a round of the cycle collector. With Python's 700 it took a tenth of a batch's time:
-# nearly nothing here lives in cycles. A round over so many takes under a ms.
+# How many new containers trigger a run of the cycle collector. With Python's 700 it took a tenth of a batch's time:
+# nearly nothing here lives in cycles. A run over this many takes under a ms.
 GC_THRESHOLD = (10_000, 20, 10)
 # How long the event loop waits, after each system call, for a thread that computes (a snapshot, a long table). Python's
 # 5 ms add up to an election.
@@ -179,7 +180,7 @@ def main() -> None:
     type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"], case_sensitive=False),
 )
 def run(log_level: str, initial_cluster: str, join: str, node_lease: str, history_age: str, **flags: Any) -> None:
-    """Run a member until it is told to stop (SIGTERM, SIGINT)."""
+    """Run a member until it receives SIGTERM or SIGINT."""
     logs.setup(log_level.upper())
     try:
         config = MemberConfig(
@@ -230,7 +231,7 @@ def _oidc(flags: dict[str, Any]) -> OidcConfig | None:
 
 
 def _serve(config: MemberConfig) -> int:
-    # Imported here, so that `pki` and `--help` answer at once.
+    # Imported here, so that `pki` and `--help` respond at once.
     from steersman.eventloop import EventLoop  # noqa: PLC0415
 
     allow_all_open_files()

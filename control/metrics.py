@@ -1,6 +1,6 @@
 """What Prometheus sees of a control-plane member.
 
-What counts for the whole process (gRPC's calls, scheduler, controllers) is on prometheus-client's default registry;
+What concerns the whole process (gRPC's calls, scheduler, controllers) is on prometheus-client's default registry;
 what belongs to one member (Raft, store, REST's requests: `api/rest/metrics`) is on a registry of the member's, so that
 several members can live in one test process. Observing costs about a microsecond.
 """
@@ -35,5 +35,5 @@ def observe(interface: str, verb: str, code: str, seconds: float) -> None:
 
 
 def exposition(member: CollectorRegistry) -> bytes:
-    """Everything, in Prometheus' text form. Takes milliseconds: call it off the event loop."""
+    """Everything, in Prometheus' text format. Takes milliseconds: call it off the event loop."""
     return generate_latest(REGISTRY) + generate_latest(member)

@@ -24,22 +24,22 @@ log = logging.getLogger("control.rpc")
 
 Metadata = Sequence[
     tuple[str, Any]
-]  # of a call: keys in small letters, values text or, of keys that end with -bin, bytes
+]  # of a call: keys in lower case; values are strings or, for keys that end with -bin, bytes
 
 AUTHORIZATION_KEY: Final = "authorization"  # metadata: "Bearer " and a token
 LEADER_KEY: Final = "steersman-leader"  # trailing metadata: the gRPC address of the member that leads
-# Trailing metadata is limited to 8 KiB; the sentence travels three times, percent-encoded once.
+# Trailing metadata is limited to 8 KiB; the message is sent three times, percent-encoded once.
 MESSAGE_LIMIT: Final = 1_000  # bytes, percent-encoded
 NAME_LIMIT: Final = 300  # likewise; an object's name has 253
 TRAILER_LIMIT: Final = 4_000  # bytes
 
 
 class CallerResolver:
-    """Tells who is calling.
+    """Identifies the caller.
 
     Args:
-        of_token: whose bearer token it is; raises ApiError.
-        acting: as whom a caller acts by a call's metadata; raises ApiError.
+        of_token: finds the holder of a bearer token; raises ApiError.
+        acting: finds the user that a caller impersonates, from a call's metadata; raises ApiError.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class CallerResolver:
         self._acting = acting
 
     def caller(self, context: Any) -> Caller:
-        """The peer, or whom it speaks for. Raises ApiError for a call that claims to be forwarded and is not."""
+        """The peer, or the user that it forwards for. Raises ApiError for a call that claims to be forwarded and is not."""
         peer = from_auth_context(context.auth_context(), self._subjects)
         try:
             return forwarded_caller(peer, tuple(context.invocation_metadata() or ()))
@@ -61,9 +61,10 @@ class CallerResolver:
             raise ApiError("Forbidden", str(error)) from None
 
     async def admitted(self, context: Any) -> Caller:
-        """Who a call is by, or whom its caller acts as. Raises ApiError.
+        """The caller, or the user that it impersonates. Raises ApiError.
 
-        Who sends a bearer token beside the certificate that every connection has is the token's holder.
+        Every connection has a certificate; a call that also sends a bearer token counts as coming from the token's
+        holder.
         """
         metadata: Metadata = tuple(context.invocation_metadata() or ())
         caller = await self._holder(context, metadata)
@@ -110,7 +111,7 @@ def shortened(error: ApiError) -> ApiError:
 
 
 def _cut(text: str, limit: int) -> str:
-    """As much of a text as takes `limit` bytes when it is percent-encoded, with a sign that there was more."""
+    """As much of a string as fits in `limit` bytes when it is percent-encoded, with a mark that there was more."""
     left = limit
     for index, character in enumerate(text):
         left -= 1 if " " <= character <= "~" and character != "%" else 3 * len(character.encode(errors="replace"))
@@ -120,13 +121,13 @@ def _cut(text: str, limit: int) -> str:
 
 
 def internal_error(verb: str, failure: Exception) -> ApiError:
-    """What is told of a failure of ours, which is logged here."""
+    """The error that clients get for an internal failure, which is logged here."""
     log.error("%s failed", verb, exc_info=failure)
     return ApiError("InternalError", f"internal error in {verb}: this member's log has the details")
 
 
 async def unary(verb: str, context: Any, clock: Clock, answer: Callable[[], Awaitable[Any]]) -> Any:
-    """A call with one answer."""
+    """A call with one response."""
     started = clock.monotonic()
     code = "OK"
     try:
@@ -147,7 +148,7 @@ async def unary(verb: str, context: Any, clock: Clock, answer: Callable[[], Awai
 async def stream(verb: str, context: Any, leader: Callable[[], str] = str) -> AsyncIterator[None]:
     """A call that reads and writes messages itself: refused and counted like any other.
 
-    `leader` answers where to go when this member is the wrong one.
+    `leader` returns where to go when this member is the wrong one.
     """
     code = "OK"
     problem: ApiError | None = None
@@ -175,8 +176,8 @@ class StreamWriter:
     """Writes the messages of a call from a task that may be cancelled.
 
     gRPC cannot end a call while a message of it is being sent: its status is lost, and the peer waits forever. So a
-    cancelled `write` goes on in the background, and whoever ends the call waits for it with `settled`. It ends when the
-    peer takes the message or is gone, which keepalive notices.
+    cancelled `write` goes on in the background, and the code that ends the call waits for it with `settled`. It ends
+    when the peer takes the message or is gone, which keepalive notices.
     """
 
     def __init__(self, context: Any) -> None:

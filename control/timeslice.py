@@ -1,6 +1,6 @@
 """Work in slices: heartbeats, consensus and health share the event loop with everything else, and never wait for long work.
 
-Whoever has much to do gives the loop back after a slice, and waits until it is called up again: one such task in each
+A task with much to do gives the loop back after a slice, and waits until it is resumed: one such task in each
 turn of the loop, however many there are. So a turn takes a slice and what short work there is.
 """
 
@@ -26,7 +26,7 @@ class TimeSlice:
         self._ends = self._now() + SLICE_S
 
     async def over(self) -> None:
-        """Let everybody else have a turn if this one has lasted its time."""
+        """Yield to other tasks if this slice is used up."""
         if self._now() >= self._ends:
             await _called_up()
             self._ends = self._now() + SLICE_S
@@ -42,7 +42,7 @@ async def _called_up() -> None:
 
 
 def _call_up(loop: asyncio.AbstractEventLoop, queue: deque[asyncio.Future[None]]) -> None:
-    """Let the next one go on, and come again in the next turn while others wait."""
+    """Resume the next task, and run again in the next turn while others wait."""
     while queue:
         waiter = queue.popleft()
         if not waiter.done():  # else it was cancelled

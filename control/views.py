@@ -1,8 +1,8 @@
 """Narrow views of objects: what controllers and the scheduler read, and not a field more.
 
 A leader keeps every pod of the cluster in memory, so a view that skips volumes, probes and environment saves most of
-that memory. Templates stay undecoded (`msgspec.Raw`): whoever copies a template into a child copies every field of it,
-also those that no view knows.
+that memory. Templates stay undecoded (`msgspec.Raw`): a controller that copies a template into a child copies every
+field of it, also those that no view knows.
 """
 
 from __future__ import annotations
@@ -106,14 +106,14 @@ NODE_NOT_READY = "NodeNotReady"  # why pods of a silent node are not ready, as t
 
 
 class Pod(core.Pod, frozen=True):
-    """A pod, as those see it who place, count and replace pods."""
+    """A pod, as seen by the code that places, counts and replaces pods."""
 
     spec: PodSpec = field(default_factory=PodSpec)  # type: ignore[assignment]
     status: PodStatus = field(default_factory=PodStatus)  # type: ignore[assignment]
 
     @classmethod
     def decode(cls, data: bytes | str) -> Self:
-        """Pods of one template come one after the other: what equals that of the one before is kept once, for both."""
+        """Pods of one template arrive one after the other: parts that equal the previous pod's are shared with it."""
         pod = super().decode(data)
         if _last_pod:
             _share(pod.metadata, _last_pod[0].metadata, ("labels", "annotations", "owner_references", "generate_name"))
@@ -149,7 +149,7 @@ _last_pod: list[Pod] = []
 
 
 def _share(fresh: View, other: View, fields: tuple[str, ...]) -> None:
-    """Give a view that nobody has yet the very objects of another, where they are equal to its own."""
+    """Make a new view share those objects of another view that are equal to its own."""
     for name in fields:
         value = getattr(other, name)
         if getattr(fresh, name) == value:
@@ -280,7 +280,7 @@ class Bounds(View, frozen=True):
 
 
 class ResourceQuota(KubeObject, frozen=True):
-    """A quota, as far as its status must tell what its spec says."""
+    """A quota, as far as needed to copy its spec into its status."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "ResourceQuota"
@@ -480,7 +480,7 @@ class VolumeAttachmentStatus(View, frozen=True):
 
 
 class VolumeAttachment(KubeObject, frozen=True):
-    """That a volume is, or shall be, attached to a node."""
+    """Records that a volume is, or should be, attached to a node."""
 
     API_VERSION: ClassVar[str] = "storage.k8s.io/v1"
     KIND: ClassVar[str] = "VolumeAttachment"
@@ -492,7 +492,7 @@ class VolumeAttachment(KubeObject, frozen=True):
 
 
 class ServiceAccount(KubeObject, frozen=True):
-    """A service account: that it is there."""
+    """A service account: only its existence matters."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "ServiceAccount"
@@ -500,7 +500,7 @@ class ServiceAccount(KubeObject, frozen=True):
 
 
 class VolumeAttributesClass(KubeObject, frozen=True):
-    """A class of volumes' attributes: that it is there."""
+    """A VolumeAttributesClass: only its existence matters."""
 
     API_VERSION: ClassVar[str] = "storage.k8s.io/v1"
     KIND: ClassVar[str] = "VolumeAttributesClass"

@@ -27,7 +27,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
     """Serves `NodeBootstrap` on its own port, without client certificates.
 
     Tokens are counted in the log, so a member that does not lead refuses with Unavailable and the agent asks the next.
-    A name whose node is alive is refused: whoever holds a token must not take over a running node.
+    A name whose node is alive is refused: the holder of a token must not take over a running node.
     """
 
     def __init__(
@@ -61,7 +61,8 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
                 "beginning and ending with a letter or digit"
             )
         try:
-            await self._tokens.check(request.token)  # first: who has none is told nothing and gets nothing signed
+            # first: a caller without one learns nothing and gets nothing signed
+            await self._tokens.check(request.token)
             last_heartbeat = self._heartbeats.last(name)
             if last_heartbeat is not None and self._clock.monotonic() - last_heartbeat < self._lease_s:
                 raise unavailable(f'node "{name}" is connected: choose another name, or stop that agent and try again')

@@ -104,7 +104,7 @@ class EndpointSliceDocument(Document, frozen=True):
 
 
 class NetworkPolicyDocument(Document, frozen=True):
-    """`policy` is what it means."""
+    """A NetworkPolicy; `policy` is its parsed form."""
 
     API_VERSION: ClassVar[str] = NetworkPolicy.API_VERSION
     KIND: ClassVar[str] = NetworkPolicy.KIND
@@ -213,8 +213,8 @@ class NodeDocument(Document, frozen=True):
 
     @property
     def for_nodes(self) -> bytes:
-        """Its names, zone, range, addresses and part in the mesh alone: every node is sent every other, and images make
-        most of one.
+        """Only its names, zone, range, addresses and part in the mesh: every node is sent every other, and the image
+        list is most of a Node.
         """
         return self.short
 
@@ -289,7 +289,7 @@ class PodDocument(Document, frozen=True):
 
 
 def _keys(pod: Pod, names: set[str]) -> tuple[str, ...]:
-    """Of objects in a pod's namespace. Thousands of pods name the same few, and share one string for each."""
+    """The keys of objects in a pod's namespace. Thousands of pods name the same few, and share one string for each."""
     return tuple(sys.intern(f"{pod.namespace}/{name}") for name in sorted(names)) if names else ()
 
 
@@ -297,13 +297,13 @@ _members = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
 def _without_managed_fields(raw: bytes) -> bytes:
-    """They are half of a pod, and no node reads them."""
+    """Managed fields are half of a pod, and no node reads them."""
     document = _members.decode(raw)
     metadata = _members.decode(document["metadata"])
     if metadata.pop("managedFields", None) is None:
         return raw
     encoded = msgspec.json.encode({**document, "metadata": metadata})
-    return bytes(memoryview(encoded))  # a copy: the encoder's own has room for up to half as much again
+    return bytes(memoryview(encoded))  # a copy: the encoder's buffer can be up to 50% larger
 
 
 def _peer(pod: Pod) -> PodPeer:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 
 class EarliestTimer:
-    """`at` has `call` called once, at the earliest time that was asked for since the last call or `cancel`."""
+    """`at` schedules one call of `call`, at the earliest time that was asked for since the last call or `cancel`."""
 
     def __init__(self, call: Callable[[], None]) -> None:
         self._call = call

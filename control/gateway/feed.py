@@ -4,11 +4,11 @@ One set of caches serves all sessions. What concerns every node (Namespaces, Nod
 of them (`shared`). Any other change marks, in the feeds of the nodes that it concerns, the object that changed: a pod
 in its node's, a ConfigMap or Secret in those of the nodes with pods that name it. When a session can send, its feed
 turns the marks into events by comparing the caches *then* with what was sent; so a slow node gets the newest state once
-instead of every step, and a mark too many costs nothing.
+instead of every step, and a needless mark costs nothing.
 
 A volume claim goes to the nodes with pods that name it, and its PersistentVolume with it, and the Secrets that the
 volume's driver needs there. A VolumeAttachment goes to its node. A volume that is a directory which its node made is
-also told to that node: it deletes the directory when the volume goes. NetworkPolicies go to the nodes of the pods that
+also sent to that node: it deletes the directory when the volume goes. NetworkPolicies go to the nodes of the pods that
 they select, and with them what those policies must know of other pods (`networkpolicies`).
 
 ConfigMaps and Secrets are not cached: there may be very many, of which few are named by pods. Their changes are
@@ -85,7 +85,7 @@ REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # what a pod names, by kin
     "Secret": attrgetter("secrets"),
     "PersistentVolumeClaim": attrgetter("claims"),
 }
-# What all nodes are told costs a message to each. So in a cluster of many there is a pause after each telling, in which
+# What all nodes share costs one message to each. So in a large cluster there is a pause after each broadcast, in which
 # the next changes gather: a tenth of a second with 100 nodes. Nodes that join can wait for longer, because the
 # endpoints of their pods do not.
 FEW_NODES, PAUSE_S, NODES_PAUSE_S = 20, 0.001, 0.005
@@ -137,7 +137,7 @@ class Feeds:
         self._for_all: frozenset[Mark] = frozenset()  # ConfigMaps and Secrets that every node's proxy needs
         self._feeds: dict[str, set[Feed]] = {}
         self.shared = SharedState(RANK)
-        self._gathered: dict[Mark, None] = {}  # changes that all nodes will be told of together
+        self._gathered: dict[Mark, None] = {}  # changes that all nodes are sent together
         self._broadcast_at = 0.0  # by the event loop's clock
         self._broadcast_timer = EarliestTimer(self._broadcast)
         for name, cache in self._caches.items():
@@ -172,7 +172,7 @@ class Feeds:
             try:
                 stored = self._store.peek(folder_of(NAMED[kind]) + key)
             except DecryptionError:
-                return None  # what no key opens is as good as absent
+                return None  # what no key decrypts is as good as absent
             return None if stored is None else NAMED[kind].decode(stored.value)
         if kind == PodPeerDocument.KIND:
             return self._policies.peer(key)
@@ -180,12 +180,12 @@ class Feeds:
         return self._caches[kind].get(namespace if slash else "", name)
 
     def is_newest(self, pod: PodDocument) -> bool:
-        """Whether the store has no later state of a pod than the cache has."""
+        """Whether the store has no newer state of a pod than the cache has."""
         stored = self._store.peek(folder_of(PodDocument) + pod.key)
         return stored is not None and stored.mod_revision == pod.metadata.revision
 
     def open(self, node: str, *, takes_packed: bool = False) -> Feed:
-        """A feed for a new session of a node, which was told nothing yet."""
+        """A feed for a new session of a node, which has been sent nothing yet."""
         feed = Feed(self, node, takes_packed=takes_packed)
         self._feeds.setdefault(node, set()).add(feed)
         for pod in self.pods.by_index("node", node):
@@ -201,7 +201,7 @@ class Feeds:
         return self._caches[kind].list()
 
     def on_change(self, changed: Changed) -> None:
-        """Call `changed(kind, key)` when a Service, Namespace, ConfigMap or Secret did; None: perhaps any of the kind."""
+        """Call `changed(kind, key)` when a Service, Namespace, ConfigMap or Secret changes; None: perhaps any of the kind."""
         self._listeners.append(changed)
 
         def notify(old: Document | None, new: Document | None) -> None:
@@ -274,7 +274,9 @@ class Feeds:
         return shared
 
     def _broadcast_soon(self, pause_s: float) -> None:
-        """Tell all nodes of what gathered when the last telling is so long ago, for each of them; at once after a quiet time."""
+        """Broadcast the gathered changes after a pause since the last broadcast, which grows with the number of nodes;
+        at once after a quiet time.
+        """
         self._broadcast_timer.at(
             max(self._broadcast_at + len(self._feeds) * pause_s, asyncio.get_running_loop().time())
         )
@@ -379,7 +381,7 @@ class Feed:
     """One session's view: what was sent, and what must be looked at again.
 
     Attributes:
-        place: up to which it was given what all nodes are told.
+        place: its position in the changes that all nodes share.
     """
 
     def __init__(self, feeds: Feeds, node: str, *, takes_packed: bool) -> None:
@@ -388,7 +390,7 @@ class Feed:
         self.pending = asyncio.Event()
         self._feeds = feeds
         self._takes_packed = takes_packed
-        self._parts: deque[Part] = deque()  # of what all nodes are told
+        self._parts: deque[Part] = deque()  # of the state that all nodes share
         self._marks: dict[Mark, None] = {}
         self._sent: dict[Mark, tuple[str, int]] = {}  # uid and essence
         self._synced = False
@@ -401,7 +403,7 @@ class Feed:
             self.pending.set()
 
     def take(self) -> node_pb2.GatewayMessage | None:
-        """The next message, or None when the node knows everything (and was told so)."""
+        """The next message, or None when the node knows everything (and has been notified of that)."""
         self.pending.clear()
         if not self._parts:
             self._parts.extend(self._feeds.shared.after(self.place))

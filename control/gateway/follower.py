@@ -25,7 +25,7 @@ class Follower:
     """Which objects of a kind change, without looking at any."""
 
     def __init__(self, store: Store, kind: type[Document], changed: Changed, sleep: Sleep) -> None:
-        self.following = asyncio.Event()  # everything from now on is told
+        self.following = asyncio.Event()  # everything from now on is reported
         self._store = store
         self._kind = kind
         self._changed = changed
@@ -43,7 +43,7 @@ class Follower:
                     for event in batch.events:
                         self._changed(self._kind.KIND, event.key.removeprefix(folder))
                     await self._sleep(GATHER_S)  # they may be many, and few are named by pods
-            except StoreError:  # some were missed, or cannot be opened
+            except StoreError:  # some were missed, or cannot be decrypted
                 await self._sleep(RESUME_S)
             finally:
                 await changes.aclose()

@@ -70,7 +70,7 @@ class Cluster(Protocol):
 Authorize = Callable[[Caller, str, str, str, str, str], None]
 
 
-# A token for a pod: (namespace, account, pod, its uid, audience, seconds); answers it and how long it counts. Raises
+# A token for a pod: (namespace, account, pod, its uid, audience, seconds); returns it and how long it is valid. Raises
 # ApiError.
 IssueToken = Callable[[str, str, str, str, str, int], Awaitable[tuple[str, int]]]
 
@@ -111,7 +111,7 @@ class Gateway:
         cluster: addresses of members and the leader.
         authorize: who may read logs and run commands.
         issue_token: makes service-account tokens for the pods of nodes.
-        take_samples: is told what agents measure.
+        take_samples: is called with agents' measurements.
     """
 
     def __init__(
@@ -190,7 +190,7 @@ class Gateway:
             term.bridges.close_all()
 
     async def _keep_proxies(self, proxies: Proxies) -> None:
-        """Look after Ingresses. What fails there is tried again, and no session notices."""
+        """Keep up with Ingresses. What fails there is tried again, and no session notices."""
         while True:
             try:
                 await proxies.run()
@@ -217,15 +217,15 @@ class Gateway:
         return self._cluster.leader_address()
 
     def caller(self, context: Any) -> Caller:
-        """Who calls. Raises ApiError for a call that claims to be forwarded and is not."""
+        """The caller. Raises ApiError for a call that claims to be forwarded and is not."""
         return self._callers.caller(context)
 
     async def admitted(self, context: Any) -> Caller:
-        """Who calls, by the token that the call shows or else by the certificate. Raises ApiError."""
+        """The caller, identified by the token that the call shows or else by the certificate. Raises ApiError."""
         return await self._callers.admitted(context)
 
     def node(self, context: Any) -> str:
-        """The node that calls. Raises ApiError for anybody else."""
+        """The node that calls. Raises ApiError for any other caller."""
         caller = self.caller(context)
         if not caller.node:
             raise ApiError("Forbidden", f'user "{caller.user}" is not a node: the node gateway serves agents only')
@@ -249,7 +249,7 @@ class Gateway:
         return self.bootstrap.mesh(mesh.identity(domain, pod.namespace, pod.account), request.csr_pem)
 
     async def account_token(self, node: str, request: node_pb2.AccountTokenRequest) -> node_pb2.AccountTokenResponse:
-        """A token for a pod of a node, and of no other's. Raises ApiError."""
+        """A token for a pod of a node, never for another node's pod. Raises ApiError."""
         pod = self._pod_of(node, request.namespace, request.pod, request.pod_uid)
         if self.issue_token is None:
             raise ApiError("MethodNotAllowed", "this member makes no tokens of service accounts")
@@ -274,10 +274,11 @@ class Gateway:
             await asyncio.sleep(LOOK_S)
 
     async def connect(self, start: Frame) -> Duplex:
-        """A stream to a pod for someone who was authorised here: over this member when it leads, else over the leader.
+        """A stream to a pod for a caller that was authorised here: over this member when it leads, else over the
+        leader.
 
-        The leader takes the member's own word for the right: what was asked for (a Service's proxy, a webhook) may be
-        another than what the stream is.
+        The leader trusts the member's authorization: what was asked for (a Service's proxy, a webhook) may differ from
+        what the stream is.
 
         Raises:
             ApiError: there is no such pod or container, it runs nowhere yet, its node or the leader does not answer.
@@ -305,7 +306,8 @@ class _NodeGateway(node_pb2_grpc.NodeGatewayServicer):
         async with stream("Session", context, lambda: gateway.leader):
             node = gateway.node(context)
             hello = await hello_of(context)
-            gateway.heartbeats.beat(node)  # also by a member that cannot serve it yet: a node that knocks is not lost
+            # also by a member that cannot serve it yet: a node that tries to connect is not lost
+            gateway.heartbeats.beat(node)
             await gateway.term().sessions.serve(node, hello, context)
 
     async def Stream(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
@@ -371,7 +373,7 @@ class _Streams(streams_pb2_grpc.StreamsServicer):
         if caller.is_member:
             await gateway.led()
             if not gateway.leading:
-                raise unavailable(NOT_LEADING)  # carried here by a member that erred: it must not go round
+                raise unavailable(NOT_LEADING)  # forwarded here by mistake: it must not be forwarded in a loop
         kind = start.WhichOneof("frame") or ""
         target: Any = getattr(start, kind)
         verb, subresource = ACCESS[kind]

@@ -6,9 +6,9 @@ an election time-out (about a second); a new leader counts a node's silence from
 earliest and grants a margin on top of the lease that is longer than that. So whatever the old leader acknowledged last
 is over before the new one calls a node lost.
 
-Silence counts only while this member is able to listen. When this member did not get its turn for a while, or heard from no
-node at all (its own network, then, rather than all of theirs), every node has a whole lease from the moment in which it
-hears again. That can only lengthen what a node is granted.
+Silence counts only while this member is able to listen. When this member's event loop was stalled for a while, or heard
+from no node at all (its own network, then, rather than all of theirs), every node has a whole lease from the time when
+this member hears again. That can only lengthen what a node is granted.
 
 Nothing is ever forgotten here. What was heard in an earlier term is older than the start of the present one, which counts
 instead; and what was heard in this one must outlive a gateway that fails and is started again, or nodes that hold a
@@ -27,9 +27,9 @@ from steersman.clock import Clock
 
 log = logging.getLogger(__name__)
 
-TICK_S: Final = 0.25  # how finely it is noticed that this member does not get its turn
+TICK_S: Final = 0.25  # how precisely a stall of this member is detected
 STALL_S: Final = 1.0  # without a tick: as long as a heartbeat's period, so that one may have been missed
-DEAF_S: Final = 4.0  # without a word of any node; two missed heartbeats of the only one are no sign yet
+DEAF_S: Final = 4.0  # without a heartbeat from any node; two missed heartbeats of the only one are no sign yet
 
 
 class Heartbeats:
@@ -40,10 +40,10 @@ class Heartbeats:
         self._last: dict[str, float] = {}
         self._latest = -math.inf
         self._listening_since = -math.inf
-        self._tick: float | None = None  # None: nobody watches over our own turns
+        self._tick: float | None = None  # None: stalls of this member are not watched for
 
     def beat(self, node: str) -> float:
-        """The node was heard from just now; answers how many seconds it had been silent (0.0 the first time)."""
+        """The node was heard from just now; returns how many seconds it had been silent (0.0 the first time)."""
         now = self._clock.monotonic()
         if self._latest > -math.inf and now - self._latest > DEAF_S:
             self._listening_since = now
@@ -68,7 +68,7 @@ class Heartbeats:
         return self._clock.monotonic() - self._latest > DEAF_S
 
     async def watch(self, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep) -> None:
-        """Notice when this member does not get its turn, until cancelled."""
+        """Notice when this member is stalled, until cancelled."""
         try:
             while True:
                 self.last("")

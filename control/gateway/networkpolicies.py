@@ -2,7 +2,7 @@
 
 A node needs the policies that select its own pods, and the pods that those policies name. Both are counted here, so
 that a pod that comes or goes is looked at once, by the policies of its namespace and the groups that it could be in,
-and only the nodes that it matters to are told.
+and only the nodes that it matters to are notified.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ class PolicyScope:
     # --- counting ---
 
     def _name(self, policy: Policy, step: int) -> None:
-        """A policy that names groups is there, or no more."""
+        """A policy that names groups was added or removed."""
         for group in policy.groups:
             self._users[group] += step
             if step > 0 and self._users[group] == step:
@@ -160,7 +160,7 @@ class PolicyScope:
                     self._memberships[key] -= {group}
 
     def _count(self, policy: str, node: str, step: int) -> None:
-        """So many pods more, or fewer, that a policy selects are on a node."""
+        """Change the count of the pods that a policy selects on a node."""
         nodes = self._nodes.setdefault(policy, Counter())
         before = nodes[node]
         nodes[node] += step

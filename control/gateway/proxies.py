@@ -1,4 +1,4 @@
-"""The leader's part for Ingresses and Gateways: it follows them, tells the nodes what their proxies are to do, and
+"""The leader's part for Ingresses and Gateways: it follows them, sends the nodes their proxies' configuration, and
 writes the objects' status.
 
 Each object is translated when it changes; then all translations are joined, and of the documents those that differ are
@@ -39,7 +39,7 @@ ACTOR: Final = "ingress-controller"
 GATHER_S: Final = 0.005  # changes that come together are one
 NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node with this label runs no proxy
 WRITES_MAX: Final = 200  # in one call
-NODE_PAUSE_S = 0.001  # for each node, in which changes of nodes gather: each look goes through all of them
+NODE_PAUSE_S = 0.001  # per node: how long node changes are gathered, since each look goes through all nodes
 
 Found = list[tuple[Ingress, ingresses.Served]]
 Tables = Mapping[str, Iterable[rules.Rule]]
@@ -67,14 +67,14 @@ class Proxies:
         self._hosts: dict[str, tuple[Route, ...]] = {}
         self._ports: tuple[Port, ...] | None = None
         self._excluded: tuple[str, ...] = ()
-        self._problems: dict[str, tuple[str, ...]] = {}  # as told, by uid
+        self._problems: dict[str, tuple[str, ...]] = {}  # as last reported, by uid
         for cache in (self._ingresses, self._classes):
             cache.subscribe(lambda _old, _new: self._changed.set())
         feeds.nodes.subscribe(self._node_changed)
         feeds.on_change(self._may_matter)
 
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
-        """There are many nodes, whose statuses change often and their addresses hardly ever."""
+        """Handle a node's change. There are many nodes; their statuses change often, their addresses hardly ever."""
         before, after = ([(one.addresses, one.name) for one in _proxied(filter(None, [node]))] for node in (old, new))
         if before != after:
             self._nodes_changed.at(asyncio.get_running_loop().time() + len(self._feeds.nodes) * NODE_PAUSE_S)
@@ -154,7 +154,7 @@ class Proxies:
         return self._outcome
 
     def _publish(self, found: Found, outcome: Outcome) -> None:
-        """Tell the nodes what differs from what they were told."""
+        """Send the nodes what differs from what they were sent before."""
         tables, own_ports = ingresses.join([one for _, one in found])
         for name, more in outcome.tables.items():
             tables[name] = [*tables.get(name, ()), *more]
@@ -178,7 +178,7 @@ class Proxies:
             documents.publish(key, None)
         self._hosts, self._ports, self._excluded = hosts, ports, excluded
 
-    # --- what people are told ---
+    # --- events and statuses ---
 
     def _record_problems(self, found: Found) -> None:
         """Events about what is not served, once for each change of it."""
@@ -198,7 +198,7 @@ class Proxies:
                 yield self._client.patch_request(Ingress, ingress.name, status, ingress.namespace, subresource="status")
 
     def _status_write(self, status: Status) -> pb.PatchRequest:
-        """Of an object of the Gateway API, only as it was seen: other controllers write into the same lists."""
+        """For a Gateway API object, conditional on the revision seen: other controllers write into the same lists."""
         obj, whole = status
         patch = {"metadata": {"resourceVersion": obj.metadata.resource_version}, "status": whole}
         resource = self._gateways.resource(type(obj))

@@ -59,7 +59,7 @@ def addresses(service: Document | None) -> tuple[str, ...]:
 
 
 class ProxyService:
-    """Keeps the two objects as they are wanted."""
+    """Keeps the two objects in their desired state."""
 
     def __init__(self, client: AsyncClient) -> None:
         self._client = client

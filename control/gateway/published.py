@@ -43,8 +43,8 @@ KINDS: Mapping[type[KubeObject], type[Document]] = {
 
 
 def document(obj: KubeObject) -> Document:
-    """An object as a document. Its uid is its content's, so that a node that has it already takes it for the same,
-    whichever leader tells it.
+    """An object as a document. Its uid is derived from its content, so that a node that has it already recognises it,
+    whichever leader sends it.
     """
     digest = hashlib.blake2b(obj.encode(), digest_size=16).hexdigest()
     labels = obj.metadata.labels

@@ -2,7 +2,7 @@
 
 Reports that arrive within a few milliseconds of each other are written by one batch, and while a batch is in the log
 the next one gathers. Every write carries the uid and the revision that it builds on, taken from the caches: a pod's
-status is replaced whole but for the conditions that others write, and when somebody else wrote meanwhile it is built
+status is replaced whole except for the conditions that others write, and when somebody else wrote meanwhile it is built
 again on the newer object. A report about a pod that is gone, or about another one of the same name, is answered with an
 error and forgotten.
 
@@ -37,13 +37,13 @@ WINDOW_S = 0.005  # how long the first report of a batch waits for others
 MAX_WRITES = 200  # in one batch: about 100 ms of the API's time, so that others get their turn in between
 RETRY_S = 0.1  # before writes that the log could not take are tried again
 TRANSIENT = ("ServiceUnavailable", "Timeout", "TooManyRequests")  # refusals that say nothing about the write itself
-# At building a status on an object that others changed: until the caches of a busy member have the change. What is
-# given up is lost, because the agent does not tell the same twice.
+# Attempts to build a status on an object that others changed: enough for the caches of a busy member to have the
+# change. What is given up is lost, because the agent does not send the same report twice.
 CONFLICTS = 100
-EVENT_ATTEMPTS = 5  # at an event that was told to exist, or not to
+EVENT_ATTEMPTS = 5  # attempts at an event that was wrongly taken to exist, or not to
 NODE_CONDITIONS = frozenset({"Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "MeshReady"})  # the agent's
 
-# What reading a report of the wrong shape raises; nothing else of an agent's is run.
+# What reading a report that is malformed raises; nothing else of an agent's is run.
 UNREADABLE = (msgspec.MsgspecError, ValueError, AttributeError, TypeError, LookupError, RecursionError)
 
 Write = pb.CreateRequest | pb.UpdateRequest | pb.DeleteRequest
@@ -159,7 +159,7 @@ class StatusWriter:
                 await self._sleep(RETRY_S)
 
     async def _write_each(self, intents: list[_Intent], error: Exception) -> None:
-        """A batch was refused whole, for the sake of some of its writes: the others shall not suffer for them."""
+        """A batch was refused whole, because of some of its writes: the others must not fail with them."""
         if len(intents) == 1:
             log.error("a status cannot be written: %s", error, exc_info=error)
             refused = error if isinstance(error, ApiError) else ApiError("InternalError", repr(error))
@@ -207,7 +207,7 @@ class StatusWriter:
             own = [c for c in reported.get("conditions") or () if c.get("type") in AGENT_CONDITIONS]
             body["status"] = {**reported, "conditions": [*own, *foreign]}
             if held.uid not in self._written and _same(body["status"], before) and self._feeds.is_newest(held):
-                return None  # a new leader is told of all pods again
+                return None  # agents report all pods again to a new leader
             self._written.add(held.uid)
             return pb.UpdateRequest(
                 object=pb.Object(json=msgspec.json.encode(body)),
@@ -262,7 +262,7 @@ class StatusWriter:
 
 
 def _same(reported: Any, stored: Any) -> bool:
-    """Whether two values are the same, but for members that are null or `{}` in the store because nobody said them."""
+    """Whether two values are the same, except for fields that are null or `{}` in the store because they were never set."""
     if reported == stored:
         return True
     if isinstance(reported, dict) and isinstance(stored, dict):
@@ -280,7 +280,7 @@ def _repeat(intent: _Intent, problem: ApiError | None) -> bool:
     if problem is None:
         return False
     if problem.reason in TRANSIENT:
-        return True  # the agent counts on an acknowledgement: it does not tell the same twice
+        return True  # the agent counts on an acknowledgement: it does not send the same report twice
     intent.attempts += 1
     if problem.reason == "Conflict":
         return intent.attempts <= CONFLICTS
@@ -299,7 +299,7 @@ _kind = msgspec.json.Decoder(_Kind)
 
 
 class _EventWrite:
-    """An Event: created when it is new, replaced (with its higher count) when it was told before."""
+    """An Event: created when it is new, replaced (with its higher count) when it was reported before."""
 
     def __init__(self, client: AsyncClient, node: str, document: bytes) -> None:
         self._client = client

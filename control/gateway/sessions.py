@@ -1,6 +1,6 @@
 """The sessions of the nodes with the leader.
 
-A session is the agent's: it says who it is (Hello), the gateway makes sure that the Node object exists and tells the
+A session is the agent's: it says who it is (Hello), the gateway makes sure that the Node object exists and sends the
 cluster's ranges (Welcome), then changes go down, statuses and heartbeats come up. One task writes to the stream,
 heartbeats' acknowledgements before everything else, and asks the feed for changes only when it can send, so a slow
 agent is sent the newest state and never a backlog. The newest session of a node ends the one before.
@@ -34,10 +34,11 @@ log = logging.getLogger(__name__)
 
 COALESCE_S = 0.002  # between a change and its sending: what one controller round changes travels together
 HELLO_TIMEOUT_S = 5.0
-SESSIONS_PER_S = 100.0  # that a leader begins without holding up other work: agents are told to spread themselves by it
+# sessions that a leader can begin without holding up other work: agents are asked to spread out accordingly
+SESSIONS_PER_S = 100.0
 BEGINNING = 32  # sessions at once; the others wait, and count as heard from
-LONGEST_QUEUE = 200  # of sessions that wait to begin: what an agent waits for its Welcome, less some
-ENSURE_ATTEMPTS = 5  # at bringing the Node object in line while others change it
+LONGEST_QUEUE = 200  # of sessions that wait to begin: what an agent waits for its Welcome, minus a margin
+ENSURE_ATTEMPTS = 5  # attempts at bringing the Node object in line while others change it
 
 
 class _HelloMetadata(msgspec.Struct):
@@ -45,13 +46,13 @@ class _HelloMetadata(msgspec.Struct):
 
 
 class _HelloNode(msgspec.Struct):
-    """What counts of the Node document in a Hello."""
+    """The relevant part of the Node document in a Hello."""
 
     metadata: _HelloMetadata
     status: dict[str, Any] = {}
 
 
-# Is told what an agent measured: (node, samples).
+# Is called with an agent's measurements: (node, samples).
 TakeSamples = Callable[[str, node_pb2.ResourceSamples], None]
 
 _hello = msgspec.json.Decoder(_HelloNode)
@@ -148,7 +149,7 @@ class Sessions:
         self._over: ApiError | None = None  # why there are none any more
         self._beginning = asyncio.Semaphore(BEGINNING)
         self._queue = 0
-        self._booked_until = 0.0  # by those who were told to ask again; on the event loop's clock
+        self._booked_until = 0.0  # by agents that were asked to retry; on the event loop's clock
 
     @property
     def nodes(self) -> list[str]:
@@ -159,7 +160,7 @@ class Sessions:
         return self._sessions.get(node)
 
     def end_all(self, problem: ApiError) -> None:
-        """The member leads no more: every session ends, and none begins."""
+        """The member no longer leads: every session ends, and none begins."""
         self._over = problem
         for session in self._sessions.values():
             session.end(problem)
@@ -169,7 +170,7 @@ class Sessions:
         if hello.node_name != node:
             raise forbidden("nodes", hello.node_name, f'the certificate is of node "{node}"')
         pod_cidr, since = await self._admit(node, hello.node_json)
-        if self._over is not None:  # else its heartbeats would be acknowledged by a member that does not lead, for ever
+        if self._over is not None:  # else its heartbeats would be acknowledged by a member that does not lead, forever
             raise self._over
         before = self._sessions.get(node)
         if before is not None:
@@ -198,7 +199,8 @@ class Sessions:
             await asyncio.gather(writing, *others, return_exceptions=True)
 
     async def _admit(self, node: str, node_json: bytes) -> tuple[str, int]:
-        """Let an agent in when there is time for it: after an outage all come at once. Answers as `_ensure_node`.
+        """Let an agent in when there is time for it: after an outage all come at once. Returns what `_ensure_node`
+        returns.
 
         Raises:
             ApiError: too many wait already; it says when to ask again.
@@ -206,7 +208,8 @@ class Sessions:
         if self._queue >= LONGEST_QUEUE:
             now = asyncio.get_running_loop().time()
             self._booked_until = max(self._booked_until, now + self._queue / SESSIONS_PER_S) + 1 / SESSIONS_PER_S
-            self._booked_until = min(self._booked_until, now + self._settings.lease_s / 2)  # to ask is to be heard from
+            # asking counts as a heartbeat
+            self._booked_until = min(self._booked_until, now + self._settings.lease_s / 2)
             wait = math.ceil(self._booked_until - now)
             raise ApiError("ServiceUnavailable", f"{self._queue} nodes wait for their sessions", retry_after=wait)
         self._queue += 1
@@ -269,10 +272,10 @@ class Sessions:
                     self._writer.submit(session.node, message.status, acknowledge)
 
     def _take_heartbeat(self, session: Session) -> str:
-        """Note a heartbeat; answers why the node may count as lost all the same, empty: it does not.
+        """Note a heartbeat; returns why the node may count as lost all the same, empty: it does not.
 
         A node that comes back just when its lease ends may be called lost by a decision that was taken a moment before
-        its Hello. Its agent has nothing new to say then, and would never say it.
+        its Hello. Its agent then has nothing new to report, and would never correct that.
         """
         silence = self._heartbeats.beat(session.node)
         if silence > self._settings.lease_s:
@@ -283,7 +286,7 @@ class Sessions:
         return ""
 
     async def _ensure_node(self, name: str, node_json: bytes) -> tuple[str, int]:
-        """Make the Node object what the agent says of itself; answers the node's pod range, and the revision that says
+        """Make the Node object match what the agent reports; returns the node's pod range, and the revision that says
         so.
 
         The agent's labels are added to what is there; labels and taints of others stay.

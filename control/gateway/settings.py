@@ -1,4 +1,4 @@
-"""What the gateway tells agents: flags of `steer-control run`."""
+"""The settings that the gateway sends to agents: flags of `steer-control run`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ class GatewaySettings:
     """Attributes:
     lease_s: a node counts as lost this long after the last heartbeat that was acknowledged; the agent stops pods that
         are fenced by it.
-    heartbeat_s: how often agents send one; a lease of fewer than four of them would end by ordinary delays.
+    heartbeat_s: how often agents send one; a lease of fewer than four of them would expire through ordinary delays.
     """
 
     lease_s: float = 8.0

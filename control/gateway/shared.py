@@ -1,6 +1,6 @@
-"""What all nodes are told alike: kept in the order of its changes, and encoded once for all of them.
+"""The state that all nodes share: kept in the order of its changes, and encoded once for all of them.
 
-A session keeps its place in that order. What changed after the place is told to its node, each object once and in its
+A session keeps its place in that order. What changed after the place is sent to its node, each object once and in its
 newest state, so a slow node gets no backlog; at the place 0 a node knows nothing yet. Sessions at the same place are
 sent the very same messages.
 """
@@ -23,13 +23,15 @@ PART_BYTES: Final = (
 )  # in one message: compressed within a few milliseconds, and heartbeats get through between two
 FASTEST: Final = 1  # of zlib's levels: documents of one kind are so alike that the others save little more
 MANY_GONE: Final = (
-    1_000  # deletions that are kept for sessions that may not have heard of them, before it is asked who has
+    1_000  # deletions that are kept for sessions that may not have heard of them, before checking which sessions have
 )
 
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The last change of an object. `event`: a serialized `Changes` with nothing else in it; such can be joined."""
+    """The last change of an object. `event`: a serialized `Changes` with nothing else in it; such messages can be
+    concatenated.
+    """
 
     number: int
     uid: str
@@ -38,28 +40,28 @@ class _Entry:
 
 
 class Part:
-    """Some changes, as the message that tells them."""
+    """Some changes, as the message that carries them."""
 
     def __init__(self, changes: bytes) -> None:
         self._changes = changes
 
     @cached_property
     def plain(self) -> node_pb2.GatewayMessage:
-        """For agents that take nothing else."""
+        """Uncompressed, for agents that accept nothing else."""
         return node_pb2.GatewayMessage(changes=node_pb2.Changes.FromString(self._changes))
 
     @cached_property
     def packed(self) -> node_pb2.GatewayMessage:
-        """The same in a tenth of the bytes."""
+        """Compressed, to about a tenth of the bytes."""
         return node_pb2.GatewayMessage(packed_changes=zlib.compress(self._changes, FASTEST))
 
 
 class SharedState:
     """Args:
-    ranks: of kinds, in whose order a node is told of what is new to it.
+    ranks: of kinds, in whose order new objects are sent to a node.
 
     Attributes:
-        end: the place of a session that was told everything.
+        end: the place of a session that was sent everything.
     """
 
     def __init__(self, ranks: Mapping[str, int]) -> None:
@@ -70,7 +72,7 @@ class SharedState:
         self._parts: dict[int, Sequence[Part]] = {}  # by the place after which they begin
 
     def note(self, mark: Mark, current: Document | None) -> bool:
-        """An object is as `current` says; None: it is gone. Answers whether that is a change for any node."""
+        """An object is as `current` says; None: it is gone. Returns whether that is a change for any node."""
         old = self._entries.get(mark)
         known = old is not None and old.essence is not None
         if current is None:
@@ -91,7 +93,7 @@ class SharedState:
         return True
 
     def after(self, place: int) -> Sequence[Part]:
-        """What a session has to tell that has told everything up to a place."""
+        """What a session still has to send when it has sent everything up to a place."""
         if place >= self.end:
             return ()
         if place not in self._parts:
@@ -113,7 +115,7 @@ class SharedState:
         return self._gone > MANY_GONE
 
     def forget_deletions(self, place: int) -> None:
-        """Every session is at this place, or further."""
+        """Forget deletions up to this place, which every session has reached."""
         sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= place]
         for mark in sent:
             del self._entries[mark]

@@ -1,4 +1,4 @@
-"""What a node's agent says of its drivers of volumes (CSI) becomes its CSINode, labels of its Node, and sizes of claims."""
+"""What a node's agent reports about its volume drivers (CSI) becomes its CSINode, labels of its Node, and sizes of claims."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from steersman.v1 import node_pb2
 
 log = logging.getLogger(__name__)
 
-RETRY_S: Final = 1.0  # after a write that others, or a busy log, came before
+RETRY_S: Final = 1.0  # before a failed write is tried again, as after a conflict or with a busy log
 CSI_NODE: Final = "storage.k8s.io/v1/CSINode"
 NODE_IDS: Final = "csi.volume.kubernetes.io/nodeid"  # annotation of a Node: what each driver calls it
 PENDING: Final = ("FileSystemResizePending", "Resizing", "NodeResizeError")  # conditions of a claim that grows
-MOST_VOLUMES: Final = (1 << 31) - 1  # that a CSINode can say
+MOST_VOLUMES: Final = (1 << 31) - 1  # that a CSINode can hold
 
 Document = dict[str, Any]
 
@@ -53,8 +53,8 @@ def _driver(driver: node_pb2.CSIDriver) -> Document:
 
 
 def without_changed(held: Document, wanted: Document) -> Document | None:
-    """What a CSINode becomes first when a driver says something else of the node than before: without it, for its entry
-    can't change.
+    """The intermediate CSINode when a driver reports different details of the node: it omits the driver, because an
+    entry can't change.
 
     None: no entry changes but in how many volumes there is room for.
     """
@@ -70,7 +70,7 @@ def _lasting(driver: Mapping[str, Any]) -> tuple[Any, ...]:
 def node_metadata(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> Document | None:
     """The patch that gives a Node the labels of its drivers' topology, and their names for it; None: it has them.
 
-    Raises ApiError: a driver asks for a label that only administrators set, or that says something else already.
+    Raises ApiError: a driver asks for a label that only administrators set, or that already has another value.
     """
     ids = {driver.name: driver.node_id for driver in drivers}
     labels: dict[str, str] = {}
@@ -90,7 +90,7 @@ def node_metadata(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> 
 
 
 def grown(claim: ClaimDocument, capacity: str) -> Document:
-    """A claim whose volume has the size that it was given."""
+    """The claim after its volume has been expanded to the size that it was given."""
     body: Document = msgspec.json.decode(claim.raw)
     status: Document = body.setdefault("status", {})
     status["capacity"] = {**(status.get("capacity") or {}), "storage": capacity}
@@ -102,7 +102,7 @@ def grown(claim: ClaimDocument, capacity: str) -> Document:
 
 
 class NodeDrivers:
-    """Writes what agents say of their drivers, each node's newest word. Drivers come and go seldom, so one after the
+    """Writes each agent's newest report about its drivers. Drivers come and go seldom, so one after the
     other will do.
     """
 

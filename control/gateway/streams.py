@@ -4,12 +4,12 @@ joined in the leader.
     client ── gRPC or REST ──► any member ──► leader ──┐ OpenStream in the node's session
                                               bridge ◄─┴─ Stream, dialled by the agent
 
-Whoever serves a client holds a `Duplex`: in the leader that is one side of the bridge (`Bridges.connect`), elsewhere a
-call to the leader (`RemoteDuplex`). Both behave alike, so gRPC and REST serve clients on any member.
+The code that serves a client holds a `Duplex`: in the leader that is one side of the bridge (`Bridges.connect`),
+elsewhere a call to the leader (`RemoteDuplex`). Both behave alike, so gRPC and REST serve clients on any member.
 
-Each direction of a bridge is a short queue: whoever is slow makes the other side wait, nobody buffers without end. When
-one side goes away, the other is told: an exec whose client is gone is killed by its agent, a client whose node is gone
-gets Unavailable.
+Each direction of a bridge is a short queue: a slow side makes the other wait, and nothing is buffered without limit.
+When one side goes away, the other is notified: an exec whose client is gone is killed by its agent, a client whose node
+is gone gets Unavailable.
 """
 
 from __future__ import annotations
@@ -215,7 +215,7 @@ class Bridges:
     # --- the client's side ---
 
     async def connect(self, start: Frame) -> Duplex:
-        """Ask the node, or the pod's node, to serve a stream; answers when its agent has dialled.
+        """Ask the node, or the pod's node, to serve a stream; returns when its agent has dialled.
 
         Raises:
             ApiError: there is no such node, pod or container, it runs nowhere yet, or its node does not answer.
@@ -278,7 +278,7 @@ class Bridges:
         return placed, held
 
     def close(self, stream_id: str) -> None:
-        """The client is gone, or served."""
+        """Close the stream: the client is gone, or has been served."""
         bridge = self._bridges.pop(stream_id, None)
         if bridge is None:
             return
@@ -364,7 +364,7 @@ async def serve_logs(duplex: Duplex, context: Any) -> None:
     while (frame := await duplex.receive()) is not None:
         match frame.WhichOneof("frame"):
             case "stdout" if not frame.stdout:
-                await context.send_initial_metadata(())  # the agent's word that there is such a log
+                await context.send_initial_metadata(())  # the agent's confirmation that the log exists
             case "stdout":
                 await context.write(streams_pb2.LogsResponse(data=frame.stdout))
             case "exit":

@@ -1,9 +1,9 @@
 """The annotations of ingress-nginx, as settings of an Ingress' routes.
 
-What they mean, their defaults and their units are ingress-nginx's. One that is not served is a problem that the
-Ingress' author is told of; when it was to protect something (`PROTECTING`), or has a value that makes no sense,
-requests are refused: to serve them would open what was meant to be closed. Snippets are configuration of nginx itself,
-which nothing else can run: an Ingress with one is refused when it is written (`control.admission.ingressannotations`).
+What they mean, their defaults and their units are ingress-nginx's. An unsupported one is reported to the Ingress'
+author as a problem; when it was to protect something (`PROTECTING`), or has a value that makes no sense, requests are
+refused: to serve them would open what was meant to be closed. Snippets are configuration of nginx itself, which nothing
+else can run: an Ingress with one is refused when it is written (`control.admission.ingressannotations`).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from steersman.types.proxy import (
 )
 
 PREFIX: Final = "nginx.ingress.kubernetes.io/"
-REFUSED: Final = 503  # what protects itself by something that is not served
+REFUSED: Final = 503  # the status of routes whose protection cannot be provided
 SNIPPETS: Final = frozenset(
     ("auth-snippet", "configuration-snippet", "modsecurity-snippet", "server-snippet", "stream-snippet")
 )
@@ -132,7 +132,7 @@ class Settings:
 
 
 class Annotations:
-    """The annotations of one Ingress by their short names. What is asked for counts as served."""
+    """The annotations of one Ingress by their short names. One that is read counts as supported."""
 
     def __init__(self, annotations: Mapping[str, str]) -> None:
         self._values = {
@@ -166,7 +166,7 @@ class Annotations:
         return int(text)
 
     def seconds(self, name: str) -> float | None:
-        """None: it says nothing."""
+        """None: it is not set."""
         text = self.text(name)
         if not text:
             return None
@@ -186,7 +186,7 @@ class Annotations:
         self.refused = self.refused or refuse
 
     def finish(self) -> None:
-        """Tell of those that nobody asked for."""
+        """Report the annotations that were never read."""
         for name in sorted(self._values.keys() - self._consulted - NEEDLESS):
             if name in SNIPPETS:
                 self.problems.append(snippet_problem(name))
@@ -254,7 +254,7 @@ def settings_of(ingress: Ingress) -> Settings:
     return Settings(route, backend, **flags, canary=canary, problems=tuple(read.problems))  # type: ignore[arg-type]
 
 
-# --- theme by theme -------------------------------------------------------------------------------------------------
+# --- by topic -------------------------------------------------------------------------------------------------------
 
 
 def _redirect(read: Annotations) -> Redirect | None:
@@ -305,7 +305,7 @@ def _backend(read: Annotations, namespace: str) -> Backend:
 
 
 def _secret(read: Annotations, name: str, namespace: str) -> str:
-    """ "namespace/name" of a Secret. One of another namespace is not its author's to use."""
+    """ "namespace/name" of a Secret. An Ingress may not use one from another namespace."""
     text = read.text(name)
     owner, slash, _ = text.rpartition("/")
     if slash and owner != namespace:

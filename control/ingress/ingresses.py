@@ -5,7 +5,7 @@ translation however many there are; `join` puts them together. The three types o
 Exact is the whole path; Prefix goes by elements and ignores a slash at its end; ImplementationSpecific is a Prefix
 here, and a regular expression with the annotation `use-regex`. A wildcard host stands for one label.
 
-Where a host has a certificate, its plain requests are sent on to HTTPS (but for those of ACME's challenges), as
+Where a host has a certificate, its plain requests are sent on to HTTPS (except for those of ACME's challenges), as
 ingress-nginx does.
 """
 
@@ -78,7 +78,7 @@ class Served:
 
 
 def translate(ingress: Ingress) -> Served:
-    """What an Ingress asks for. Never raises for what a user wrote: that is a problem that it tells."""
+    """What an Ingress asks for. Never raises for what a user wrote: that is reported as a problem."""
     settings = settings_of(ingress)
     problems = list(settings.problems)
     routes = tuple(_routes(ingress, settings, problems))
@@ -269,7 +269,7 @@ def _shared(one: IngressRoute, canary: Canary | None, other: Route | None) -> It
 
 
 def _with_header(one: IngressRoute, route: Route, header: TextMatch, urgency: int) -> IngressRoute:
-    """A route for the requests with a header, before those that count less."""
+    """A route for the requests with a header, before those of lower precedence."""
     match = changed(route.match, headers=(*route.match.headers, header))
     place = (*one.rule.rank[:HEADERS], int(one.rule.rank[HEADERS]) - urgency, *one.rule.rank[HEADERS + 1 :])
     rule = Rule(one.rule.domain, changed(route, match=match), place)

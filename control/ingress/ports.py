@@ -1,4 +1,4 @@
-"""Ingresses and Gateways share the proxies' ports: whoever asks for one gets a chain in it."""
+"""Ingresses and Gateways share the proxies' ports: each that asks for a port gets a chain in it."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from steersman.types.proxy import Chain, Port
 
 
 def merged(ports: Iterable[Port]) -> tuple[Port, ...]:
-    """One port of each number. Of two chains for the same names the first counts, but one with a certificate before one
-    without.
+    """One port of each number. Of two chains for the same names the first wins, except that one with a certificate wins
+    over one without.
     """
     chains: dict[tuple[int, str], dict[tuple[str, ...], Chain]] = {}
     for port in ports:

@@ -1,4 +1,4 @@
-"""Which rule counts for a request, when several objects have one.
+"""Which rule applies to a request, when several objects have one.
 
 A domain's routes are tried in order: those that are for the domain itself, then those of wildcards that cover it, then
 those for all domains. Among the rules of one domain the more exact one comes first, as the Gateway API has it (and
@@ -94,7 +94,7 @@ def _tried(domain: str, own: Mapping[str, list[Rule]]) -> Iterator[Route]:
 
 
 def not_regular(pattern: str) -> str:
-    """Why the proxy cannot read a regular expression; "": it can. One that it can't would have it refuse a whole table."""
+    """Why the proxy cannot read a regular expression; "": it can. An unreadable one would make it refuse a whole table."""
     import re2  # type: ignore[import-untyped] # noqa: PLC0415 - in C++, and few use expressions
 
     options = re2.Options()

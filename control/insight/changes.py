@@ -1,7 +1,8 @@
 """What people changed: the writes of one command belong together, and so does all that they led to.
 
-`steer` names the first write of a command as the cause of its others, and the API does so for kubectl, which tells its session
-in a header. So a change is known by the revision of its first write, and any write leads back to the change that it came from.
+`steer` names the first write of a command as the cause of its others, and the API does so for kubectl, which sends its
+session ID in a header. So a change is known by the revision of its first write, and any write leads back to the change
+that it came from.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class Change:
 
 
 def begin(view: View, revision: int) -> Written | None:
-    """The first write of the change that a write belongs to, or came from; None: that is forgotten, or nobody's."""
+    """The first write of the change that a write belongs to, or came from; None: that is forgotten, or no person made it."""
     found = view.written(revision)
     for _ in range(LINKS):
         if found is None:
@@ -74,7 +75,7 @@ def recent(view: View, most: int, namespace: str = "") -> list[Finding]:
     begun: dict[int, tuple[str, list[int]]] = {}  # by a change's first revision: whose it is, and all its revisions
 
     def note(revision: int, cause: Cause) -> bool:
-        """Wants none: there may be thousands, of which few are read."""
+        """Select no revision: there may be thousands, of which few are read."""
         if revision <= view.revision and is_person(cause.actor):
             first = begun.get(cause.revision)
             if first is not None and first[0] == cause.actor:

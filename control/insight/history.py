@@ -19,7 +19,7 @@ from control.store.history import History, PastWrite
 from control.store.interface import Cause, CompactedError
 from steersman.changes import Change, changes
 
-CHAIN_LIMIT: Final = 16  # links told: apply, deployment, replica set, scheduler and agent are five
+CHAIN_LIMIT: Final = 16  # links shown: apply, deployment, replica set, scheduler and agent are five
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +83,7 @@ def chain(history: History, cause: Cause) -> tuple[Link, ...]:
         except (CompactedError, KeyError):
             break
         links.append(Link(revision, earlier.actor, time))
-        if earlier.revision >= revision:  # a cause comes before its effect; whoever says otherwise is not followed
+        if earlier.revision >= revision:  # a cause comes before its effect; a link that says otherwise is not followed
             break
         revision = earlier.revision
     return tuple(links)

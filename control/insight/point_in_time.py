@@ -26,7 +26,7 @@ class PointInTime:
     """Attributes:
     revision: the newest at that time.
     text: stands for the same state however late it is resolved again.
-    time: the moment; of a revision, when it was written, None when that is not known.
+    time: the time; for a revision, when it was written, None when that is not known.
     """
 
     revision: int
@@ -35,7 +35,7 @@ class PointInTime:
 
 
 class TooEarlyError(Exception):
-    """The state at a moment is not known: it is before the history that is kept, or before the first write."""
+    """The state at a point in time is not known: it is before the history that is kept, or before the first write."""
 
 
 def parse(text: str, now: dt.datetime) -> int | dt.datetime:
@@ -62,7 +62,7 @@ def parse(text: str, now: dt.datetime) -> int | dt.datetime:
 
 
 def resolve(history: History, at: int | dt.datetime) -> PointInTime:
-    """The revision that stood for the state at a moment.
+    """The revision that was the newest at a point in time.
 
     Raises:
         CompactedError: a revision that is forgotten.

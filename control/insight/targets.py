@@ -1,9 +1,9 @@
 """What there is to scrape, for a Prometheus without Kubernetes' discovery of its own: /metrics/targets/ROLE on every
 member.
 
-The pages are in the form of Prometheus' HTTP service discovery, and tell the addresses and `__meta_kubernetes_*` labels
-that `kubernetes_sd_configs` finds for the same role: one relabelling serves both. Roles, addresses and labels are those
-of Prometheus' documentation (Configuration, `kubernetes_sd_config`):
+The pages are in the format of Prometheus' HTTP service discovery, and list the addresses and `__meta_kubernetes_*`
+labels that `kubernetes_sd_configs` finds for the same role: one relabelling serves both. Roles, addresses and labels
+are those of Prometheus' documentation (Configuration, `kubernetes_sd_config`):
 
     node            each node, at its kubelet's address
     service         each port of each Service, at its DNS name
@@ -12,10 +12,10 @@ of Prometheus' documentation (Configuration, `kubernetes_sd_config`):
     endpointslice   the same from EndpointSlices
     ingress         each path of each host
 
-One annotation is left out, in which `kubectl apply` keeps whole manifests: who may scrape need not read those. The
-functions are pure: documents -> groups. `Targets` keeps each role's page for as long as the objects that it is made of
-stay as they are, and lets go of all when nobody has asked for a while. A page of 5,000 pods takes 0.7 s of processor
-time in a thread.
+One annotation is left out, in which `kubectl apply` keeps whole manifests: a client that may scrape need not read
+those. The functions are pure: documents -> groups. `Targets` keeps each role's page for as long as the objects that it
+is made of stay as they are, and lets go of all when nobody has asked for a while. A page of 5,000 pods takes 0.7 s of
+processor time in a thread.
 """
 
 from __future__ import annotations
@@ -163,7 +163,7 @@ def _flag(value: bool) -> str:
 
 
 def _joined(host: str, port: int | None) -> str:
-    """An address as it stands in URLs.
+    """An address as it appears in URLs.
 
     >>> _joined("fd00::1", 80), _joined("10.0.0.1", None)
     ('[fd00::1]:80', '10.0.0.1')
@@ -309,7 +309,7 @@ _FINDERS: Final[Mapping[str, Callable[[Document, Objects], Found]]] = {
     "endpointslice": _slices,
     "ingress": _ingresses,
 }
-ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # by role: the kind whose objects it tells, and those that it looks at
+ROLES: Final[Mapping[str, tuple[str, ...]]] = {  # by role: the kind whose objects it lists, and those that it looks at
     "node": ("Node",),
     "service": ("Service",),
     "pod": ("Pod",),

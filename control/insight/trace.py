@@ -97,7 +97,7 @@ def _made(view: View, place: tuple[Resource, str, str], one: Written) -> tuple[S
 
 
 def _decision(view: View, place: tuple[Resource, str, str], writes: Sequence[PastWrite], number: int) -> Span:
-    """A controller's: from what it observed to what it made."""
+    """A controller's step: from what it observed to what it made."""
     write = writes[number]
     seen = view.written(write.cause.revision)
     return Span(
@@ -156,7 +156,7 @@ def _pod(view: View, namespace: str, name: str, writes: Sequence[PastWrite]) -> 
 
 
 def _on_node(events: Sequence[Event]) -> Iterator[_Step]:
-    """What an agent told of a pod's start, in order: first setting it up, then each container."""
+    """What an agent reported about a pod's start, in order: first setting it up, then each container."""
     stamped = sorted((one for one in events if stamp(one) is not None), key=lambda one: stamp(one) or 0.0)
     seen: set[tuple[str, str]] = set()
     first = True
@@ -176,7 +176,7 @@ def _on_node(events: Sequence[Event]) -> Iterator[_Step]:
 
 
 def stamp(event: Event) -> float | None:
-    """When an event first happened, in seconds, by the end of its name; None: it says nothing of the kind."""
+    """When an event first happened, in seconds, by the end of its name; None: the name holds no time."""
     text = event.metadata.name.rpartition(".")[2]
     try:
         return int(text, 16) / 1e9 if len(text) == STAMP else None

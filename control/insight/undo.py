@@ -2,8 +2,8 @@
 
 Only the fields that the change wrote are touched, and only where they still have the value that it gave them; others'
 later changes stay. Where somebody wrote the same field since, that is a conflict, and nothing at all is undone. What a
-deletion took with it (the contents of a namespace, what was owned) is made again, too, but for objects that a
-controller makes anew by itself.
+deletion took with it (the contents of a namespace, what was owned) is made again, too, except for objects that a
+controller recreates by itself.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ DERIVED: Final = frozenset(("Event", "Endpoints", "EndpointSlice", "Lease", "Pod
 
 @dataclass(frozen=True, slots=True)
 class Inverse:
-    """What to write for one object. `document` is whole; None: delete the object, `uid` and `revision` being the one meant."""
+    """What to write for one object. `document` is whole; None: delete the object, `uid` and `revision` identifying it."""
 
     step: Step
     document: Document | None = None
@@ -116,7 +116,7 @@ def _delete(about: ObjectReference, writes: Sequence[PastWrite], newest: int, no
 
 
 def _sparing(view: View, namespace: Inverse, found: Mapping[str, Inverse]) -> Inverse:
-    """A namespace is not deleted with what other changes put into it."""
+    """A namespace is not deleted while it holds what other changes put into it."""
     name, others = namespace.step.object.name, []
     for resource in view.kinds():
         if not resource.namespaced or resource.kind in DERIVED:
@@ -177,7 +177,7 @@ def _change(
 
 
 def _user_fields(document: Document) -> Document:
-    """What people say of an object: without its status and what the system notes."""
+    """What users specify in an object: without its status and what the system notes."""
     metadata = {key: value for key, value in document["metadata"].items() if key in OURS}
     if LAST_APPLIED in (metadata.get("annotations") or {}):  # a manifest in itself
         applied = metadata["annotations"][LAST_APPLIED]
@@ -201,7 +201,7 @@ def _back(path: str, before: Any, after: Any, now: Any, conflicts: list[str]) ->
         was, became, is_now = (msgspec.json.decode(str(one)) for one in (before, after, now))
         return msgspec.json.encode(
             _back(path, was, became, is_now, [])
-        ).decode()  # conflicts are told of the fields themselves
+        ).decode()  # conflicts are reported for the fields themselves
     if all(isinstance(one, Mapping) for one in (before, after, now)):
         keys = dict.fromkeys((*now, *before, *after))
         merged = {

@@ -2,9 +2,9 @@
 and ingress class, and who has which share of the API.
 
 The leader makes what is missing at the start of each term, and keeps the endpoints of `default/kubernetes` equal to the
-members that announced themselves. It is all ordinary objects, written by the ordinary handlers. Whoever deletes the
-Service of the API or of DNS gets it back within seconds, for without them no pod finds anything; all else comes back at
-the next term.
+members that announced themselves. It is all ordinary objects, written by the ordinary handlers. If the Service of the
+API or of DNS is deleted, it is recreated within seconds, because without them no pod finds anything; all else comes
+back at the next term.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ log = logging.getLogger("control.bootstrap")
 
 NAMESPACES: Final = ("default", "kube-system", "kube-public", "kube-node-lease")
 ACTOR: Final = builtin_definitions.MANAGER
-SERVICE_RANGE: Final = "kubernetes"  # the ServiceCIDR that tells --service-cidr
+SERVICE_RANGE: Final = "kubernetes"  # the ServiceCIDR that publishes --service-cidr
 LOOK_EVERY_S: Final = 1.0  # how often the leader looks which members can be reached, and what was deleted
 _API_LABEL: Final = "kubernetes.io/service-name"
 
@@ -160,7 +160,8 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str) -> None:
     client = client.acting_as(ACTOR)
     wanted = objects(service_cidr, dns_ip)
     # Namespaces first, by themselves: what is in them needs them there.
-    default = not any(map(is_default, await client.list("storageclasses")))  # whoever has chosen another keeps it
+    # a cluster that has chosen another keeps it
+    default = not any(map(is_default, await client.list("storageclasses")))
     classes = [one["metadata"].get("annotations") or {} for one in await client.list("ingressclasses")]
     first = not any(annotations.get(DEFAULT_INGRESS_CLASS) == "true" for annotations in classes)
     chosen = [storage_class(default=default), ingress_class(default=first)]
@@ -173,7 +174,7 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str) -> None:
 
 
 async def _make_missing(client: AsyncClient, wanted: Sequence[Document]) -> dict[str, str]:
-    """Make those of the objects that are not there; answer what cannot be made, and why. Raises ApiError."""
+    """Make those of the objects that are not there; return what cannot be made, and why. Raises ApiError."""
     missing = [document for document in wanted if not await _exists(client, document)]
     if not missing:
         return {}
@@ -205,8 +206,8 @@ async def keep_services(
 
 
 async def keep_definitions(client: AsyncClient) -> None:
-    """Make the kinds of the Gateway API where nobody brought them, PythonPolicy, and the class that is served here;
-    then wait until cancelled.
+    """Make the kinds of the Gateway API unless they are installed already, PythonPolicy, and the class that is served
+    here; then wait until cancelled.
     """
     client = client.acting_as(ACTOR)
     for what, error in (await _make_missing(client, [*definitions(), policies.definition()])).items():
@@ -217,7 +218,7 @@ async def keep_definitions(client: AsyncClient) -> None:
 
 
 async def _publish_service_cidr(client: AsyncClient) -> None:
-    """Mark the range that Services' addresses are taken from as ready, for those who wait for it."""
+    """Mark the range that Services' addresses are taken from as ready, for clients that wait for it."""
     held = await client.get("servicecidrs", SERVICE_RANGE)
     if held.get("status", {}).get("conditions"):
         return
@@ -236,7 +237,7 @@ async def keep_api_published(
 ) -> None:
     """Keep the endpoints of default/kubernetes equal to the announced members that are reachable, until cancelled.
 
-    Who is no member any more is forgotten, so that nobody dials it: on etcd a member goes without a word.
+    A former member is forgotten, so that nobody dials it: on etcd a member leaves without notice.
     """
     published: Sequence[str] | None = None
     while True:

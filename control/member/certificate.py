@@ -1,4 +1,4 @@
-"""The certificate of a member: checked at the start and renewed at half of its life; a metric says when it ends."""
+"""The certificate of a member: checked at the start and renewed at half of its life; a metric says when it expires."""
 
 from __future__ import annotations
 

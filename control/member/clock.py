@@ -1,9 +1,9 @@
 """A wall clock that does not jump when the machine's does.
 
-Members write times into the log, let tokens and history end by them, and sign certificates with them. A clock that is
-set wrong for a minute (a hypervisor, a bad time server, a slip of the hand) would do harm that setting it right cannot
-undo: history forgotten, tokens removed. So a jump is not followed at once: this clock goes on at the pace of the
-machine's uptime, says so, and takes up what the machine's clock shows only when that has stood for `HOLD_S`. A wrong
+Members write times into the log, let tokens and history expire by them, and sign certificates with them. A clock that
+is set wrong for a minute (a hypervisor, a bad time server, a typo) would do harm that setting it right cannot undo:
+history forgotten, tokens removed. So a jump is not followed at once: this clock goes on at the pace of the machine's
+uptime, says so, and takes up what the machine's clock shows only when that has been stable for `HOLD_S`. A wrong
 setting that is corrected before then has no effect.
 
 Slow corrections are followed all the time, and so is a machine that slept: its uptime counts the sleep.
@@ -34,7 +34,7 @@ class Source(Clock, Protocol):
     """The machine's clocks."""
 
     def uptime(self) -> float:
-        """Seconds since some moment, sleep included; never goes back."""
+        """Seconds since some point in time, sleep included; never goes back."""
         ...
 
 
@@ -49,7 +49,7 @@ class SteadyClock:
         self.ahead = 0.0  # how far the machine's clock is ahead of this one while it is not followed
 
     def show(self, registry: CollectorRegistry) -> None:
-        """Have it measured."""
+        """Expose its metrics."""
         name, words = "steersman_clock_jump_seconds", "How far this host's clock jumped, while that is not followed."
         Gauge(name, words, registry=registry).set_function(lambda: self.ahead)
 
@@ -82,6 +82,6 @@ class SteadyClock:
         self._offset, self._looked, self._other, self.ahead = offset, uptime, None, 0.0
 
     def _look(self) -> tuple[float, float]:
-        """The wall clock less the uptime, and the uptime."""
+        """The wall clock minus the uptime, and the uptime."""
         uptime = self._source.uptime()
         return self._source.now().timestamp() - uptime, uptime

@@ -1,4 +1,4 @@
-"""The checks behind `/livez`, `/readyz` and `/healthz`: each answers None, or what is wrong.
+"""The checks behind `/livez`, `/readyz` and `/healthz`: each returns None, or what is wrong.
 
 They have Kubernetes' names where Kubernetes checks the same. What its hooks do after a start is done here by leaders,
 once for the cluster, which leaves objects behind, or by a part of the member that follows objects, which knows when it
@@ -18,7 +18,7 @@ from control.raft.interface import RaftStatus
 from control.store.interface import StoreError
 
 HOOK: Final = "poststarthook/"
-# What leaders make, by where it lies: kind, namespace, and a name that people cannot do away with; "": not all of the
+# What leaders make, by where it is stored: kind, namespace, and a name that users cannot delete; "": not all of the
 # kind.
 MADE: Final[Mapping[str, tuple[str, str, str]]] = {
     f"{HOOK}bootstrap-controller": ("Namespace", "", "default"),
@@ -48,8 +48,8 @@ def checks(
     prepared_term: Callable[[], int],
     caught_up: Mapping[str, Callable[[], bool]],
 ) -> Checks:
-    """`prepared_term` tells the term that this member began to lead with everything in place, `caught_up` of parts by
-    name whether they know all objects that they follow.
+    """`prepared_term` returns the term that this member began to lead with everything in place; `caught_up` returns, by
+    a part's name, whether it knows all objects that it follows.
     """
     made: set[str] = set()
 

@@ -7,7 +7,7 @@ members of any other cluster, as those of a lost one that this one was recovered
 vote.
 
 A member that votes already is not let in with an empty folder: what it had promised is gone with the old one. Once the
-data folder holds a log, `--join` means nothing any more.
+data folder holds a log, `--join` is ignored.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from steersman.v1 import cluster_pb2 as pb
 
 log = logging.getLogger("control.joining")
 
-ASK_EVERY_S: Final = 0.5  # whether this member was added meanwhile: an administrator waits for it
+ASK_EVERY_S: Final = 0.5  # how often to check whether this member was added meanwhile: an administrator waits for it
 ASK_TIMEOUT_S: Final = 5.0
 REMIND_EVERY_S: Final = 30.0  # how often the log says what is waited for
 
@@ -39,7 +39,7 @@ def has_log(data_dir: Path) -> bool:
 
 
 async def join(config: MemberConfig, clock: Clock) -> MemberConfig:
-    """Wait until this member may join; answers its settings with the cluster's id.
+    """Wait until this member may join; returns its settings with the cluster's id.
 
     Raises:
         ConfigError: it cannot join, and waiting would not help.

@@ -4,8 +4,9 @@ Start: the store reads its disk, the ports open, calls are answered. What only t
 controllers, scheduler) starts when this member gains leadership and is cancelled when it loses it; each part is
 supervised: one that fails is logged and started again after a pause, and never takes the others with it.
 
-Stop: health says no, so that balancers turn away; the leader's parts end; leadership is handed over; calls under way
-get a moment; then everything closes. `kill -9` loses nothing either: what was acknowledged is in the log of a majority.
+Stop: health checks fail, so that load balancers stop sending traffic; the leader's parts end; leadership is handed
+over; calls under way get a moment; then everything closes. `kill -9` loses nothing either: what was acknowledged is in
+the log of a majority.
 """
 
 from __future__ import annotations
@@ -122,11 +123,11 @@ from steersman.version import KUBERNETES_VERSION, VERSION
 
 log = logging.getLogger("control.member")
 
-STATE_PATH: Final = "/metrics/state"  # what kube-state-metrics would tell
+STATE_PATH: Final = "/metrics/state"  # what kube-state-metrics would export
 TARGETS_PATH: Final = "/metrics/targets"  # below it, by role, what Prometheus' discovery in Kubernetes would find
 STOP_GRACE_S: Final = 1.0  # for calls under way when the member stops; watches are ended by the store
 RESTART_PAUSE_S: Final = 1.0  # before a leader's part that failed is started again
-FORGET_TOKENS_S: Final = 3600.0  # between looks for join tokens that have ended
+FORGET_TOKENS_S: Final = 3600.0  # between looks for join tokens that have expired
 ANNOUNCE_EVERY_S: Final = 30.0  # how often a member makes sure that its addresses are known
 
 Part = Callable[[], Awaitable[None]]
@@ -251,13 +252,13 @@ class Member:
         self._rest: RestServer | None = None
 
     def _acting_as(self, caller: Caller, metadata: Metadata) -> Caller:
-        """Whom a gRPC call's metadata asks to act as, if they ask. Raises ApiError."""
+        """The user that a gRPC call's metadata asks to impersonate, if any. Raises ApiError."""
         if not is_requested(key for key, _ in metadata):
             return caller
         headers = ((key, value) for key, value in metadata if isinstance(value, str))
         return impersonated(self.context.authorizer, caller, headers)
 
-    # --- life ---
+    # --- life cycle ---
 
     async def start(self) -> None:
         """Open the ports, read the disk, take part.
@@ -324,7 +325,7 @@ class Member:
         manager.load()
 
     async def stop(self) -> None:
-        """Leave in order."""
+        """Shut down gracefully."""
         if self._grpc is not None:
             await self._grpc.serving(False)
         for task in self._tasks:
@@ -399,7 +400,7 @@ class Member:
             self.metrics_cache.clear()
 
     async def _keep_tokens(self) -> None:
-        """Take in the first join token and forget those that have ended; nothing else waits for it."""
+        """Take in the first join token and forget those that have expired; nothing else waits for it."""
         if self.config.initial_join_token_file is not None:
             await self._tokens.adopt_file(self.config.initial_join_token_file)
         while True:
@@ -407,7 +408,7 @@ class Member:
             await asyncio.sleep(FORGET_TOKENS_S)
 
     async def _run_controllers(self) -> None:
-        """Controllers and scheduler, made anew: how long nodes were silent counts from now."""
+        """Run new controllers and a new scheduler: nodes' silence counts from now."""
         root_ca = self.context.root_ca
         pool = parse_pool(self.config.load_balancer_addresses)
         options = (
@@ -556,7 +557,7 @@ class Member:
         return grpc.ssl_channel_credentials(pki.read(pki.ca_certificate), pki.read(pki.key), pki.read(pki.certificate))
 
     def _stored(self, kind: str) -> Sequence[KeyValue]:
-        """The objects of a built-in kind as this member has them; none of a kind that no key here opens."""
+        """The objects of a built-in kind as this member has them; none of a kind that no key here decrypts."""
         try:
             return self.store.present(self.context.registry.find(kind=kind).prefix).kvs
         except DecryptionError:

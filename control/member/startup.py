@@ -20,7 +20,7 @@ from steersman.texts import read_text
 
 
 def encryption_keys(pki: PkiFolder, config: MemberConfig) -> Sequence[EncryptionKey]:
-    """What is to be encrypted needs keys; what was encrypted once, is read with them also when nothing is any more.
+    """Load the keys: they are needed to encrypt, and to read what was encrypted earlier, even if encryption is now off.
     Raises CertificateError.
     """
     if not config.encrypt and not pki.encryption_keys.exists():

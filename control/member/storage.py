@@ -1,4 +1,4 @@
-"""Where a member keeps its state, as its flags have it: in the embedded store, on Raft, or on an etcd."""
+"""Where a member keeps its state, according to its flags: in the embedded store, on Raft, or on an etcd."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def backend(
 
 
 def _raft_config(config: MemberConfig, pki: PkiFolder) -> RaftConfig:
-    # Who joins learns the members from the log; until then it listens to nobody but members of that cluster.
+    # A joining member learns the members from the log; until then it listens only to members of that cluster.
     members = {} if config.join else dict(config.initial_cluster) or {config.name: config.raft_listen}
     return RaftConfig(
         name=config.name,

@@ -2,8 +2,8 @@
 nodes that start what is bound to them.
 
 `cluster` is such a cluster, `nodes` its agents, `loop` an event loop in which waiting takes no time. `process` runs one
-on a copy of a real cluster's state, for `steer whatif` (`control.api.simulations` starts it); `forecast` tells what
-became of it. The tests in `tests/sim/controllers` use the same cluster.
+on a copy of a real cluster's state, for `steer whatif` (`control.api.simulations` starts it); `forecast` reports the
+outcome. The tests in `tests/sim/controllers` use the same cluster.
 
 Not simulated: webhooks (they are taken to allow everything), storage drivers, images that cannot be pulled for the
 first time, and what only the clock brings: CronJobs, expiry of events and of finished Jobs.

@@ -2,7 +2,7 @@
 simulated nodes.
 
 In a `SimulatedLoop`, `start` runs all of it as a member does, and `settle` lets time pass until nothing changes any more.
-Tests that want a say in who acts when let the controllers act one by one instead (`tests/sim/controllers/conftest.py`).
+Tests that want to control the order let the controllers act one by one instead (`tests/sim/controllers/conftest.py`).
 """
 
 from __future__ import annotations
@@ -57,9 +57,9 @@ QUIET_S: Final = (
 )
 LIMIT_S: Final = 3600.0  # for what never comes to rest
 LOOK_S: Final = 1.0
-# What these do is brought by the clock alone, and is no consequence of anything that is tried here.
+# What these do is triggered by the clock alone, and is no consequence of anything that is tried here.
 BY_THE_CLOCK: Final = (cronjob.NAME, eventexpiry.NAME, nodelease.NAME, ttlafterfinished.NAME)
-NOISE: Final = ("/core/events/", "/coordination.k8s.io/leases/")  # changes that nobody decides by
+NOISE: Final = ("/core/events/", "/coordination.k8s.io/leases/")  # changes that no decision depends on
 
 
 class SimulatedCluster:
@@ -116,7 +116,7 @@ class SimulatedCluster:
         self._changes = self.store.watch("", 0)
 
     async def start(self, *, alone: bool = False) -> None:
-        """Run everything, until `stop`; `alone`: without nodes, for who knows better what becomes of them."""
+        """Run everything, until `stop`; `alone`: without nodes, for callers that decide themselves what becomes of them."""
         custom = CustomResources(self.context, lambda _: None)
         self._run(custom.follow(), "custom kinds")
         while not custom.caught_up:
@@ -163,7 +163,7 @@ class SimulatedCluster:
         return any(not event.key.startswith(NOISE) for event in events)
 
     async def settle(self) -> float:
-        """Let time pass until nothing changes any more; answers how many seconds later the last change was."""
+        """Let time pass until nothing changes any more; returns how many seconds later the last change was."""
         began = last = now = self.clock.monotonic()
         while now - last < QUIET_S and now - began < LIMIT_S:
             await self.pause(LOOK_S)
@@ -201,7 +201,7 @@ def _options(settings: Settings, nodes: SimulatedNodes, autoscaler: podautoscale
 
 
 class _AssumedWebhooks(WebhookClient):
-    """Answers for webhooks that they allow what they are asked: nothing here reaches others."""
+    """Stands in for webhooks and allows every request: a simulation never calls other servers."""
 
     def __init__(self, context: ApiContext, assumptions: dict[str, None]) -> None:
         super().__init__(context, None)

@@ -23,7 +23,7 @@ Thing = simulation_pb2.Forecast.Thing
 State = Mapping[str, KeyValue]  # by key
 May = Callable[[Resource, str, str], bool]  # read an object of a namespace and name
 
-# What follows from other objects, and tells nothing that these do not.
+# Derived from other objects, and adds no information.
 DERIVED: Final = frozenset(("events", "leases", "endpoints", "endpointslices", "controllerrevisions", "ipaddresses"))
 IGNORED_PATHS: Final = ("status", "metadata.managedFields", "metadata.annotations[deployment.kubernetes.io/")
 REFUSED: Final = ("FailedCreate", "FailedDelete", "FailedUpdate", "FailedScaleOut")  # reasons of events
@@ -77,7 +77,7 @@ def _differing(
 
 
 def thing(resource: Resource, document: Document, owners: _Owners) -> Thing:
-    """How an object is told."""
+    """How an object is named in the result."""
     metadata = document["metadata"]
     found = Thing(
         api_version=resource.api_version,
@@ -143,7 +143,7 @@ def _compare(
         result.removed.append(found)
         return
     if "ownerReferences" in now["metadata"] and resource.kind == "ReplicaSet":
-        return  # the Deployment tells it
+        return  # the Deployment reports it
     differences = [one for one in changes(was, now) if not one.path.startswith(IGNORED_PATHS)]
     found.changes.extend(objects_pb2.FieldChange(path=p, before=b, after=a) for p, b, a in texts(differences))
     if resource.plural == "secrets":
@@ -157,7 +157,7 @@ def _compare(
 def _match(
     result: simulation_pb2.Forecast, gone: list[tuple[Thing, Document]], made: list[tuple[Thing, Document]]
 ) -> None:
-    """Tell pods that take others' places as moves, and the rest as made and removed."""
+    """Report pods that replace others as moves, and the rest as created or removed."""
     places: dict[tuple[str, str], list[Thing]] = {}
     for old, _ in gone:
         if old.workload:
@@ -169,7 +169,7 @@ def _match(
             continue
         left = places.get((new.namespace, new.workload)) if new.workload else None
         if left and new.node:
-            # One that stays on its node first: it only begins anew.
+            # One that stays on its node first: it only restarts.
             old = next((one for one in left if one.node == new.node), left[0])
             left.remove(old)
             result.moved.add(old=old, new=new)

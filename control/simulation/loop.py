@@ -1,8 +1,8 @@
 """An event loop in which waiting takes no time: when nothing is left to do, the clock moves on to the next timer.
 
 So the same tasks run as in a member, each as if it had the machine for itself, in an order that depends on nothing but
-them: the same state and the same seed give the same course. There is no input or output in such a loop; whoever talks
-to others does so between two calls of `run_until_complete`.
+them: the same state and the same seed give the same course. There is no input or output in such a loop; any I/O happens
+between two calls of `run_until_complete`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class _Selector(selectors.DefaultSelector):
             return found
         if timeout is None:
             raise RuntimeError("nothing will ever happen here any more: no task has anything to wait for")
-        self.clock.advance(max(timeout, 1e-6))  # a clock of dates knows no smaller steps
+        self.clock.advance(max(timeout, 1e-6))  # datetime has no smaller steps
         return found
 
 

@@ -18,7 +18,7 @@ from steersman.types import Node
 from steersman.v1 import node_pb2
 
 BEAT_S: Final = 1.0  # between heartbeats
-ACT_S: Final = 1.0  # that an agent takes for what it is told
+ACT_S: Final = 1.0  # that an agent takes to act on a change
 DEAF_S: Final = 4.0  # as `control.gateway.heartbeats` has it
 SAMPLES_S: Final = 15  # between the agents' samples
 
@@ -75,7 +75,7 @@ class SimulatedNodes:
         pods.subscribe(lambda _old, _new: self._changed.set())
 
     def beat(self) -> None:
-        """All agents say that they are there, and what their pods use."""
+        """All agents send a heartbeat, and report what their pods use."""
         now = self._clock.monotonic()
         for name in self.alive:
             self._beats[name] = now

@@ -41,8 +41,8 @@ from steersman.v1 import simulation_pb2 as pb
 
 WRITES: Final = ("Create", "Update", "Apply", "Patch", "Delete", "DeleteCollection", "Batch")
 METHODS: Final = objects_pb2.DESCRIPTOR.services_by_name["Objects"].methods_by_name
-DRAIN_S: Final = 0.01  # in which a watch has told all that there is
-NICENESS: Final = 10  # the member beside it goes first
+DRAIN_S: Final = 0.01  # in which a watch has delivered all pending events
+NICENESS: Final = 10  # the member beside it has priority
 CANNOT_START: Final = (
     "ErrImagePull",
     "ImagePullBackOff",
@@ -53,7 +53,7 @@ CANNOT_START: Final = (
 
 
 class Simulation:
-    """One caller's."""
+    """The simulation of one caller."""
 
     def __init__(self, start: Start, clock: ManualClock) -> None:
         self._start = start
@@ -63,7 +63,7 @@ class Simulation:
         self._refused: dict[tuple[str, ...], forecast.Thing] = {}
 
     async def begin(self, chunks: Iterator[bytes]) -> None:
-        """Take up the state, and let it come to rest."""
+        """Load the state, and let it come to rest."""
         cluster = self._cluster
         first = next(chunks, None)
         if first is None:
@@ -92,7 +92,7 @@ class Simulation:
         return {kv.key: kv for kv in self._cluster.store.present("").kvs}
 
     async def answer(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
-        """Answer one request; what is refused is an answer, too."""
+        """Answer one request; a refusal is sent as an answer, too."""
         try:
             match request.WhichOneof("request"):
                 case "call":
@@ -133,7 +133,7 @@ class Simulation:
         return answer
 
     def _note(self, method: str, request: Any, errors: list[ApiError | None]) -> None:
-        """Remember what was refused, until it is not any more."""
+        """Remember what was refused, until it no longer is."""
         kinds = self._cluster.context.registry
         for (attributes, _), error in zip(
             attributes_of(method, request, self._start.caller, kinds), errors, strict=False
@@ -152,7 +152,7 @@ class Simulation:
                 )
 
     async def _watched(self, request: objects_pb2.WatchRequest) -> objects_pb2.WatchResponse:
-        """What a watch tells next; whoever watches lets time pass. Raises ApiError Expired when nothing changes any more."""
+        """The next events of a watch; watching lets time pass. Raises ApiError Expired when nothing changes any more."""
         request.bookmarks = False
         while True:
             synced = objects_pb2.WatchResponse(revision=self._cluster.store.revision, synced=True)
@@ -248,7 +248,7 @@ def main() -> None:
             _serve(start, source, answers)
         except MemoryError:
             os._exit(OUT_OF_MEMORY)
-    os._exit(0)  # nothing here needs to be put away
+    os._exit(0)  # nothing here needs to be cleaned up
 
 
 def _serve(start: Start, source: IO[bytes], answers: IO[bytes]) -> None:

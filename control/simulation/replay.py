@@ -5,8 +5,8 @@ cluster and decide; but what they decide is noted instead of done, because the l
 the file alone: on what happened, and the times at which it did. So it comes out byte for byte the same on every machine, and
 in a debugger, as often as one likes.
 
-Beside each write that a controller made in the cluster stands whether it is decided again. One that is not was made by
-another version, or by what is not in the log: measurements of pods, answers of webhooks and drivers.
+Each write that a controller made in the cluster is marked with whether the replay decides it again. One that is not was
+made by another version, or by what is not in the log: measurements of pods, answers of webhooks and drivers.
 """
 
 from __future__ import annotations
@@ -42,8 +42,8 @@ from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
 WRITES: Final = {"create": "Create", "update": "Update", "patch": "Patch", "delete": "Delete", "apply": "Apply"}
-STEP_S: Final = 1e-5  # on the replay's clock, in which everybody decides who has to
-AFTER_S: Final = 1.0  # behind the last write
+STEP_S: Final = 1e-5  # on the replay's clock: time for all controllers to make their decisions
+AFTER_S: Final = 1.0  # after the last write
 EVENTS: Final = "/core/events/"
 WRITES_SHOWN: Final = 20  # writes that are not decided again
 
@@ -187,7 +187,9 @@ class Replay:
             self.decisions.append(Decision(revision, actor, verb, qualified, attributes.namespace, name, document))
 
     def transcript(self) -> str:
-        """All decisions, a line each. Those at one revision depend on none of each other, and stand in alphabetical order."""
+        """All decisions, a line each. Those at one revision are independent of each other, and are listed in
+        alphabetical order.
+        """
         return "".join(f"{line}\n" for _, line in sorted((one.revision, one.line()) for one in self.decisions))
 
     def others(self) -> list[Written]:

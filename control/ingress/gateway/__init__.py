@@ -1,5 +1,5 @@
 """The Gateway API (gateway.networking.k8s.io): Gateways and their routes, as rules and ports, with the conditions that
-the specification words.
+the specification defines.
 
     views         the objects as they are read           definitions   the kinds, for clusters that have none of their own
     references    what may be named, and what is there   listeners     what each listener is, and why one is not served

@@ -9,12 +9,12 @@ from control.ingress.gateway.views import Condition
 
 
 def condition(kind: str, status: bool, reason: str, message: str = "") -> Condition:
-    """One without times, which `dated` adds."""
+    """A condition without times, which `dated` adds."""
     return {"type": kind, "status": "True" if status else "False", "reason": reason, "message": message}
 
 
 def dated(wanted: Iterable[Condition], held: Iterable[Mapping[str, Any]], generation: int, now: str) -> list[Condition]:
-    """With the generation that they are about, and the time since when each status is as it is. Others' conditions stay."""
+    """The conditions with their observed generation and last transition time. Others' conditions stay."""
     before = {one["type"]: one for one in held}
     ours = []
     for one in wanted:
@@ -25,7 +25,7 @@ def dated(wanted: Iterable[Condition], held: Iterable[Mapping[str, Any]], genera
 
 
 def same(a: Sequence[Any] | Mapping[str, Any], b: Sequence[Any] | Mapping[str, Any]) -> bool:
-    """Whether two statuses say the same, in whatever order their conditions stand."""
+    """Whether two statuses say the same, whatever the order of their conditions."""
     if isinstance(a, Mapping) and isinstance(b, Mapping):
         return a.keys() == b.keys() and all(same(a[key], b[key]) for key in a)
     if isinstance(a, list) and isinstance(b, list):

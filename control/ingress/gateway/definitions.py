@@ -15,7 +15,8 @@ from control.ingress.gateway.views import GROUP
 
 Schema = dict[str, Any]
 VERSION: Final = "v1.6.0"
-APPROVAL: Final = "https://github.com/kubernetes-sigs/gateway-api/pull/4530"  # the review that Kubernetes wants named
+# the API approval that Kubernetes requires a link to
+APPROVAL: Final = "https://github.com/kubernetes-sigs/gateway-api/pull/4530"
 CLASS: Final = "steersman"
 
 LABEL: Final = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"

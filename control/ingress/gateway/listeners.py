@@ -37,7 +37,7 @@ class Entry:
     Attributes:
         kinds: of routes that may attach.
         refused: why it is not accepted.
-        unresolved: what it names and is not there, or may not be named.
+        unresolved: references to objects that do not exist, or are not permitted.
         routes: the keys of those that are attached.
     """
 
@@ -70,7 +70,7 @@ class Entry:
         return accepted and (not self.terminates or bool(self.certificates))
 
     def status(self) -> dict[str, Any]:
-        """As the status of its owner tells it; conditions without times."""
+        """Its entry in its owner's status; conditions without times."""
         refused = self.conflict or self.refused
         conflict = (
             condition("Conflicted", True, self.conflict.reason, self.conflict.message)

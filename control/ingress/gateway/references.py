@@ -29,7 +29,7 @@ Look = Callable[[str, str], Any]
 
 
 class Problem(Exception):  # noqa: N818 - it is told to the object's author, and no error here
-    """Why something asked for cannot be, as a condition says it."""
+    """Why something asked for cannot be done, as a condition says it."""
 
     def __init__(self, reason: str, message: str) -> None:
         super().__init__(reason, message)
@@ -79,7 +79,7 @@ class References:
             raise Problem("BackendNotFound", f"Service {key} has no port {ref.port}")
         try:
             tls = self._tls(key, port.name)
-        except Problem:  # which the policy's own status tells; nothing is sent to a server that cannot be verified
+        except Problem:  # which the policy's own status reports; nothing is sent to a server that cannot be verified
             return replace(NOWHERE, weight=ref.weight)
         return Backend(service=key, port=str(ref.port), weight=ref.weight, tls=tls)
 

@@ -63,7 +63,7 @@ class Rules:
 
 
 def seconds(text: str) -> float:
-    """Of a duration as "1h30m" or "500ms" (GEP-2257); "" is 0, which is no bound."""
+    """The seconds of a duration such as "1h30m" or "500ms" (GEP-2257); "" is 0, which is no limit."""
     return sum(int(number) * UNITS[unit] for number, unit in re.findall(r"(\d+)(ms|h|m|s)", text))
 
 
@@ -127,7 +127,7 @@ def _backends(
 
 
 def _matches(matches: Iterable[HTTPRouteMatch | GRPCRouteMatch]) -> Iterator[RequestMatch]:
-    """Of a rule; one without matches is for all requests."""
+    """The matches of a rule; one without matches is for all requests."""
     found = False
     for match in matches:
         found = True

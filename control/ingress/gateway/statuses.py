@@ -1,6 +1,6 @@
 """The statuses of the Gateway API's objects, in the specification's words.
 
-Each function answers a whole status whose conditions have no times; `changed` adds them, joins what other controllers
+Each function returns a whole status whose conditions have no times; `changed` adds them, joins what other controllers
 wrote, and leaves out what says nothing new.
 """
 
@@ -60,7 +60,7 @@ Status = tuple[GatewayObject, dict[str, Any]]
 
 
 def _accepted(entries: Sequence[Entry]) -> list[Condition]:
-    """Of who has these listeners."""
+    """The condition Accepted for the owner of these listeners."""
     served = [entry for entry in entries if entry.serves]
     names = ", ".join(entry.listener.name for entry in entries if not entry.serves)
     message = f"not served: {names}; their conditions say why" if names else ""
@@ -197,7 +197,7 @@ def policy_status(policy: BackendTLSPolicy, references: References, users: Mappi
 
 
 def changed(statuses: Iterable[Status], now: str) -> Iterator[Status]:
-    """Those that differ from what the objects have, with their times."""
+    """The statuses that differ from what the objects have, with their times."""
     for obj, wanted in statuses:
         held, whole = obj.status, {}
         for name, value in wanted.items():
@@ -220,7 +220,7 @@ def _reference(entry: Mapping[str, Any]) -> Any:
 
 
 def _absent(value: Any) -> Any:
-    """What a field that is not there says."""
+    """The value that an absent field stands for."""
     return 0 if isinstance(value, int) else []
 
 

@@ -45,7 +45,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class World:
-    """What there is.
+    """The input of a translation.
 
     Attributes:
         objects: those of the Gateway API, by their views.
@@ -192,7 +192,7 @@ def _note_users(route: AnyRoute, attached: Iterable[Attached], users: dict[str, 
 
 
 class _Plain:
-    """Routes for connections as they are: each listener has one for each host name, that of the older route."""
+    """Routes for connections that are passed through: each listener has one for each host name, that of the older route."""
 
     def __init__(self, references: References, outcome: Outcome) -> None:
         self._references = references
@@ -257,7 +257,7 @@ def _http_ports(entry: Entry) -> Iterator[Port]:
 def _owners(
     gateways: Iterable[Gateway], world: World, references: References
 ) -> tuple[dict[Owner, list[Entry]], list[tuple[ListenerSet, Problem | None]]]:
-    """The listeners by who has them, and the ListenerSets of our Gateways with why one may not have any."""
+    """The listeners by owner, and the ListenerSets of our Gateways with why one may not have any."""
     owners: dict[Owner, list[Entry]] = {}
     found: list[tuple[ListenerSet, Problem | None]] = []
     by_parent: dict[str, list[ListenerSet]] = {}

@@ -15,7 +15,7 @@ Condition = dict[str, Any]
 
 
 class Reference(View, frozen=True):
-    """A reference to an object; what it refers to without `group` and `kind` depends on where it stands."""
+    """A reference to an object; what it refers to without `group` and `kind` depends on where it appears."""
 
     name: str
     group: str | None = None
@@ -279,7 +279,7 @@ class GRPCRoute(GatewayObject, frozen=True):
 
 
 class PlainRule(View, frozen=True):
-    """A rule for connections as they are."""
+    """A rule for connections that are passed through."""
 
     name: str = ""
     backend_refs: tuple[BackendRef, ...] = ()
@@ -314,7 +314,7 @@ class UDPRoute(GatewayObject, frozen=True):
 
 AnyRoute = HTTPRoute | GRPCRoute | TLSRoute | TCPRoute | UDPRoute
 
-# --- who may, and how backends are spoken to ------------------------------------------------------------------------
+# --- permissions, and how backends are spoken to --------------------------------------------------------------------
 
 
 class GrantFrom(View, frozen=True):

@@ -2,8 +2,8 @@
 
 The page is made of what this member has applied; any member will do. Each object's lines are kept with the revision
 that they were made from, so a page costs the objects that changed since the one before and the joining of the rest; at
-an unchanged revision it is the page before. Documents are rendered in a thread, in portions that leave the event loop
-its turns. When nobody has asked for a while, everything kept is let go.
+an unchanged revision it is the page before. Documents are rendered in a thread, in portions that do not starve the
+event loop. When nobody has asked for a while, everything kept is released.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class Collector:
         self._forgetting: asyncio.TimerHandle | None = None
 
     async def page(self) -> bytes:
-        """The page of now."""
+        """The current page."""
         async with self._making:
             revision = self._revision()
             self._forget_later()
@@ -120,14 +120,14 @@ def _lines(described: KindFamilies, stored: Sequence[Stored]) -> dict[str, tuple
         try:
             found[kv.key] = kv.mod_revision, described.render(msgspec.json.decode(kv.value))
         except Exception:
-            # One odd object shall not cost the page of all others; it is told without its lines.
+            # One odd object must not break the page for all others; it just gets no lines.
             log.exception("no series of %s", kv.key)
             found[kv.key] = kv.mod_revision, ("",) * len(described.families)
     return found
 
 
 def _joined(described: KindFamilies, index: int, every: Sequence[tuple[str, ...]]) -> bytes:
-    """A family's part of the page; nothing of one without a sample."""
+    """A family's part of the page; empty for a family without samples."""
     family = described.families[index]
     text = "".join([lines[index] for lines in every])
     return f"# HELP {family.name} {family.help}\n# TYPE {family.name} {family.type}\n{text}".encode() if text else b""

@@ -1,8 +1,8 @@
 """How series are described: a `Family` for each name, a `KindFamilies` for each kind. Pure.
 
 A family's `series` is a function from a document to samples: labels beyond the kind's own, and a value. A number that
-the document does not tell is no sample; a state out of several is a sample for each, 1 for the present one, so that
-rules can name any of them.
+the document does not contain gives no sample; a state out of several is a sample for each, 1 for the present one, so
+that rules can name any of them.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class KindFamilies:
     families: tuple[Family, ...]
 
     def render(self, document: Document) -> tuple[str, ...]:
-        """The lines of one object, a text for each family."""
+        """The lines of one object, a string for each family."""
         base = format_labels(self.labels(document))
         texts = []
         for family in self.families:
@@ -61,7 +61,7 @@ class KindFamilies:
 
 
 def format_labels(labels: Labels) -> str:
-    """Labels as they stand between braces."""
+    """Labels as they appear between braces."""
     return ",".join(f'{name}="{str(value).translate(_ESCAPES)}"' for name, value in labels.items())
 
 
@@ -78,7 +78,7 @@ def number(value: float) -> str:
 
 
 def at(*path: str) -> Callable[[Document], Any]:
-    """What stands at a path; None where it ends early."""
+    """The value at a path; None if the path does not exist."""
 
     def find(document: Document) -> Any:
         found: Any = document
@@ -92,7 +92,7 @@ def at(*path: str) -> Callable[[Document], Any]:
 
 
 def value(*path: str, absent: float | None = None) -> Series:
-    """The number (or truth) at a path; `absent` where none is told, no sample without it."""
+    """The number (or boolean) at a path. Where there is none, `absent` is used; without `absent` there is no sample."""
     find = at(*path)
 
     def series(document: Document) -> Iterable[Sample]:
@@ -121,12 +121,12 @@ def seconds(text: str) -> float:
 
 
 def info(labels: Callable[[Document], Labels] = lambda _: NO_LABELS) -> Series:
-    """A sample of 1 whose labels tell something."""
+    """A sample of 1 whose labels carry the information."""
     return lambda document: ((labels(document), 1.0),)
 
 
 def state(label: str, states: Iterable[str], *path: str) -> Series:
-    """Which of several states the text at a path names."""
+    """Which of several states the string at a path names."""
     find, known = at(*path), tuple(states)
 
     def series(document: Document) -> Iterable[Sample]:
@@ -176,7 +176,7 @@ def resources(*path: str) -> Series:
 
 
 def owners(document: Document) -> Iterable[Sample]:
-    """Who owns an object; a sample that says nobody where nobody does."""
+    """An object's owners; one sample that says so if it has none."""
     found = document["metadata"].get("ownerReferences") or ()
     for owner in found:
         yield (
@@ -192,7 +192,7 @@ def owners(document: Document) -> Iterable[Sample]:
 
 
 def controller(document: Document) -> tuple[str, str]:
-    """Kind and name of who controls an object."""
+    """Kind and name of an object's controller."""
     for owner in document["metadata"].get("ownerReferences") or ():
         if owner.get("controller"):
             return owner.get("kind", ""), owner.get("name", "")
@@ -217,7 +217,7 @@ def created(prefix: str) -> Family:
 
 
 def generation(prefix: str) -> tuple[Family, Family]:
-    """Which generation of the wish there is, and which its controller has seen."""
+    """The generation of the spec, and the one that its controller has observed."""
     return (
         Family(
             f"{prefix}_metadata_generation", "The generation of what is requested.", value("metadata", "generation")

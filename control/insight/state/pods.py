@@ -95,7 +95,7 @@ def _statuses(where: str) -> Any:
 
 
 def _each(where: str, found: Any) -> Series:
-    """A sample for each container's status; `found` answers a value, or None for no sample."""
+    """A sample for each container's status; `found` returns a value, or None for no sample."""
 
     def series(document: Document) -> Iterable[Sample]:
         for status in _statuses(where)(document):

@@ -11,7 +11,7 @@
         anything else       anything.py                 conditions and events
 
 Rules are functions from a `View` to explanations; the gravest becomes the sentence, the others are listed below it.
-Whoever adds a rule lets it say what it knows and nothing more: an answer that is wrong costs more than "I don't know".
+A rule must say what it knows and nothing more: an answer that is wrong costs more than "I don't know".
 """
 
 from __future__ import annotations
@@ -72,8 +72,8 @@ EXAMINERS: Final[dict[type[KubeObject], Examine]] = {
 def answer(view: View, resource: Resource, namespace: str, name: str, *, since: int = 0, client: str = "") -> Answer:
     """Why an object is as it is, or why it is not there.
 
-    Told first, where asked for: what changed after the revision `since`, and whether a Service answers the pod `client`
-    ("NAME" or "NAMESPACE/NAME").
+    Answered first, if requested: what changed after the revision `since`, and whether a Service answers the pod
+    `client` ("NAME" or "NAMESPACE/NAME").
     """
     document = view.get(f"{resource.api_version}/{resource.kind}", namespace, name)
     notes: list[Finding] = []

@@ -14,7 +14,7 @@ from steersman.types.meta import Condition, LabelSelector
 
 
 def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explanation]:
-    """Why an autoscaler keeps so many pods."""
+    """Why an autoscaler keeps the number of pods that it does."""
     conditions = {one.type: one for one in autoscaler.status.conditions}
     target = autoscaler.spec.scale_target_ref
     what = f"{target.kind} {target.name}"

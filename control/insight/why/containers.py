@@ -1,4 +1,4 @@
-"""What is the matter with a pod's containers: images that can't be had, commands that end, probes that fail."""
+"""What is the matter with a pod's containers: images that can't be pulled, commands that end, probes that fail."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 
 
 def examine(view: View, pod: Pod, place: str) -> Iterator[Explanation]:
     """The containers' troubles, in the order in which they keep the pod waiting. `place` is where the pod's fields are
-    to be mended: "deployment/web".
+    to be fixed: "deployment/web".
     """
     events = view.events(pod.uid, pod.namespace)
     statuses = (
@@ -106,7 +106,7 @@ class _Container:
         )
 
     def _image(self, message: str) -> tuple[str, str]:
-        """Why an image can't be had, and what to do."""
+        """Why an image can't be pulled, and what to do."""
         image = self.container.image
         text = message.lower()
         runtime_message = message.rpartition("ErrImagePull: ")[2] or message
@@ -199,7 +199,7 @@ class _Container:
         return f"{self.what} ends with exit code {code}", "look at its output: the reason is the program's own"
 
     def _killed(self) -> tuple[str, str] | None:
-        """Whether a probe had it killed."""
+        """Whether a probe caused it to be killed."""
         kill = next((one for one in reversed(self.events) if one.reason == "Killing" and "probe" in one.message), None)
         if kill is None:
             return None

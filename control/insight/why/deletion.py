@@ -31,7 +31,7 @@ HOLDERS: Final = {
 
 
 def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite]) -> Explanation:
-    """Why an object is not there any more; `writes` are its own, newest first, its removal in front."""
+    """Why an object is not there any more; `writes` are its own, newest first, starting with its removal."""
     first_write = 0  # the write that asked for the removal: the first that marked the object, or the removal itself
     for number, write in enumerate(writes[1:], 1):
         if MARK not in write.kv.value or write.deleted:

@@ -96,7 +96,7 @@ def listed(names: Iterable[str], most: int = 3) -> str:
 
 
 def finding_of(event: Event) -> Finding:
-    """What an event tells."""
+    """An event as a finding."""
     times = f" ({event.count} times)" if event.count > 1 else ""
     message = event.message.strip().partition("\n")[0]
     return Finding(text=f"{event.reason}: {message}{times}", time=event.last_timestamp or event.first_timestamp or "")

@@ -1,4 +1,4 @@
-"""What a node's message says is not there: a ConfigMap, a Secret, a claim, or a key; where else it is, and how to mend it."""
+"""What a node's message says is not there: a ConfigMap, a Secret, a claim, or a key; where else it is, and how to fix it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _KINDS: Final = {"configmap": "ConfigMap", "secret": "Secret", "persistentvolume
 
 
 def missing(view: View, pod: Pod, message: str, place: str) -> tuple[str, str]:
-    """What a message says is not there, and what to do; empty when it tells of something else."""
+    """What a message says is not there, and what to do; empty when it is about something else."""
     if found := _NOT_FOUND.search(message):
         kind, name = _KINDS[found[1].lower().removesuffix("s")], found[2]
         cause = f"{kind} {name} does not exist in namespace {pod.namespace}"

@@ -1,4 +1,4 @@
-"""Why a pod has no node, or just this one: the scheduler's own rules, applied again.
+"""Why a pod has no node, or why it has this one: the scheduler's own rules, applied again.
 
 Decisions of the scheduler are pure, so nothing of them is kept. For a pod that waits they are made on the present
 state; for one that has a node, on the state just before it got it, as far as history reaches.
@@ -39,7 +39,7 @@ from steersman.types import Namespace, Node
 
 STATE: Final = "is pending"
 PROFILE: Final = Profile()
-# What a score speaks for, in the words of who reads it.
+# What each score stands for, in the reader's words.
 SCORES: Final = {
     "TaintToleration": "others have taints that it should rather avoid",
     "NodeAffinity": "it is preferred by the pod's node affinity",
@@ -233,7 +233,7 @@ def chosen(view: View, pod: Pod) -> Finding | None:
 
 
 def _reason(view: View, pod: Pod, node: str) -> str:
-    """Why the scheduler takes a node, on the state that a view shows; "" when that can't be told."""
+    """Why the scheduler takes a node, on the state that a view shows; "" when that can't be determined."""
     nodes = table(view)
     if node not in nodes.rows or "nodes" in view.hidden or "pods" in view.hidden:
         return ""

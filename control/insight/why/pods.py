@@ -1,4 +1,4 @@
-"""Why a pod is as it is: without a node, not started, not ready, ended, or well; and where it can be mended."""
+"""Why a pod is as it is: without a node, not started, not ready, ended, or healthy; and where it can be fixed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from steersman.answers import Finding
 from steersman.references import claim_names
 from steersman.types import KubeObject, Node, Pod
 
-EXAMINED: Final = 10  # of many pods in trouble: the others' is the same
+EXAMINED: Final = 10  # of many pods in trouble: the others have the same problem
 # What ended a pod, by the reason in its condition DisruptionTarget.
 DISRUPTIONS: Final = {
     "PreemptionByScheduler": "a pod of higher priority needed its place",
@@ -26,7 +26,7 @@ DISRUPTIONS: Final = {
 
 
 def place_of(view: View, pod: KubeObject) -> str:
-    """Where the fields of a pod are mended: at the object that makes it, or that makes what makes it."""
+    """Where the fields of a pod are fixed: at the object that makes it, or that makes what makes it."""
     found, owner = label("pod", pod.name), pod.metadata.controller
     for _ in range(4):
         if owner is None:
@@ -68,7 +68,7 @@ def examine(view: View, pod: Pod) -> Iterator[Explanation]:
 
 
 def _ended_by_node(view: View, pod: Pod) -> Explanation:
-    """A pod that its node ended, or never began."""
+    """A pod that its node terminated, or never started."""
     message = pod.status.message or pod.status.reason
     remedies = {
         "Evicted": "write less to the node's disk, or request what the pod needs",
@@ -108,7 +108,7 @@ def _silent(view: View, pod: Pod) -> Explanation | None:
 
 
 def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
-    """A pod that no container keeps from being ready, as far as they tell."""
+    """A pod that no container keeps from being ready, as far as their statuses show."""
     events = view.events(pod.uid, pod.namespace)
     failed = next((one for one in reversed(events) if one.reason in ("FailedMount", "FailedAttachVolume")), None)
     running = any(one.state.running is not None for one in pod.status.container_statuses)

@@ -21,7 +21,7 @@ SMALLEST: Final = ("view", "edit", "admin", "cluster-admin")  # roles that every
 
 
 def reason(view: View, namespace: str, message: str) -> Reason:
-    """What stands behind a refusal, in two clauses; the message itself where nothing more is known."""
+    """The reason for a refusal, in two clauses; the message itself where nothing more is known."""
     for pattern, read in _READERS:
         if found := pattern.search(message):
             return read(view, namespace, found)

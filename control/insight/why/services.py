@@ -1,4 +1,4 @@
-"""Why a Service does not answer: nobody behind it, nobody ready, the wrong port, or a policy between."""
+"""Why a Service does not answer: no pods behind it, none ready, the wrong port, or a policy in between."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def _by_hand(view: View, service: Service) -> Explanation:
 
 
 def _nobody(view: View, service: Service) -> Explanation:
-    """No pod has the labels: who nearly does, who would, who has them elsewhere."""
+    """No pod has the labels: which pods nearly do, what would make such pods, and which have them elsewhere."""
     wanted = service.spec.selector
     text = ",".join(f"{key}={value}" for key, value in wanted.items())
     selector = from_labels(wanted)

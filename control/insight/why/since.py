@@ -60,7 +60,7 @@ def examine(view: View, resource: Resource, document: Document, revision: int) -
 
 
 def _suspect(changes: Sequence[Finding], broke: int) -> Finding | None:
-    """The last change before something broke, else the first one after; to have more or fewer pods breaks none."""
+    """The last change before something broke, else the first one after; scaling does not count as breaking pods."""
     serious = [one for one in changes if not one.text.partition(": ")[2].startswith("spec.replicas")]
     return next((one for one in serious if one.revision < broke), serious[-1] if serious else None)
 
@@ -119,7 +119,7 @@ def _named(view: View, pod: Pod) -> Iterator[Place]:
 
 
 def _broke(view: View, place: Place) -> tuple[int, dt.datetime] | None:
-    """The write since which an object does not work, though it did before; None: it works, or never did."""
+    """The write after which an object stopped working; None: it works, or never did."""
     newer: tuple[int, dt.datetime] | None = None
     for write in view.writes(*place):
         works = _works(msgspec.json.decode(write.kv.value)) if write.kv.value and not write.deleted else None

@@ -1,7 +1,7 @@
 """Where answers get their data: the state at one revision, as far as the caller may see it.
 
 `StateSource` reads a member's own state. It belongs to the event loop; a `View` in another thread reads through `LoopSource`,
-whose every read is a short turn of that loop. So a question about thousands of objects holds nobody up.
+whose every read is a short turn of that loop. So a question about thousands of objects does not hold up other work.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Written(NamedTuple):
 
 
 class Index(Protocol):
-    """What a store's index answers: the keys of a resource for which something holds."""
+    """A query of a store's index: the keys of a resource for which something holds."""
 
     def lookup(self, resource: str, index: Any, value: str) -> Sequence[str]: ...
 
@@ -53,7 +53,7 @@ class Source(Protocol):
         ...
 
     def keys(self, resource: Resource, namespace: str, index: IndexName, value: str) -> Sequence[str] | None:
-        """The keys of the objects that an index names; None: it can't tell."""
+        """The keys of the objects that an index names; None: unknown."""
         ...
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
@@ -69,7 +69,7 @@ class Source(Protocol):
         ...
 
     def is_listening(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:
-        """Whether something in a pod listens on a port; None: that can't be told."""
+        """Whether something in a pod listens on a port; None: unknown."""
         ...
 
     def search(self, after: int, wanted: Wanted) -> tuple[int, Sequence[int]]:
@@ -140,7 +140,7 @@ class LoopSource:
     """Another source, read from outside its event loop.
 
     Args:
-        ask: tries a port of a pod; None: nobody here can.
+        ask: tries a port of a pod; None: that is not possible here.
     """
 
     def __init__(self, source: Source, loop: asyncio.AbstractEventLoop, ask: Ask | None = None) -> None:
@@ -173,7 +173,7 @@ class LoopSource:
         return self._turn(self._source.search, after, wanted)
 
     def at(self, revision: int) -> LoopSource:
-        return LoopSource(self._source.at(revision), self._loop)  # nobody can try a port of the past
+        return LoopSource(self._source.at(revision), self._loop)  # a port cannot be tried in the past
 
     def _turn(self, read: Callable[..., R], *arguments: Any) -> R:
         answer: Future[R] = Future()

@@ -19,8 +19,8 @@ from steersman.answers import Finding
 from steersman.changes import ABSENT, Change, changes
 from steersman.clock import rfc3339
 
-LINKS: Final = 24  # followed; a story of so many steps goes round in circles
-FIELDS: Final = 2  # told of each write
+LINKS: Final = 24  # followed; a story of this many steps goes round in circles
+FIELDS: Final = 2  # shown for each write
 VALUE: Final = 40  # characters of a value
 # What controllers note on objects: no news to people.
 NOTES: Final = ("status", "metadata.annotations[deployment.kubernetes.io/", "metadata.annotations[steersman.io/")
@@ -59,7 +59,9 @@ def fields(before: bytes, after: bytes) -> list[Change]:
 
 
 def deed(resource: Resource, name: str, writes: Sequence[PastWrite], number: int) -> str:
-    """What a write did: "scaled …"; "" for a mere report. `writes` are the object's, newest first, `number` is its place."""
+    """What a write did: "scaled …"; "" if it only reported status. `writes` are the object's, newest first, `number` is
+    its place.
+    """
     write = writes[number]
     what = f"{resource.kind} {name}"
     if write.deleted:
@@ -88,7 +90,7 @@ def summary(differences: Sequence[Change], *, secret: bool = False) -> str:
 
 
 def _short(value: Any) -> str:
-    """A plain value; "" for one that is too long to tell."""
+    """A plain value; "" for one that is too long to show."""
     if value is ABSENT or value is None:
         return "<none>"
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
@@ -96,7 +98,7 @@ def _short(value: Any) -> str:
 
 
 def finding(resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite], number: int) -> Finding | None:
-    """A write as a finding, without what led to it; None: it was a mere report."""
+    """A write as a finding, without what led to it; None: it only reported status."""
     text = deed(resource, name, writes, number)
     if not text:
         return None

@@ -134,7 +134,7 @@ class View:
     # --- the network ---
 
     def is_listening(self, pod: KubeObject, port: int, *, local: bool = False) -> bool | None:
-        """Whether something in a pod listens on a port of its address (`local`: of its loopback); None: nobody can tell."""
+        """Whether something in a pod listens on a port of its address (`local`: of its loopback); None: unknown."""
         return self._source.is_listening(pod.namespace, pod.name, port, local)
 
     # --- time ---

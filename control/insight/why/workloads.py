@@ -1,4 +1,4 @@
-"""Why a Deployment, ReplicaSet, StatefulSet or DaemonSet has not the pods that it should have, or a rollout is stuck."""
+"""Why a Deployment, ReplicaSet, StatefulSet or DaemonSet does not have the pods that it should have, or a rollout is stuck."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ FAILED: Final = "FailedCreate"
 
 
 def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
-    """Why a workload has so many pods."""
+    """Why a workload has the number of pods that it has."""
     wanted, ready = workload.spec.replicas, workload.status.ready_replicas
     state = f"has {ready} of {several(wanted, 'pod')} ready"
     if isinstance(workload, Deployment) and workload.spec.paused:

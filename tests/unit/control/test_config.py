@@ -1,4 +1,4 @@
-"""Flags are checked before anything starts, in one sentence that says how to mend them."""
+"""Flags are checked before anything starts, in one sentence that says how to fix them."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""`--store` and its companions: what fits together is taken, what does not is told."""
+"""`--store` and its companions: valid combinations are accepted, others are reported."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""What every service does with a call: refusals that fit, failures that stay inside, calls that end in order."""
+"""What every service does with a call: refusals that fit, failures that stay inside, calls that end cleanly."""
 
 from __future__ import annotations
 

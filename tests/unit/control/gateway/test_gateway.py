@@ -26,7 +26,7 @@ async def plane() -> AsyncIterator[Plane]:
 
 
 def gateway_of(plane: Plane, heartbeats: Heartbeats) -> Gateway:
-    """One of a member that knows no other that leads."""
+    """The gateway of a member that knows of no other leader."""
     cluster = Mock(leader_channel=lambda: None)
     served = plane.client, plane.store, heartbeats
     return Gateway(*served, Mock(), Mock(), cluster, Mock(), plane.clock, SeededEntropy(1))

@@ -1,4 +1,4 @@
-"""From an Ingress to what nodes are told, over the real handlers."""
+"""From an Ingress to what nodes are sent, over the real handlers."""
 
 from __future__ import annotations
 

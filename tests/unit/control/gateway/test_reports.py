@@ -109,7 +109,7 @@ async def test_an_event_seen_again_raises_its_count(plane: Plane) -> None:
             }
         )
 
-    for count in (1, 2, 1):  # the last one from an agent that was restarted and counts anew
+    for count in (1, 2, 1):  # the last one from an agent that was restarted and counts from the start
         ack = await plane.report("node-1", events_json=[event(count)])
         assert not ack.errors
         assert (await plane.client.get(Event, "web.1", "default")).count == count

@@ -1,4 +1,4 @@
-"""What all nodes are told is encoded once, and each hears of the newest state only."""
+"""What all nodes are sent is encoded once, and each gets the newest state only."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def note(state: SharedState, *services: ServiceDocument) -> None:
 
 
 def events_after(state: SharedState, place: int) -> list[tuple[str, str, int]]:
-    """What a session at that place tells its node."""
+    """What a session at that place sends its node."""
     events = [event for part in state.after(place) for event in part.plain.changes.events]
     return [(pb.WatchEvent.Kind.Name(e.kind), e.object.name, e.object.revision) for e in events]
 

@@ -1,4 +1,4 @@
-"""What nodes are told of volumes of drivers, and what becomes of what they say."""
+"""What nodes are sent about drivers' volumes, and what becomes of their reports."""
 
 from __future__ import annotations
 

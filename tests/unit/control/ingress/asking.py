@@ -1,4 +1,4 @@
-"""Asks what proxies were told as a client asks them: by the model's own rules, without a proxy."""
+"""Sends requests through the proxies' configuration as a client would: by the model's own rules, without a proxy."""
 
 from __future__ import annotations
 

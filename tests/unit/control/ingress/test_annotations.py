@@ -7,7 +7,7 @@ from tests.unit.control.ingress.asking import Proxies, ingress, rule, service_of
 
 
 def route(path="/", url="http://a.example/", host="a.example", **annotations):
-    """What becomes of a request with these annotations, and the problems that are told."""
+    """What becomes of a request with these annotations, and the problems that are reported."""
     proxies = Proxies(ingress(rule(path, "ImplementationSpecific", host=host), **annotations))
     return proxies.ask(url), proxies.translated[0].problems
 

@@ -1,4 +1,4 @@
-"""An object's history tells each write's kind, changes, and the chain of causes behind it."""
+"""An object's history shows each write's kind, changes, and the chain of causes behind it."""
 
 from control.insight.history import chain, entries
 from control.store.history import History

@@ -1,4 +1,4 @@
-"""Moments are read as people write them, and resolved against what is kept."""
+"""Points in time are read as people write them, and resolved against what is kept."""
 
 import datetime as dt
 

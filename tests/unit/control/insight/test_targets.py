@@ -1,5 +1,5 @@
-"""What Prometheus is told to scrape: the addresses and labels that its documentation gives for each role of Kubernetes'
-discovery.
+"""What Prometheus is given to scrape: the addresses and labels that its documentation gives for each role of
+Kubernetes' discovery.
 """
 
 from __future__ import annotations

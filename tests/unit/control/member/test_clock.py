@@ -1,4 +1,4 @@
-"""A wall clock that jumps harms nobody until it has stood for a while."""
+"""A wall clock that jumps has no effect until it has been stable for a while."""
 
 import datetime as dt
 

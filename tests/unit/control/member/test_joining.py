@@ -1,4 +1,4 @@
-"""A new member waits for what an administrator has still to do, and gives up on what waiting cannot mend."""
+"""A new member waits for what an administrator has still to do, and gives up on what waiting cannot fix."""
 
 from __future__ import annotations
 

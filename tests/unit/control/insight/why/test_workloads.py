@@ -19,7 +19,7 @@ def spec(image: str = "nginx", replicas: int = 2, **more: Any) -> dict[str, Any]
 
 
 def deployed(world: World, image: str = "nginx", replicas: int = 2, **more: Any) -> str:
-    """A Deployment with its ReplicaSet; answers the uid of the latter."""
+    """A Deployment with its ReplicaSet; returns the uid of the latter."""
     world.put(
         {
             "apiVersion": "apps/v1",

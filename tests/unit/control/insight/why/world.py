@@ -26,11 +26,11 @@ ALICE = "user:alice"
 
 
 class World:
-    """Documents are stored as they are, at the time that it is, each by somebody."""
+    """Documents are stored as they are, at the current time, each by somebody."""
 
     def __init__(self) -> None:
         self.now = START
-        self.forbidden: set[str] = set()  # resources that whoever asks may not see
+        self.forbidden: set[str] = set()  # resources that the caller may not see
         self.ports: dict[tuple[str, int, bool], bool] = {}  # pod, port, on its loopback -> whether somebody listens
         self._state = Mvcc()
         self._index = Index(self._state.get, self._state.keys)
@@ -41,7 +41,7 @@ class World:
         self.now += dt.timedelta(seconds=seconds)
 
     def put(self, text: str | Document, actor: str = ALICE, cause: int = 0) -> int:
-        """Store what YAML says; answers the revision of the last document."""
+        """Store what YAML says; returns the revision of the last document."""
         documents = yaml.safe_load_all(dedent(text)) if isinstance(text, str) else [text]
         for document in documents:
             resource = REGISTRY.find(api_version=document["apiVersion"], kind=document["kind"])
@@ -74,7 +74,7 @@ class World:
     def event(
         self, kind: str, name: str, reason: str, message: str, *, container: str = "", warning: bool = True
     ) -> None:
-        """Tell of an object."""
+        """Record an event about an object."""
         resource = REGISTRY.find(kind=kind)
         about = self.get(resource, name, "default" if resource.namespaced else "")
         assert about is not None
@@ -124,7 +124,7 @@ class World:
 
 
 def node(name: str = "node-1", cpu: str = "2", memory: str = "4Gi", *, ready: bool = True, **spec: Any) -> Document:
-    """A node, ready unless told otherwise."""
+    """A node, ready unless specified otherwise."""
     condition = {
         "type": "Ready",
         "status": "True" if ready else "Unknown",
