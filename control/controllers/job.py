@@ -154,8 +154,8 @@ def _count_pods(state: _Round) -> None:
         ended = {index for index in indexes_of(pod for pod in failed if index_failed(pod, job)) if index < limit}
         state.failed_indexes |= ended - state.succeeded_indexes
     if job.spec.backoff_limit_per_index is not None:
-        settled = state.succeeded_indexes | state.failed_indexes | indexes_of(state.active)
-        state.retried = last_failures(pods, job, settled)
+        excluded = state.succeeded_indexes | state.failed_indexes | indexes_of(state.active)
+        state.retried = last_failures(pods, job, excluded)
 
 
 def _uncounted(job: Job) -> UncountedTerminatedPods:

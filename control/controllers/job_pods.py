@@ -110,7 +110,7 @@ def index_failed(pod: Pod, job: Job) -> bool:
     return action == policies.FAIL_INDEX or (action != policies.IGNORE and _count(pod, FAILURES) >= limit)
 
 
-def last_failures(pods: Iterable[Pod], job: Job, settled: set[int]) -> dict[int, Pod]:
+def last_failures(pods: Iterable[Pod], job: Job, excluded: set[int]) -> dict[int, Pod]:
     """The last failed pod of each index that is to be tried again: neither `excluded` nor taken by an active pod."""
     found: dict[int, Pod] = {}
 
@@ -119,7 +119,7 @@ def last_failures(pods: Iterable[Pod], job: Job, settled: set[int]) -> dict[int,
 
     for pod in pods:
         index = index_of(pod)
-        if index is None or index in settled or index >= (job.spec.completions or 0) or not policies.failed(pod, job):
+        if index is None or index in excluded or index >= (job.spec.completions or 0) or not policies.failed(pod, job):
             continue
         if index not in found or rank(found[index]) <= rank(pod):
             found[index] = pod

@@ -137,8 +137,8 @@ def _conditions(view: View, now: dt.datetime) -> tuple[Any, ...]:
     if failure is None or failure.kind != "Pod":
         return conditions.drop(present, "ReplicaFailure")
     reason = "FailedCreate" if failure.verb == "create" else "FailedDelete"
-    told = conditions.find(present, "ReplicaFailure")
-    if told is not None and (told.status, told.reason) == ("True", reason):
+    reported = conditions.find(present, "ReplicaFailure")
+    if reported is not None and (reported.status, reported.reason) == ("True", reason):
         # messages name the pod that was tried: writing each would be a change, which would trigger another try at once
         return present
     return conditions.put(present, conditions.build(present, "ReplicaFailure", "True", reason, failure.message, now))

@@ -110,7 +110,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     state = _Round(sts, history, pods, available, view.claims, plan, 1 if refused else BURST, handing_over)
     if not sts.deleting:
         filled = _fill(state) or not state.ordered
-        _update(state, settled=filled and (_scale_down(state) or not state.ordered))
+        _update(state, stable=filled and (_scale_down(state) or not state.ordered))
         in_use = {pod.metadata.labels.get(revisions.HASH_LABEL, "") for pod in pods.values()}
         revisions.clean_up(sts, history, in_use | {sts.status.current_revision}, plan)
     _write_status(state)
@@ -119,7 +119,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 
 def _fill(state: _Round) -> bool:
     """Make sure that every ordinal has a pod; returns whether all are available."""
-    settled = True
+    stable = True
     for ordinal in ordinals(state.sts):
         pod = state.pods.get(ordinal)
         if pod is None:
@@ -132,11 +132,11 @@ def _fill(state: _Round) -> bool:
             _keep_identity(pod, state.plan)
             if ordinal in state.available:
                 continue
-        settled = False
+        stable = False
         if state.ordered:
             state.plan.reasons.append(f"wait for pod {state.sts.name}-{ordinal}")
             break
-    return settled
+    return stable
 
 
 def _create(state: _Round, ordinal: int) -> None:
@@ -190,7 +190,7 @@ def _scale_down(state: _Round) -> bool:
     return not surplus
 
 
-def _update(state: _Round, settled: bool) -> None:
+def _update(state: _Round, stable: bool) -> None:
     """Replace pods of older templates; while others are waited for (not `stable`), only broken ones."""
     sts, rolling = state.sts, state.rolling
     if rolling is None:
@@ -206,7 +206,7 @@ def _update(state: _Round, settled: bool) -> None:
     broken = [pod for pod in old if not pod.ready and not _may_recover(pod, state)]
     under_way = sum(1 for n, pod in present if n not in state.available and (pod.deleting or state.is_updated(pod)))
     chosen = broken[: max(most - under_way - state.created, 0)]
-    if settled:
+    if stable:
         unavailable = len(wanted) - len(state.available.intersection(wanted))
         chosen += [pod for pod in old if pod.ready][: max(most - unavailable, 0)]
     for pod in chosen:

@@ -55,17 +55,17 @@ class JobThread:
     def _work(self) -> None:
         while (job := self._jobs.get()) is not None:
             future, function, args = job
-            settle: Callable[[Any], None]
+            setter: Callable[[Any], None]
             outcome: Any
             try:
-                settle, outcome = future.set_result, function(*args)
+                setter, outcome = future.set_result, function(*args)
             except Exception as error:
-                settle, outcome = future.set_exception, error
+                setter, outcome = future.set_exception, error
             with suppress(RuntimeError):  # the loop is closed: nobody waits, and the other jobs are done all the same
-                future.get_loop().call_soon_threadsafe(_resolve, future, settle, outcome)
-            del job, future, function, args, settle, outcome  # nothing is held while there is nothing to do
+                future.get_loop().call_soon_threadsafe(_resolve, future, setter, outcome)
+            del job, future, function, args, setter, outcome  # nothing is held while there is nothing to do
 
 
-def _resolve(future: asyncio.Future[Any], settle: Callable[[Any], None], outcome: object) -> None:
+def _resolve(future: asyncio.Future[Any], setter: Callable[[Any], None], outcome: object) -> None:
     if not future.done():  # else the caller was cancelled
-        settle(outcome)
+        setter(outcome)

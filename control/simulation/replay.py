@@ -34,7 +34,7 @@ from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from control.store import snapshot
 from control.store.interface import Cause, Delete, Put, StoreError, Txn
-from control.store.mvcc import moment
+from control.store.mvcc import to_datetime
 from steersman.cli.output import print_json, print_line
 from steersman.clock import ManualClock
 from steersman.frames import read_frame
@@ -110,7 +110,7 @@ class Replay:
 
     def run(self, stop_at: int = 0) -> None:
         """Let it happen again; with `stop_at` a debugger takes over just before that revision."""
-        clock = ManualClock(moment(self._began))
+        clock = ManualClock(to_datetime(self._began))
         loop = SimulatedLoop(clock)
         loop.run_until_complete(self._run(clock, stop_at))
         loop.close()
@@ -127,7 +127,7 @@ class Replay:
         self._follow_nodes(clock)
         for revision, group in groupby(self._history, key=lambda record: record[3]):
             records = list(group)
-            wait = moment(records[0][7]) - clock.now()
+            wait = to_datetime(records[0][7]) - clock.now()
             await cluster.pause(max(wait.total_seconds(), STEP_S))
             if revision == stop_at:
                 breakpoint()  # noqa: T100 - what the user asked for: set breakpoints in control/controllers, then continue
@@ -147,7 +147,7 @@ class Replay:
             node = registry.decode_stored(value)
             name, conditions = node["metadata"]["name"], node.get("status", {}).get("conditions", ())
             ready = next((one["status"] for one in conditions if one["type"] == "Ready"), "")
-            at = max((moment(time) - now).total_seconds(), 0.0)
+            at = max((to_datetime(time) - now).total_seconds(), 0.0)
             if ready == "Unknown":
                 if actor == nodelifecycle.NAME or not at:
                     loop.call_later(max(at - grace, 0.0), nodes.alive.discard, name)

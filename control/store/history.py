@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 import msgspec
 
 from control.store.interface import Cause, KeyValue, Range
-from control.store.mvcc import Mvcc, moment
+from control.store.mvcc import Mvcc, to_datetime
 
 
 class PastWrite(msgspec.Struct, frozen=True, gc=False):
@@ -43,7 +43,7 @@ class History:
         found: list[PastWrite] = []
         version = self._state.version(key)
         while version is not None and not (limit and len(found) == limit):
-            found.append(PastWrite(version.kv, version.deleted, version.cause, moment(version.time)))
+            found.append(PastWrite(version.kv, version.deleted, version.cause, to_datetime(version.time)))
             version = version.previous
         return found
 
@@ -66,7 +66,7 @@ class History:
         if not changes or not changes[0]:
             raise KeyError(revision)
         versions = changes[0]
-        return versions[0].cause, moment(versions[0].time), tuple(version.kv.key for version in versions)
+        return versions[0].cause, to_datetime(versions[0].time), tuple(version.kv.key for version in versions)
 
     def search(self, after: int, most: int, wanted: Callable[[int, Cause], bool]) -> tuple[int, list[int]]:
         """Which of the next `most` revisions after one are wanted, by revision and cause, each asked in its order.
@@ -97,7 +97,7 @@ class History:
         changes = state.changes(state.compacted, 1)
         if changes and not changes[0]:  # on etcd, revisions may change nothing here
             changes = [versions for versions in state.changes(state.compacted) if versions]
-        return moment(changes[0][0].time) if changes else None
+        return to_datetime(changes[0][0].time) if changes else None
 
     def at(self, when: dt.datetime) -> int:
         """The revision that was the newest at `when`.

@@ -318,7 +318,7 @@ class Mvcc:
         """The refusal of a read at a revision that was compacted."""
         kept = islice(self._changes, self._head, None)
         oldest = next((versions[0].time for versions in kept if versions), self.time)
-        return CompactedError(revision, self.compacted + 1, moment(oldest))
+        return CompactedError(revision, self.compacted + 1, to_datetime(oldest))
 
     # Snapshots
 
@@ -412,7 +412,7 @@ def _spliced(value: bytes, splice: int, digits: bytes) -> bytes:
     return value if splice < 0 else b"".join((value[:splice], digits, value[splice:]))
 
 
-def moment(milliseconds: int) -> dt.datetime:
+def to_datetime(milliseconds: int) -> dt.datetime:
     """A version's time as a datetime."""
     return dt.datetime.fromtimestamp(milliseconds / 1000, dt.UTC)
 

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import UNSET
 
 from control.insight.why.explanation import Explanation, Grade, finding_of, listed, several
-from control.insight.why.missing import mend, missing
+from control.insight.why.missing import how_to_fix, missing
 from control.insight.why.view import View
 from steersman.answers import Finding, LogReference
 from steersman.types import Event, Node, Pod
@@ -100,7 +100,7 @@ class _Container:
             cause, remedy = missing(self.view, self.pod, message, self.place)
             if not cause:
                 cause = f"{self.what} can't be started: {message or reason}"
-                remedy = mend(self.place, "what the message names")
+                remedy = how_to_fix(self.place, "what the message names")
         return Explanation(
             grade=Grade.WRONG, state="does not start", cause=cause, remedy=remedy, findings=(quote, *self._newest(2))
         )
@@ -178,22 +178,24 @@ class _Container:
             what = f"its limit of {limit}" if limit else "its node has"
             return (
                 f"{self.what} used more memory than {what}",
-                f"{mend(self.place, 'the limit')}, or make it use less",
+                f"{how_to_fix(self.place, 'the limit')}, or make it use less",
             )
         if killed := self._killed():
             return killed
         if ended.reason == "StartError":
             message = ended.message if ended.message is not UNSET else ""
-            return f"{self.what} can't be started: {_last_words(message)}", mend(self.place, "its command")
+            return f"{self.what} can't be started: {_last_words(message)}", how_to_fix(self.place, "its command")
         if code == 0:
             return (
                 f"the command of {self.what} ends by itself, without an error",
                 "give it one that goes on running, or make it a Job if it is meant to end",
             )
         if code == 127:
-            return f"{self.what} names a command that is not in its image", mend(self.place, "command and args")
+            return f"{self.what} names a command that is not in its image", how_to_fix(self.place, "command and args")
         if code == 126:
-            return f"the command of {self.what} is no program that may be run", mend(self.place, "command and args")
+            return f"the command of {self.what} is no program that may be run", how_to_fix(
+                self.place, "command and args"
+            )
         if code in SIGNALS:
             return f"{self.what} was ended by {SIGNALS[code]}", "look at its output for the reason"
         return f"{self.what} ends with exit code {code}", "look at its output: the reason is the program's own"
@@ -240,12 +242,14 @@ class _Container:
         declared = [port.container_port for port in self.container.ports]
         port = probe_port(probe)
         if "statuscode: 404" in words:
-            return cause, mend(self.place, "the probe's path to one that the program answers")
+            return cause, how_to_fix(self.place, "the probe's path to one that the program answers")
         if "connection refused" in words and declared and isinstance(port, int) and port not in declared:
-            return cause, mend(self.place, f"the probe's port: the container declares {listed(map(str, declared))}")
+            return cause, how_to_fix(
+                self.place, f"the probe's port: the container declares {listed(map(str, declared))}"
+            )
         if "connection refused" in words:
-            return cause, mend(self.place, f"the probe's port {port} if the program listens on another")
-        return cause, "look at the container's output, or " + mend(self.place, "the probe")
+            return cause, how_to_fix(self.place, f"the probe's port {port} if the program listens on another")
+        return cause, "look at the container's output, or " + how_to_fix(self.place, "the probe")
 
     def _unhealthy(self, kind: str) -> Event | None:
         begin = f"{kind} probe"

@@ -26,16 +26,16 @@ def missing(view: View, pod: Pod, message: str, place: str) -> tuple[str, str]:
         if others:
             return f"{cause}, only in {listed(others)}", "create it there too: pods see their own namespace alone"
         if near:
-            return f"{cause} (there is {near[0]})", f"create it, or {mend(place, 'the name')}"
-        return cause, f"create it, or {mend(place, 'the name')}"
+            return f"{cause} (there is {near[0]})", f"create it, or {how_to_fix(place, 'the name')}"
+        return cause, f"create it, or {how_to_fix(place, 'the name')}"
     if found := _NO_KEY.search(message):
         key, kind, namespace, name = found.groups()
         return f"{kind} {name} has no key {key}{_keys(view, kind, namespace, name)}", (
-            f"add the key, or {mend(place, 'its name')}"
+            f"add the key, or {how_to_fix(place, 'its name')}"
         )
     if found := _NO_CONFIG_KEY.search(message):
         return f"a {_KINDS[found[1].lower()]} that it mounts has no key {found[2]}", (
-            f"add the key, or {mend(place, 'the items of the volume')}"
+            f"add the key, or {how_to_fix(place, 'the items of the volume')}"
         )
     return "", ""
 
@@ -45,7 +45,7 @@ def _keys(view: View, kind: str, namespace: str, name: str) -> str:
     return f" (it has {listed(sorted(config_map.data), 5)})" if config_map is not None and config_map.data else ""
 
 
-def mend(place: str, what: str) -> str:
+def how_to_fix(place: str, what: str) -> str:
     """How to change a field of a pod: most can't be changed while it is there."""
     how = "in its manifest, then steer replace --force -f FILE" if place.startswith("pod/") else f"steer edit {place}"
     return f"correct {what} ({how})"

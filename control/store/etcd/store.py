@@ -114,7 +114,7 @@ class EtcdStore(Store):
         self._under_way: dict[str, int] = {}  # transactions under way by nonce: where the mirror saw them, 0: not yet
         self._slots = asyncio.Semaphore(MAX_IN_FLIGHT)
         self._doubt = 0  # a fence under which something may still be on its way; 0: none
-        self._settling = asyncio.Lock()
+        self._fencing = asyncio.Lock()
         self._tasks: list[asyncio.Task[None]] = []
         self._stopped = False
         self._applied.hub.check = self._require_decrypted_events
@@ -391,7 +391,7 @@ class EtcdStore(Store):
 
     async def _fence_off(self, fence: int) -> None:
         """Make sure that nothing sent under `fence` can be applied later, and that the mirror has what was."""
-        async with self._settling:
+        async with self._fencing:
             await self._election.refence(fence)
             head, _ = await self._follower.head()
             await self._follower.reached(head.mod_revision if head is not None else 0)

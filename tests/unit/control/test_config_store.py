@@ -39,6 +39,6 @@ def test_on_etcd_a_member_needs_no_raft_address() -> None:
         ({"raft_listen": "a:1", "store_ca": Path("ca")}, "are for --store etcd://"),
     ],
 )
-def test_what_does_not_fit_is_told(more: dict, message: str) -> None:
+def test_what_does_not_fit_is_reported(more: dict, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
         config(**more).check()

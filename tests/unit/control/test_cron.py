@@ -30,7 +30,7 @@ START = dt.datetime(2026, 2, 27, 23, 59, 30, tzinfo=dt.UTC)  # a Friday
         ("30/10 * * * *", "2026-02-28T00:30"),
     ],
 )
-def test_the_next_moment_of_a_line(line: str, next_one: str) -> None:
+def test_the_next_time_of_a_line(line: str, next_one: str) -> None:
     found = cron.parse(line).after(START)
     assert found is not None
     assert found.strftime("%Y-%m-%dT%H:%M") == next_one
@@ -59,11 +59,11 @@ def test_a_line_that_is_none_is_refused_with_its_field(line: str, why: str) -> N
         cron.parse(line)
 
 
-def test_every_counts_from_the_moment_given() -> None:
+def test_every_counts_from_the_given_time() -> None:
     assert cron.parse("@every 1h30m").after(START) == START + dt.timedelta(minutes=90)
 
 
-def test_no_moment_is_told_for_a_day_that_never_comes() -> None:
+def test_there_is_no_next_time_for_a_day_that_never_comes() -> None:
     assert cron.parse("0 0 30 2 *").after(START) is None
 
 
@@ -102,6 +102,6 @@ def test_an_hour_that_a_zone_repeats_happens_twice() -> None:
         ("@yearly", "2026-02-27T23:00:00", None),
     ],
 )
-def test_the_last_moment_that_came(line: str, since: str, last: str | None) -> None:
+def test_the_last_time_that_was_due(line: str, since: str, last: str | None) -> None:
     found = cron.parse(line).latest(START, dt.datetime.fromisoformat(since).replace(tzinfo=dt.UTC))
     assert (found and found.strftime("%Y-%m-%dT%H:%M")) == last

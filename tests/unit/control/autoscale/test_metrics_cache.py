@@ -57,7 +57,7 @@ def test_a_message_replaces_the_one_before() -> None:
     assert [(pod.name, pod.cpu_milli) for pod in taken.usage("shop")] == [("web", 100)]
 
 
-def test_a_pod_that_moved_is_told_once_by_its_newest_node() -> None:
+def test_a_pod_that_moved_is_reported_once_by_its_newest_node() -> None:
     clock = ManualClock()
     taken = metrics_cache(clock)
     for node, used in (("node-2", 1), ("node-1", 250), ("node-2", 30)):
@@ -77,7 +77,7 @@ def test_half_a_pod_is_no_answer() -> None:
     assert taken.pod_usage("shop", "web") is None
 
 
-def test_a_silent_node_counts_no_more() -> None:
+def test_a_silent_node_no_longer_counts() -> None:
     clock = ManualClock()
     taken = metrics_cache(clock)
     taken.update("node-1", message(("shop", "web", {"a": sample(250)})))
@@ -89,7 +89,7 @@ def test_a_silent_node_counts_no_more() -> None:
     assert taken.nodes() == []
 
 
-def test_samples_told_again_are_as_old_as_they_are() -> None:
+def test_samples_reported_again_are_as_old_as_they_are() -> None:
     clock = ManualClock()
     taken = metrics_cache(clock)
     taken.update("node-1", message(("shop", "web", {"a": sample(250)}), age_ms=12_000))

@@ -47,7 +47,7 @@ class Server:
         return self.answer if isinstance(self.answer, bytes) else json.dumps(self.answer).encode()
 
 
-async def test_a_custom_metric_is_told_by_pod_in_thousandths() -> None:
+async def test_a_custom_metric_is_reported_by_pod_in_thousandths() -> None:
     server = Server(vector(({"pod": "a.1"}, "1.5"), ({"pod": "b"}, "2"), ({"job": "x"}, "9")))
     found = await Prometheus(CONFIGURATION, server).of_objects("pods", "shop", ["a.1", "b"], "rate", parse("code=200"))
     assert {name: sample.value for name, sample in found.items()} == {"a.1": 1500, "b": 2000}

@@ -82,7 +82,7 @@ def test_a_volume_is_detached_when_its_node_has_unmounted_it_or_cannot_any_more(
     assert [type(one) for one in found.intents] == ([Delete] if goes else [])
 
 
-def test_pods_are_told_what_became_of_their_volume(now: Any, pod: Any) -> None:
+def test_pods_get_events_about_attaching_their_volume(now: Any, pod: Any) -> None:
     pods = {"a": (pod("web", node="a"),)}
     for status, reason, text in (
         ({"attached": True}, "SuccessfulAttachVolume", "AttachVolume.Attach succeeded"),

@@ -86,13 +86,13 @@ def active(*jobs: Job) -> dict[str, Any]:
         (20, {"timeZone": "Mars/Base"}, None),
     ],
 )
-def test_the_job_of_the_last_moment_is_made(minute: int, spec: dict[str, Any], due: int | None) -> None:
+def test_the_job_of_the_last_scheduled_time_is_made(minute: int, spec: dict[str, Any], due: int | None) -> None:
     cron_job = spec.pop("cron_job", "2026-01-01T11:15:00Z")
     result = reconcile(View(cron(cron_job=cron_job, **spec), ()), NOON + dt.timedelta(minutes=minute))
     assert created(result) == ([] if due is None else [f"tick-{MINUTES + due}"])
 
 
-def test_it_looks_again_at_the_next_moment() -> None:
+def test_it_looks_again_at_the_next_scheduled_time() -> None:
     result = reconcile(View(cron(), (job(0),)), NOON + dt.timedelta(minutes=20))
     assert created(result) == []
     assert result.requeue_after == 40 * 60 + SLACK_S
@@ -105,7 +105,7 @@ def test_every_counts_from_the_last_time() -> None:
     assert created(reconcile(View(spec, ()), NOON + dt.timedelta(minutes=7))) == [f"tick-{MINUTES + 5}"]
 
 
-def test_the_job_is_what_the_template_says_and_names_its_moment() -> None:
+def test_the_job_is_what_the_template_says_and_names_its_scheduled_time() -> None:
     document = job_document(cron(), NOON)
     assert document["metadata"] == {
         "name": f"tick-{MINUTES}",
@@ -157,7 +157,7 @@ def test_the_status_is_read_from_the_jobs() -> None:
     assert written.status["lastSuccessfulTime"] == "2026-01-01T09:00:00Z"
 
 
-def test_jobs_that_end_or_vanish_are_told_and_no_longer_active() -> None:
+def test_jobs_that_end_or_vanish_are_reported_and_no_longer_active() -> None:
     done, lost = job(-1, "Complete"), job(-2)
     result = reconcile(View(cron(status=active(done, lost)), (done,)), NOON)
     assert reasons(result) == ["SawCompletedJob", "MissingJob"]
@@ -184,7 +184,7 @@ def test_the_oldest_finished_jobs_above_the_limits_go(good: int, bad: int, left:
     assert "uid--4" in gone or good > 3
 
 
-def test_too_many_missed_moments_are_told_and_the_last_made_up_for() -> None:
+def test_too_many_missed_times_are_reported_and_the_last_made_up_for() -> None:
     spec = {"cron_job": "2025-01-01T00:00:00Z"}
     result = reconcile(View(cron("* * * * *", **spec), ()), NOON)
     assert (created(result), reasons(result)) == ([f"tick-{MINUTES}"], ["TooManyMissedTimes"])
@@ -195,7 +195,7 @@ def test_too_many_missed_moments_are_told_and_the_last_made_up_for() -> None:
 @pytest.mark.parametrize(
     ("spec", "reason"), [({"schedule": "x"}, "UnparseableSchedule"), ({"timeZone": "X"}, "UnknownTimeZone")]
 )
-def test_what_cannot_be_read_is_told(spec: dict[str, Any], reason: str) -> None:
+def test_what_cannot_be_read_is_reported(spec: dict[str, Any], reason: str) -> None:
     assert reasons(reconcile(View(cron(**spec), ()), NOON)) == [reason]
 
 

@@ -135,7 +135,7 @@ def test_undo_gives_the_old_set_the_next_revision(deployment: Any, owned: Any, n
     assert revised[0].patch["metadata"]["annotations"][rollout.REVISION_HISTORY] == "1"
 
 
-def test_a_rollout_without_progress_is_told_after_its_deadline(deployment: Any, owned: Any, now: Any) -> None:
+def test_a_rollout_without_progress_is_reported_after_its_deadline(deployment: Any, owned: Any, now: Any) -> None:
     def stuck(since: str) -> Any:
         progressing = {
             "type": "Progressing",
@@ -167,7 +167,7 @@ def test_history_is_kept_to_its_limit_oldest_first(deployment: Any, owned: Any, 
     assert [intent.name for intent in of(result, Delete)] == ["s1", "s2"]
 
 
-def test_a_refused_replica_set_is_told(deployment: Any, now: Any) -> None:
+def test_a_refused_replica_set_is_reported(deployment: Any, now: Any) -> None:
     failure = Failure("Forbidden", "exceeded quota", "ReplicaSet", "create")
     result = reconcile(View(deployment(), (), failure=failure), now)
     assert condition(result, "Progressing") == ("False", "ReplicaSetCreateError", "exceeded quota")

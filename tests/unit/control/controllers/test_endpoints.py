@@ -82,7 +82,7 @@ def test_they_go_with_their_service_unless_somebody_else_made_them(now: Any) -> 
     assert reconcile(View(None, (), theirs), now).intents == ()
 
 
-def test_a_thousand_addresses_are_told_and_that_there_are_more(now: Any) -> None:
+def test_a_thousand_addresses_are_listed_and_the_excess_is_flagged(now: Any) -> None:
     slices = tuple(one(f"s{n}", *(endpoint(f"10.{n}.0.{m}") for m in range(100))) for n in range(11))
     (create,) = reconcile(View(SERVICE, slices, None), now).intents
     assert isinstance(create, Create)

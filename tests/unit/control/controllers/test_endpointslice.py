@@ -112,7 +112,7 @@ def test_a_service_that_selects_nothing_any_more_loses_its_slices(backend: Any, 
     assert [i.name for i in only(result, Delete)] == ["web-0"]
 
 
-def test_headless_services_tell_hostnames(backend: Any, now: Any) -> None:
+def test_headless_services_publish_hostnames(backend: Any, now: Any) -> None:
     found = service(clusterIP="None")
     (create,) = only(reconcile(View(found, (backend(1, hostname="db-0", subdomain="web"),), ()), now), Create)
     assert create.document["endpoints"][0]["hostname"] == "db-0"

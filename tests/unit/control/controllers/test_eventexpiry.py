@@ -22,7 +22,7 @@ def test_an_event_goes_an_hour_after_it_was_last_seen() -> None:
     assert len(reconcile(event("2026-01-01T10:59:00Z"), NOW).intents) == 1
 
 
-def test_an_event_that_tells_of_long_ago_stays_for_an_hour_after_it_was_written() -> None:
+def test_an_event_with_an_old_timestamp_stays_for_an_hour_after_it_was_written() -> None:
     result = reconcile(event("2026-01-01T11:59:00Z", "2020-01-01T00:00:00Z"), NOW)
     assert result.intents == ()
     assert result.requeue_after == pytest.approx(EVENT_TTL_S - 60.0 + SLACK_S)

@@ -335,7 +335,7 @@ def test_the_success_policy_ends_a_job_early(now: Any, rule: Any, done: str, met
     assert status_of(result)["uncountedTerminatedPods"]["failed"] is None, "what is stopped by success did not fail"
 
 
-def test_suspension_and_resumption_are_told_and_begin_anew(now: Any) -> None:
+def test_suspension_and_resumption_are_reported_and_reset_the_start_time(now: Any) -> None:
     result = reconcile(View(job({"startTime": BEGAN}, suspend=True)), now)
     assert held(result) == [("Suspended", "JobSuspended")]
     condition = {"type": "Suspended", "status": "True", "reason": "JobSuspended", "message": "Job suspended"}

@@ -94,7 +94,7 @@ def test_who_is_no_load_balancer_any_more_gives_its_address_back(now: Any) -> No
     assert annotation.patch == {"metadata": {"annotations": {ANNOUNCED_BY: None}}}
 
 
-def test_without_a_pool_people_are_told_what_to_do_and_others_are_left_alone(now: Any) -> None:
+def test_without_a_pool_an_event_says_what_to_do_and_others_are_left_alone(now: Any) -> None:
     written, (event,) = given(now, service("a"), service("b", ingress=has("203.0.113.1")), pool=parse_pool(""))
     assert not written
     assert "--load-balancer-addresses" in event

@@ -23,7 +23,7 @@ def test_an_active_namespace_is_left_alone(now: Any) -> None:
     assert reconcile(View(namespace(deleting=False)), now).intents == ()
 
 
-def test_content_is_deleted_once_and_told(pod: Any, now: Any) -> None:
+def test_content_is_deleted_once_and_reported(pod: Any, now: Any) -> None:
     held = pod("b", meta={"deletionTimestamp": "2026-01-01T11:00:00Z", "finalizers": ["example.com/hold"]})
     content = (Content("v1/Pod", "pods", pod("a")), Content("v1/Pod", "pods", held))
     result = reconcile(View(namespace(), content), now)

@@ -162,7 +162,7 @@ def test_what_must_not_run_twice_or_has_no_replacement_stays_until_a_person_says
     assert deletions(reconcile(replace(silent, node=node), now)) == [("p", 0)]
 
 
-def test_while_many_nodes_are_lost_nobody_is_made_to_leave_and_that_is_told(pod: Any, now: Any) -> None:
+def test_while_many_nodes_are_lost_nobody_is_made_to_leave_and_that_is_reported(pod: Any, now: Any) -> None:
     seen = replace(view(lost(now, 60), (tolerant(pod, 5),), 70.0), turn=math.inf, deaf=True)
     result = reconcile(seen, now)
     assert taints(result) == {(UNREACHABLE, "NoSchedule")}

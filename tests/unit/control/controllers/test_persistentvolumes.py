@@ -174,7 +174,7 @@ def test_what_cannot_be_copied_says_why_and_nobody_gets_an_empty_volume(
         (volume(claimRef={**REF, "uid": "other"}, phase="Bound"), claim(), "Released"),
     ],
 )
-def test_a_volume_tells_whose_it_is(now: Any, there: Any, owner: Any, phase: str) -> None:
+def test_a_volume_shows_whose_it_is(now: Any, there: Any, owner: Any, phase: str) -> None:
     (status,) = reconcile(View(owner, there, of_claim=False), now).intents
     assert isinstance(status, UpdateStatus)
     assert (status.status["phase"], status.status["message"]) == (phase, None)

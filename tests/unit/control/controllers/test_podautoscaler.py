@@ -43,7 +43,7 @@ def parts(view: View) -> tuple[list[Patch], dict[str, Any], list[RecordEvent], H
     return patches, status, [one for one in result.intents if isinstance(one, RecordEvent)], history
 
 
-def test_a_busy_target_is_scaled_through_its_scale_and_told_so() -> None:
+def test_a_busy_target_is_scaled_through_its_scale_and_that_is_reported() -> None:
     (patch,), status, events, history = parts(View(AUTOSCALER, Scale(1, 1, "app=web"), measured=(BUSY,)))
     assert (patch.kind, patch.name, patch.subresource) == ("apps/v1/Deployment", "web", "scale")
     assert patch.patch == {"spec": {"replicas": 2}}
@@ -62,7 +62,7 @@ def test_a_target_whose_scale_cannot_be_read_is_said_and_left_alone() -> None:
     assert {c["type"]: c["reason"] for c in status["conditions"]} == {"AbleToScale": "FailedGetScale"}
 
 
-def test_a_metric_that_cannot_be_had_changes_nothing_and_is_told() -> None:
+def test_a_metric_that_cannot_be_had_changes_nothing_and_is_reported() -> None:
     view = View(AUTOSCALER, Scale(4, 4, "app=web"), measured=(Measurement(problem="no metrics returned"),))
     patches, status, events, _ = parts(view)
     assert patches == []
@@ -78,7 +78,7 @@ def test_a_metric_that_cannot_be_had_changes_nothing_and_is_told() -> None:
     assert status["currentMetrics"] == [{"type": ""}]
 
 
-def test_a_scaling_that_was_refused_is_tried_again_and_told() -> None:
+def test_a_scaling_that_was_refused_is_tried_again_and_reported() -> None:
     view = View(AUTOSCALER, Scale(1, 1, "app=web"), measured=(BUSY,), refused="a webhook said no")
     (patch,), status, _, _ = parts(view)
     assert patch.patch == {"spec": {"replicas": 2}}

@@ -66,7 +66,7 @@ def test_a_deleted_set_touches_no_pod(replica_set: Any, pod: Any, now: Any) -> N
     assert [type(intent) for intent in result.intents] == [UpdateStatus]
 
 
-def test_refused_creations_are_tried_one_by_one_and_told(replica_set: Any, now: Any) -> None:
+def test_refused_creations_are_tried_one_by_one_and_reported(replica_set: Any, now: Any) -> None:
     failure = Failure("Forbidden", "exceeded quota: pods", "Pod", "create")
     result = reconcile(View(replica_set(replicas=50), (), failure=failure), now)
     assert len(of(result, Create)) == 1

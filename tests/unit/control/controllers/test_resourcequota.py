@@ -18,7 +18,7 @@ from control.views import ResourceQuota
         ({}, {"pods": "1", "cpu": "2"}),
     ],
 )
-def test_the_status_tells_the_specs_bounds(now: Any, reported: dict[str, str], written: dict[str, Any] | None) -> None:
+def test_the_status_shows_the_specs_bounds(now: Any, reported: dict[str, str], written: dict[str, Any] | None) -> None:
     document = {
         "metadata": {"name": "q", "namespace": "default", "uid": "u"},
         "spec": {"hard": {"pods": "1", "cpu": "2"}},

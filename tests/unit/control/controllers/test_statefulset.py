@@ -162,7 +162,7 @@ def test_below_the_partition_pods_come_back_with_the_template_that_they_had(
     assert created(result)[0]["spec"]["containers"][0]["image"] == "db:2"
 
 
-def test_a_broken_template_does_not_hold_up_the_one_that_mends_it(stateful_set: Any, member: Any, now: Any) -> None:
+def test_a_broken_template_does_not_hold_up_the_one_that_fixes_it(stateful_set: Any, member: Any, now: Any) -> None:
     good, broken, mended = stateful_set(3), stateful_set(3, image="db:bad"), stateful_set(3, image="db:2")
     stuck = (member(good, 0), member(good, 1), member(good, 2, of=broken, ready=False))
     assert deleted(reconcile(View(broken, stuck), now)) == []

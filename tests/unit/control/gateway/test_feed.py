@@ -32,7 +32,7 @@ async def test_a_node_is_sent_its_pods_what_they_name_and_what_all_share(plane: 
     )
 
 
-async def test_a_change_that_the_store_could_not_tell_is_found_all_the_same(plane: Plane) -> None:
+async def test_a_change_that_the_store_could_not_deliver_is_found_all_the_same(plane: Plane) -> None:
     def refuse(events: object) -> None:
         plane.store._applied.hub.check = None
         raise DecryptionError("no key opens it")
@@ -63,7 +63,7 @@ async def test_changes_are_coalesced_and_only_what_concerns_the_node(plane: Plan
     assert sorted(drain(feed)) == [("DELETED", "Pod", "web"), ("DELETED", "Secret", "key")]
 
 
-async def test_whoever_hears_of_a_service_in_a_large_cluster_knows_the_nodes_that_joined_before(plane: Plane) -> None:
+async def test_a_node_that_gets_a_service_in_a_large_cluster_knows_the_nodes_that_joined_before(plane: Plane) -> None:
     """Nodes may gather for longer than Services, whose endpoints may be on them."""
     feeds = [plane.feeds.open(f"node-{number}") for number in range(100)]
     for feed in feeds:
@@ -91,7 +91,7 @@ async def test_what_the_agent_itself_reported_is_not_sent_back(plane: Plane) -> 
     assert drain(feed) == [("MODIFIED", "Pod", "web")]
 
 
-async def test_a_node_is_not_told_who_manages_the_fields_of_a_pod(plane: Plane) -> None:
+async def test_a_node_is_not_sent_the_managed_fields_of_a_pod(plane: Plane) -> None:
     pod = await plane.pod("web")
     await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
     stored = await plane.client.get("v1/Pod", "web", "default")

@@ -8,7 +8,7 @@ from control.gateway.heartbeats import Heartbeats
 from steersman.clock import ManualClock
 
 
-def test_heartbeats_tell_when_each_node_was_heard_from() -> None:
+def test_heartbeats_record_when_each_node_was_heard_from() -> None:
     clock = ManualClock()
     heartbeats = Heartbeats(clock)
     clock.advance(3)

@@ -118,7 +118,7 @@ def test_after_any_course_of_changes_each_node_knows_what_it_must_and_no_more(co
             assert set(world.scope.marks(node)) == world.wanted(node)
 
 
-def test_a_pod_that_matters_to_no_policy_is_told_to_nobody() -> None:
+def test_a_pod_that_matters_to_no_policy_is_sent_to_no_node() -> None:
     world = World()
     world.policies.put("a/p", policy("web", "db", ""))
     world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))
@@ -135,7 +135,7 @@ def test_a_pod_that_matters_to_no_policy_is_told_to_nobody() -> None:
 
 @pytest.mark.parametrize("to", [[], [{"ipBlock": {"cidr": "10.0.0.0/8"}}]])
 @pytest.mark.parametrize(("port", "expected"), [("http", True), (80, False)])
-def test_who_may_reach_a_named_port_of_anybody_is_told_of_all_pods(to: list[Any], port: Any, expected: bool) -> None:
+def test_egress_to_a_named_port_of_any_pod_needs_all_pods(to: list[Any], port: Any, expected: bool) -> None:
     world = World()
     world.policies.put("a/p", {"spec": {"podSelector": {}, "egress": [{"to": to, "ports": [{"port": port}]}]}})
     world.pods.put("a/web", pod("node-1", "web", "10.244.1.5"))

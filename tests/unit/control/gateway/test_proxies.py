@@ -86,7 +86,7 @@ async def make(plane: Plane, name: str, **annotations: str) -> None:
     )
 
 
-async def test_nodes_are_told_hosts_ports_and_certificates_and_an_ingress_where_it_is_reached(plane: Plane) -> None:
+async def test_nodes_get_hosts_ports_and_certificates_and_an_ingress_gets_its_address(plane: Plane) -> None:
     await plane.create("Secret", "cert", stringData={"tls.crt": "a"})
     node = Node(plane)
     await plane.until(lambda: node.has("ProxyPorts//ports"))

@@ -21,7 +21,7 @@ async def plane() -> AsyncIterator[Plane]:
         yield plane
 
 
-async def test_a_status_that_is_told_again_is_not_even_planned(plane: Plane, monkeypatch: Any) -> None:
+async def test_a_status_that_is_reported_again_is_not_even_planned(plane: Plane, monkeypatch: Any) -> None:
     pod = await plane.pod("web")
     running = observed(
         pod, {"phase": "Running", "qosClass": "BestEffort", "conditions": [{"type": "Ready", "status": "True"}]}

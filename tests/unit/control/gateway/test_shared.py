@@ -39,7 +39,7 @@ def test_a_node_hears_of_each_object_once_and_in_its_newest_state() -> None:
     assert events_after(state, state.end) == []
 
 
-def test_what_says_nothing_new_is_told_to_nobody() -> None:
+def test_what_says_nothing_new_is_sent_to_no_node() -> None:
     state = SharedState(RANKS)
     note(state, service("a"))
     assert not state.note(("Service", "default/a"), service("a"))
@@ -47,7 +47,7 @@ def test_what_says_nothing_new_is_told_to_nobody() -> None:
     assert state.end == 1
 
 
-def test_namespaces_are_told_before_what_is_in_them() -> None:
+def test_namespaces_are_sent_before_what_is_in_them() -> None:
     state = SharedState(RANKS)
     note(state, service("a"))
     assert state.note(("Namespace", "default"), NamespaceDocument.decode('{"metadata":{"name":"default","uid":"n"}}'))

@@ -23,7 +23,7 @@ def test_the_minimal_ingress_of_the_text_books():
     assert (service_of(found), found.rewrite.path, problems) == ("web", "/", ())
 
 
-def test_an_expression_that_cannot_be_read_is_told_and_harms_no_other():
+def test_an_expression_that_cannot_be_read_is_reported_and_harms_no_other():
     spec = rule("/a(?=b)", host="a.example") + rule("/ok", host="a.example").replace("rules:\n", "")
     proxies = Proxies(ingress(spec, use_regex="true"))
     assert service_of(proxies.ask("http://a.example/ok")) == "web"

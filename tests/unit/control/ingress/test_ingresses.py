@@ -87,7 +87,7 @@ def test_challenges_of_a_certificates_issuer_are_answered_without_one():
     assert service_of(proxies.ask("http://a.example/.well-known/acme-challenge/abc")) == "solver"
 
 
-def test_a_backend_that_is_no_service_is_told():
+def test_a_backend_that_is_no_service_is_reported():
     spec = "rules: [{http: {paths: [{path: /, pathType: Exact, backend: {resource: {kind: Bucket, name: b}}}]}}]"
     proxies = Proxies(ingress(spec))
     assert proxies.ask("http://a.example/").status == 503

@@ -19,7 +19,7 @@ class Past:
         self.state.apply(Txn((Delete(key),), Cause(0, actor)), self.state.revision * 1000)
 
 
-def test_each_write_tells_who_what_and_the_chain_behind_it() -> None:
+def test_each_write_shows_who_what_and_the_chain_behind_it() -> None:
     past = Past()
     past.put("/d", b'{"r":1}', actor="user:alice")
     past.put("/rs", b'{"r":1}', 1, "deployment-controller")

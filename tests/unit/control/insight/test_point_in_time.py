@@ -25,7 +25,7 @@ NOW = dt.datetime(2026, 1, 31, 12, tzinfo=dt.UTC)
         ("2026-01-31 11:00", NOW - dt.timedelta(hours=1)),
     ],
 )
-def test_moments_are_read(text: str, expected: object) -> None:
+def test_points_in_time_are_parsed(text: str, expected: object) -> None:
     assert point_in_time.parse(text, NOW) == expected
 
 
@@ -34,7 +34,7 @@ def test_moments_are_read(text: str, expected: object) -> None:
     [("yesterday", "10m, 1h30m"), ("", "10m, 1h30m"), ("0", "10m, 1h30m"), ("-5", "10m"), ("9" * 12 + "d", "beginning"),
      ("2026-02-01T00:00:00Z", "future")],
 )  # fmt: skip
-def test_what_is_no_moment_is_refused_with_examples(text: str, message: str) -> None:
+def test_an_invalid_point_in_time_is_refused_with_examples(text: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         point_in_time.parse(text, NOW)
 

@@ -116,7 +116,7 @@ def test_a_node_without_an_address_is_not_scraped() -> None:
     assert found("node", Node=[{"metadata": {"name": "new"}}]) == {}
 
 
-def test_a_service_is_told_by_its_dns_name() -> None:
+def test_a_service_is_listed_by_its_dns_name() -> None:
     port = {f"{P}service_port_name": "http", f"{P}service_port_number": "80", f"{P}service_port_protocol": "TCP"}
     assert found("service", Service=[SERVICE]) == {"web.shop.svc:80": OF_SERVICE | port}
     outside = {
@@ -169,7 +169,7 @@ def test_endpoints_have_the_labels_of_their_service_and_pod_and_the_pods_other_p
     }
 
 
-def test_endpoint_slices_tell_conditions_and_zone() -> None:
+def test_endpoint_slices_show_conditions_and_zone() -> None:
     endpoint = {
         "addresses": ["10.244.0.9"],
         "conditions": {"ready": True, "terminating": False},
@@ -220,7 +220,7 @@ class Stored:
     mod_revision: int = 1
 
 
-async def test_a_page_is_made_anew_only_when_its_objects_changed() -> None:
+async def test_a_page_is_rebuilt_only_when_its_objects_changed() -> None:
     stored = {"Pod": [Stored("a", msgspec.json.encode(POD))]}
     targets = Targets(lambda kind: stored.get(kind, []))
     first, together = await asyncio.gather(targets.page("pod"), targets.page("pod"))

@@ -37,15 +37,15 @@ class TurningLoop(asyncio.SelectorEventLoop):
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         future = self.create_future()
 
-        def tell(settle: Callable[[Any], None], outcome: Any) -> None:
+        def resolve(setter: Callable[[Any], None], outcome: Any) -> None:
             if not future.done():
-                settle(outcome)
+                setter(outcome)
 
         try:
-            settle, outcome = future.set_result, func(*args)
+            setter, outcome = future.set_result, func(*args)
         except Exception as error:
-            settle, outcome = future.set_exception, error
-        self.call_later(JOB_S, tell, settle, outcome)
+            setter, outcome = future.set_exception, error
+        self.call_later(JOB_S, resolve, setter, outcome)
         return future
 
 

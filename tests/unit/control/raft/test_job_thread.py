@@ -20,7 +20,7 @@ async def test_jobs_are_done_in_order_in_a_thread_of_that_name() -> None:
     assert await asyncio.gather(*futures) == [None] * 20
 
 
-async def test_what_a_job_raises_is_told_and_the_next_is_done() -> None:
+async def test_what_a_job_raises_reaches_the_caller_and_the_next_is_done() -> None:
     thread = JobThread("jobs")
     failed = thread.do(int, "none")
     assert await thread.do(int, "7") == 7

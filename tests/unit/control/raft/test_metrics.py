@@ -8,7 +8,7 @@ from control.raft.interface import MemberStatus, RaftStatus
 from control.raft.metrics import ClusterMetrics
 
 
-def test_a_member_tells_who_does_not_answer_it_and_whether_somebody_leads() -> None:
+def test_a_member_reports_who_does_not_answer_it_and_whether_somebody_leads() -> None:
     members = (
         MemberStatus("a", "a:1", "leader", 5, reachable=True),
         MemberStatus("b", "b:1", "follower", 0, reachable=False),

@@ -191,7 +191,7 @@ async def test_a_member_that_does_not_lead_says_who_does(cluster: Cluster) -> No
         await leader.propose(bytes(leader.config.max_entry_bytes + 1))
 
 
-async def test_a_leader_that_is_cut_off_tells_that_the_outcome_is_uncertain(cluster: Cluster) -> None:
+async def test_a_leader_that_is_cut_off_reports_that_the_outcome_is_uncertain(cluster: Cluster) -> None:
     await cluster.start("a", "b", "c")
     leader = await cluster.leader()
     cluster.wire.cut.add(leader.config.name)
@@ -378,7 +378,7 @@ class Sprawling(Tally):
             raise OSError(errno.ENOSPC, "No space left on device")
 
 
-async def test_a_snapshot_that_does_not_fit_is_told_to_who_can_make_it_smaller(
+async def test_a_snapshot_that_does_not_fit_is_reported_so_that_the_state_can_shrink(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("control.raft.node.RETRY_DISK_S", 0.01)
@@ -503,7 +503,7 @@ async def test_too_much_waiting_is_refused(cluster: Cluster) -> None:
         await first
 
 
-async def test_metrics_tell_what_happened(cluster: Cluster) -> None:
+async def test_metrics_show_what_happened(cluster: Cluster) -> None:
     await cluster.start("a", members="a")
     node = await cluster.leader()
     await asyncio.gather(*(node.propose(b"x") for _ in range(7)))

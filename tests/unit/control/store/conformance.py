@@ -172,7 +172,7 @@ class StoreConformance:
         assert [event.key for event in await collect(watch, 2)] == [WEB, WEB + "-2"]
         await watch.aclose()
 
-    async def test_events_tell_what_was_before(self, store: Store) -> None:
+    async def test_events_carry_the_previous_state(self, store: Store) -> None:
         watch = store.watch("/core/pods/", store.revision)
         one = await commit(store, Put(WEB, b"1"))
         two = await commit(store, Put(WEB, b"2"))

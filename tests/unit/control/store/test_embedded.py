@@ -252,7 +252,7 @@ async def test_stopping_ends_pending_commits_and_watches(log: SharedLog) -> None
         await store.commit([put("/a/3")])
 
 
-async def test_metrics_tell_sizes_and_latencies(log: SharedLog) -> None:
+async def test_metrics_show_sizes_and_latencies(log: SharedLog) -> None:
     registry = CollectorRegistry()
     store = await opened(log, "m0", registry=registry)
     await store.commit([put("/a/1"), put("/a/1", expect=0)])

@@ -23,7 +23,7 @@ def put(key: str = KEY, value: bytes = SECRET) -> Txn:
     return Txn((Put(key, value, splice=SPLICE),))
 
 
-def test_another_process_with_the_key_opens_what_was_sealed_and_no_byte_of_it_shows() -> None:
+def test_another_process_with_the_key_decrypts_a_value_and_no_byte_of_it_shows() -> None:
     envelope = cipher(OLD).encrypt(KEY, SECRET, SPLICE)
     assert b"password" not in envelope
     assert cipher(NEW, OLD, seed=1).decrypt(KEY, envelope) == (SECRET, SPLICE)
@@ -61,7 +61,7 @@ def test_a_missing_key_is_named_with_the_remedy() -> None:
         cipher().decrypt(KEY, envelope)
 
 
-def test_only_the_named_resources_are_sealed() -> None:
+def test_only_the_named_resources_are_encrypted() -> None:
     assert prefixes_of(("secrets", "jointokens", "widgets.example.com")) == (
         "/core/secrets/",
         "/bootstrap/tokens/",

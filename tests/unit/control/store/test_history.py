@@ -7,7 +7,7 @@ from control.store.local import LocalStore
 from steersman.clock import ManualClock
 
 
-async def test_a_keys_past_tells_who_wrote_what_why_and_when() -> None:
+async def test_a_keys_past_shows_who_wrote_what_why_and_when() -> None:
     clock = ManualClock()
     store = LocalStore(clock)
     start = clock.now()

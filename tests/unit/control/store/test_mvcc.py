@@ -119,7 +119,7 @@ def test_every_read_at_every_revision_agrees_with_the_model(steps) -> None:
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(transactions, max_size=20), st.lists(transactions, max_size=20), st.integers(0, 40))
-def test_a_snapshot_shows_the_moment_it_was_begun(before, later, compact) -> None:
+def test_a_snapshot_shows_the_state_when_it_was_begun(before, later, compact) -> None:
     state, model = Mvcc(), Model()
     for txn in before:
         state.apply(txn, 1)

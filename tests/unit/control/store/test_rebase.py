@@ -37,7 +37,7 @@ def test_what_lives_is_kept_as_it_was_written() -> None:
     assert sorted(state.keys()) == ["/a", "/c", ORIGIN]
 
 
-def test_watchers_of_the_old_cluster_are_told_that_their_revision_is_forgotten() -> None:
+def test_watchers_of_the_old_cluster_learn_that_their_revision_is_forgotten() -> None:
     state = renewed(old())
     assert state.revision == 5 + GAP
     for seen in (1, 5, 6, 5 + GAP - 2):

@@ -68,7 +68,7 @@ async def test_a_slow_reader_reads_history_and_misses_nothing(monkeypatch) -> No
     assert [event.revision for event in (await task).events] == [41]
 
 
-async def test_a_reader_slower_than_history_is_told_to_list_again(monkeypatch) -> None:
+async def test_a_reader_slower_than_history_must_list_again(monkeypatch) -> None:
     monkeypatch.setattr(module, "BUFFER_EVENTS", 3)
     bench = Bench(Budget(changes=5))
     watch = bench.hub.watch("/a/", 0)
@@ -103,7 +103,7 @@ async def test_a_watch_from_before_history_is_refused_with_what_is_left() -> Non
     assert len((await anext(bench.hub.watch("/a/", 15))).events) == 5
 
 
-async def test_progress_is_told_once_and_only_when_it_is_news() -> None:
+async def test_progress_is_sent_once_and_only_when_it_is_news() -> None:
     bench = Bench()
     watch = bench.hub.watch("/a/", 0)
     task = await begun(watch)

@@ -9,7 +9,7 @@ from tests.unit.control.ingress.gateway.world import HTTP, TO_WEB, Cluster, gate
 HTTPS = "name: https, port: 443, protocol: HTTPS, hostname: a.example, tls: {certificateRefs: [{name: cert}]}"
 
 
-def test_a_route_attaches_and_everybody_is_told():
+def test_a_route_attaches_and_every_status_shows_it():
     cluster = Cluster(gateway(HTTP), route(TO_WEB))
     assert service_of(cluster.ask("http://a.example/x")) == "web"
     assert cluster.reasons("GatewayClass", "steersman")["Accepted"] == "True/Accepted"
@@ -95,7 +95,7 @@ def test_routes_of_other_namespaces_are_allowed_by_the_listener(allowed, expecte
         ("name: far, namespace: elsewhere, port: 80", "RefNotPermitted"),
     ],
 )
-def test_what_leads_nowhere_is_told_and_answered_by_500(reference, reason):
+def test_what_leads_nowhere_is_reported_and_answered_by_500(reference, reason):
     cluster = Cluster(gateway(HTTP), route(f"rules: [{{backendRefs: [{{{reference}}}]}}]"))
     assert cluster.reasons("HTTPRoute", "web") == {"Accepted": "True/Accepted", "ResolvedRefs": f"False/{reason}"}
     assert cluster.ask("http://a.example/").backends[0].service == ""

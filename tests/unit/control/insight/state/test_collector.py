@@ -139,13 +139,13 @@ async def test_a_pods_series_say_what_alerts_ask() -> None:
          at("kube_secret_type", namespace="shop", secret="s", type="Opaque"), 1),
     ],
 )  # fmt: skip
-async def test_kinds_tell_what_kube_state_metrics_tells(
+async def test_kinds_export_what_kube_state_metrics_exports(
     kind: str, document: dict[str, Any], series: Any, value: float
 ) -> None:
     assert (await Store(**{kind: [document]}).series())[series] == value
 
 
-async def test_no_secret_is_told() -> None:
+async def test_no_secret_is_exported() -> None:
     document = {"metadata": meta("s"), "type": "Opaque", "data": {"key": "c2VjcmV0"}, "stringData": {"a": "hidden"}}
     page = await Store(Secret=[document], ConfigMap=[{"metadata": meta("c"), "data": {"a": "hidden"}}]).collector.page()
     assert b"c2VjcmV0" not in page
@@ -191,7 +191,7 @@ async def test_an_odd_object_costs_its_own_lines_alone() -> None:
     assert not any(("pod", "odd") in labels for _, labels in found)
 
 
-def test_no_name_is_told_by_two_kinds() -> None:
+def test_no_name_is_exported_by_two_kinds() -> None:
     names = [family.name for described in collector.EVERY for family in described.families]
     assert len(names) == len(set(names))
     assert len(names) > 150

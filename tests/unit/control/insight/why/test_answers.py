@@ -7,7 +7,7 @@ from tests.unit.control.insight.why.world import START, World, node, pod, texts
 GOING = {"deletionTimestamp": "2026-01-01T12:00:00Z"}
 
 
-def test_a_deleted_object_tells_by_whom_and_what_began_it() -> None:
+def test_a_deleted_object_shows_by_whom_and_what_began_it() -> None:
     world = World()
     world.put(pod(ready=True))
     changed = world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: c}, data: {replicas: '1'}}", "user:bob")

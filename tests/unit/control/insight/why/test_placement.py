@@ -60,7 +60,7 @@ def test_without_the_right_to_see_nodes_the_schedulers_own_words_are_quoted() ->
     assert "the scheduler says: 0/1 nodes are available: 1 Insufficient cpu" in world.why("Pod", "web").cause
 
 
-def test_why_on_this_node_is_decided_again_on_the_state_of_that_moment() -> None:
+def test_why_on_this_node_is_decided_again_on_the_state_at_that_time() -> None:
     world = World()
     world.put(node("node-1"))
     world.put(node("node-2", cpu="8", memory="16Gi"))
@@ -73,7 +73,7 @@ def test_why_on_this_node_is_decided_again_on_the_state_of_that_moment() -> None
     assert "it is on node-1 because alice made it for that node" in texts(world.why("Pod", "pinned"))
 
 
-def test_the_only_node_that_suits_is_told_with_what_ruled_out_the_others() -> None:
+def test_the_only_node_that_suits_is_named_with_what_ruled_out_the_others() -> None:
     world = World()
     world.put(node("node-1", cpu="8"))
     world.put(node("node-2"))

@@ -119,7 +119,7 @@ def test_a_pod_on_a_silent_node_is_not_blamed_itself() -> None:
     assert "its node node-1 has not been heard from for 60s" in world.why("Pod", "web").cause
 
 
-def test_a_pod_that_is_well_says_so_and_tells_its_restarts() -> None:
+def test_a_healthy_pod_says_so_and_lists_its_restarts() -> None:
     world = World()
     world.put(pod(ready=True))
     world.later(300)

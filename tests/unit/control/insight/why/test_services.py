@@ -63,7 +63,7 @@ def test_when_no_pod_is_ready_the_pods_own_trouble_is_the_cause() -> None:
         ),
     ],
 )
-def test_a_port_that_leads_nowhere_is_told(target: int | str, ports: dict[Any, bool], cause: str) -> None:
+def test_a_port_that_leads_nowhere_is_reported(target: int | str, ports: dict[Any, bool], cause: str) -> None:
     world = World()
     world.ports = ports
     world.put(pod("web-1", ready=True, labels=WEB, container={"ports": [{"name": "web", "containerPort": 8080}]}))

@@ -22,6 +22,6 @@ def test_an_address_names_members_and_options() -> None:
         ("etcd://a:1?user=x", "unknown option user"),
     ],
 )
-def test_a_wrong_address_is_told_what_is_wrong(url: str, message: str) -> None:
+def test_a_wrong_address_is_refused_with_the_reason(url: str, message: str) -> None:
     with pytest.raises(ValueError, match=message):
         parse(url)
