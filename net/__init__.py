@@ -1,9 +1,9 @@
 """The pod network of one host, as the node agent uses it.
 
-The agent makes one `PodNetwork`, starts it when the gateway has told it the node's pod range, attaches a pod's network
+The agent makes one `PodNetwork`, starts it when the gateway has sent it the node's pod range, attaches a pod's network
 namespace before the pod's containers start, and hands over its view of the cluster after every change. Everything acts
 in the network namespace that the process is in. The cluster's DNS server is part of it: `start` runs it on
-`HostNetwork.dns_ip`, as a process that outlives the agent, and `sync` tells it the names.
+`HostNetwork.dns_ip`, as a process that outlives the agent, and `sync` sends it the names.
 
     network = PodNetwork(HostNetwork(node_name="node-1", host_ip="172.29.0.101"), clock)
     await network.start("10.244.1.0/24")

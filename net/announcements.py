@@ -1,9 +1,9 @@
 """Takes load balancers' addresses on this host's network when no other host has them, and announces them.
 
-The control plane names one node for each address. Whoever is named asks the network first (an ARP probe, RFC 5227): while another
-host still answers, it waits. So an address moves without ever being in two places, and stays where it works when it is only the
-control plane that does not hear from that host. The host then has the address, on the bridge of its pods; the kernel answers for
-it, also while no agent runs. Gratuitous announcements turn the neighbours to this host at once.
+The control plane names one node for each address. That node asks the network first (an ARP probe, RFC 5227): while
+another host still answers, it waits. So an address moves without ever being in two places, and stays on a working host
+that only the control plane has lost contact with. The host then has the address, on the bridge of its pods; the kernel
+answers for it, also while no agent runs. Gratuitous announcements point the neighbours at this host at once.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ Take = Callable[[str], Awaitable[None]]
 
 
 def message(operation: int, mac: bytes, sender: str, target: str) -> bytes:
-    """An Ethernet frame with an ARP message for everybody."""
+    """A broadcast Ethernet frame with an ARP message."""
     ethernet = BROADCAST + mac + struct.pack(">H", ETH_P_ARP)
     header = struct.pack(">HHBBH", 1, 0x0800, 6, 4, operation)
     return ethernet + header + mac + socket.inet_aton(sender) + NOBODY + socket.inet_aton(target)
 
 
 def holder(frame: bytes) -> tuple[str, bytes]:
-    """Whose address an ARP message claims, and the MAC of who claims it; "" when it is something else."""
+    """The address that an ARP message claims, and the claimant's MAC; "" for any other message."""
     if len(frame) < 42 or frame[12:20] != struct.pack(">HHHBB", ETH_P_ARP, 1, 0x0800, 6, 4):
         return "", b""
     return socket.inet_ntoa(frame[28:32]), frame[22:28]
@@ -68,7 +68,7 @@ class Announcements:
         asyncio.get_running_loop().add_reader(channel, self._read, channel)
 
     async def follow(self, wanted: Collection[str]) -> None:
-        """Have these addresses, as soon as they are free, and no others."""
+        """Take these addresses as soon as they are free, and release all others."""
         for address in [address for address in (*self._tasks, *self.held) if address not in wanted]:
             if task := self._tasks.pop(address, None):
                 await cancel_and_wait(task)
@@ -89,7 +89,7 @@ class Announcements:
                 waits = True
                 await asyncio.sleep(HELD_S)
                 continue
-            self.held.add(address)  # known before it is done: a look at the links in between completes it
+            self.held.add(address)  # recorded first, so that a concurrent check of the links completes it
             try:
                 await self._take(address)
             except Exception:
@@ -132,7 +132,7 @@ class Announcements:
                     self._answered.add(address)
 
     async def close(self) -> None:
-        """Say nothing more; the addresses stay."""
+        """Stop announcing; the addresses stay."""
         for task in self._tasks.values():
             task.cancel()
         await asyncio.gather(*self._tasks.values(), return_exceptions=True)

@@ -1,16 +1,16 @@
-"""Forgets connections that the kernel would still send where a Service, or a port of the host, no longer leads.
+"""Deletes conntrack entries that point where a Service, or a host port, no longer leads.
 
 Address translation is decided by a connection's first packet; later ones follow the conntrack entry. A UDP "connection" whose
-client keeps sending from one port (a resolver, a metrics sender) would so follow a dead endpoint for ever; and one that began
-while nothing stood behind its address would never be translated at all. Their entries are deleted, and the next packet is led
-anew. TCP connections that are open stay: an endpoint that is leaving may finish them. Those that never got an answer are
-deleted, so that the client's next SYN goes elsewhere.
+client keeps sending from one port (a resolver, a metrics sender) would thus follow a dead endpoint for ever; and one
+that began while its address had no endpoints would never be translated at all. Their entries are deleted, and the next
+packet is translated afresh. TCP connections that are open stay: an endpoint that is leaving may finish them. Those that
+never got an answer are deleted, so that the client's next SYN goes elsewhere.
 
-The kernel walks its whole table for every question, some 10 ms for 262,144 buckets however few entries there are. So all
-endpoints of a protocol are one question; the kernel picks the entries of the protocol (for TCP the translated, unanswered
-ones), and only what matches is deleted, each by its own key.
+The kernel walks its whole table for every query, some 10 ms for 262,144 buckets however few entries there are. So all
+endpoints of a protocol share one query; the kernel picks the entries of the protocol (for TCP the translated,
+unanswered ones), and only what matches is deleted, each by its own key.
 
-Connections that a NetworkPolicy forbids since they began are ended (`end`). Those of TCP get a mark, by which the table
+Connections that a NetworkPolicy has come to forbid are ended (`end`). Those of TCP get a mark, by which the table
 refuses both ends' next packets with a reset; their entries must stay, or the answers would begin connections of their
 own. Others are deleted.
 """
@@ -48,7 +48,7 @@ NOBODY: Target = (0, "", 0)
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A connection: where its client sends to, who answers, and the client."""
+    """A connection: the address that its client sends to, the endpoint that replies, and the client."""
 
     destination: Target
     endpoint: Target
@@ -62,7 +62,7 @@ def forget(gone: Collection[Target], opened: Collection[Target] = (), served: Co
     Args:
         gone: endpoints that left; what leads to them is deleted.
         opened: where clients may send to from now on, "" being any address of this host; what was sent there and leads to none
-            of the endpoints `served` is deleted. Not for TCP, whose clients begin anew by themselves.
+            of the endpoints `served` is deleted. Not for TCP, whose clients reconnect by themselves.
         served: all endpoints of these protocols.
 
     Returns:
@@ -93,7 +93,7 @@ def flows() -> list[Entry]:
 
 
 def end(forbidden: Collection[Entry]) -> int:
-    """End connections; how many there were. Raises OSError."""
+    """End connections and return their number. Raises OSError."""
     with _open() as channel:
         for entry in forbidden:
             _do(channel, marking(entry.key) if entry.endpoint[0] == TCP else deletion(entry.key))
@@ -107,7 +107,7 @@ def _open() -> socket.socket:
 
 
 def _do(channel: socket.socket, message: bytes) -> None:
-    """Change an entry; one that is gone is as good as changed."""
+    """Change an entry; a missing entry is not an error."""
     channel.send(message)
     code = _error(channel.recv(READ_SIZE))
     if code not in (0, errno.ENOENT):
@@ -116,7 +116,7 @@ def _do(channel: socket.socket, message: bytes) -> None:
 
 def _is_stale(entry: Entry, gone: Collection[Target], opened: Collection[Target], served: Collection[Target]) -> bool:
     if entry.endpoint in gone:
-        return entry.endpoint != entry.destination  # who speaks to an endpoint itself knows what he does
+        return entry.endpoint != entry.destination  # a client that addresses an endpoint directly is left alone
     if entry.endpoint in served:
         return False
     protocol, address, port = entry.destination
@@ -124,7 +124,7 @@ def _is_stale(entry: Entry, gone: Collection[Target], opened: Collection[Target]
 
 
 def _is_local(address: str) -> bool:
-    """Whether an address is this host's: then a socket can have it."""
+    """Whether an address belongs to this host, which is so if a socket can bind to it."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
             probe.bind((address, 0))
@@ -163,7 +163,7 @@ def entries(answers: Iterator[bytes]) -> Iterator[Entry]:
         found = dict(_attributes(body))
         key = found.get(CTA_TUPLE_ORIG, b"")
         destination = _place(key, CTA_IP_V4_DST, CTA_PROTO_DST_PORT)
-        endpoint = _place(found.get(CTA_TUPLE_REPLY, b""), CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)  # answers come from it
+        endpoint = _place(found.get(CTA_TUPLE_REPLY, b""), CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)  # the source of replies
         client = _place(key, CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)
         if destination and endpoint:
             yield Entry(destination, endpoint, key, client or NOBODY)

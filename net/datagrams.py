@@ -1,4 +1,4 @@
-"""Relays datagrams: each client of a socket has a socket of its own towards its endpoint, until it was silent for long."""
+"""Relays datagrams: each client of a socket gets its own socket to its endpoint, until it has been idle for long."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Final
 IDLE_S: Final = 60.0
 
 Address = tuple[str, int]
-Choose = Callable[[str], Address | None]  # the endpoint of a client's address; None: nobody is there for it
+Choose = Callable[[str], Address | None]  # chooses the endpoint for a client's address; None: there is none
 Remains = Callable[[Address], bool]
 Connect = Callable[[int, Address], Awaitable[socket.socket]]  # a socket of this kind to an endpoint
 
@@ -31,7 +31,12 @@ async def connect(channel: socket.socket, endpoint: Address) -> socket.socket:
 
 
 class Datagrams(asyncio.DatagramProtocol):
-    """Args: choose: for a client that is new. remains: whether an endpoint still is one; who had it gets another."""
+    """Relays the datagrams of one socket.
+
+    Args:
+        choose: picks the endpoint for a new client.
+        remains: whether an endpoint still exists; if not, its clients get another.
+    """
 
     def __init__(self, choose: Choose, remains: Remains, connect: Connect = connected) -> None:
         self._choose = choose
@@ -61,7 +66,7 @@ class Datagrams(asyncio.DatagramProtocol):
 
 
 class _Client(asyncio.DatagramProtocol):
-    """The way to a client's endpoint and back."""
+    """The connection between a client and its endpoint."""
 
     def __init__(
         self,

@@ -2,7 +2,7 @@
 
 It runs in a process of its own (`dns_process`), and answers a question that it has answered before, about a zone that has not
 changed since, by copying bytes. Names outside the zone go to the configured resolvers; without any they are refused,
-which says at once that nobody here knows, where silence would cost the client its timeout. An ExternalName outside the
+which fails at once, where silence would cost the client its timeout. An ExternalName outside the
 zone is asked for there as well.
 
 Failure: nothing that a client sends raises. What cannot be read at all is dropped (there is nobody to answer), what can
@@ -33,9 +33,9 @@ log = logging.getLogger(__name__)
 REMEMBERED = 4096  # answers kept; at some 200 bytes each, under 1 MB
 TCP_IDLE_S = 10.0
 TCP_AT_ONCE = 256
-AT_ONCE = 64  # datagrams read in one turn of the loop: streams and resolvers' answers have theirs, too
+AT_ONCE = 64  # datagrams read per loop iteration, so that streams and upstream replies get a turn too
 LAST_ANSWERS_S = 5.0  # for questions under way when the server stops; their clients wait no longer
-TRANSFERS = (251, 252)  # IXFR, AXFR: of whole zones, which are nobody's business
+TRANSFERS = (251, 252)  # IXFR, AXFR: zone transfers, which are not offered
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ class DnsServer:
         self._server = await asyncio.start_server(self._serve_stream, sock=streams)
 
     async def stop(self) -> None:
-        """Take no more questions, and answer those under way. What has not been read waits for whoever else has the sockets."""
+        """Stop accepting queries, and answer those in flight. Unread ones wait for the other holder of the sockets."""
         if self._datagrams:
             asyncio.get_running_loop().remove_reader(self._datagrams)
         if self._server:
@@ -81,13 +81,13 @@ class DnsServer:
     # --- answering --------------------------------------------------------------------------------------------------
 
     def respond(self, query: bytes, *, stream: bool) -> bytes | Question | None:
-        """The answer's bytes; what must be asked elsewhere; None when there is nobody to answer.
+        """The response's bytes, a question to forward upstream, or None when no response can be sent.
 
         Args:
-            query: a message as it came.
-            stream: whether it came by TCP, where answers need not be cut.
+            query: a message as received.
+            stream: whether it came by TCP, where answers need not be truncated.
         """
-        if len(query) < HEADER or query[2] & 0x80:  # too short to have a sender's number, or itself an answer
+        if len(query) < HEADER or query[2] & 0x80:  # too short to have an id, or itself a response
             return None
         if self._known_serial != self._zone.serial:
             self._known.clear()
@@ -119,10 +119,10 @@ class DnsServer:
             further = self._zone.answer(target, kind)
             if further.outside and self._upstream:
                 return Question(query, record, answer.records, target)
-            if not further.outside:  # a name of the cluster without an address is as good as none
+            if not further.outside:  # a cluster name without an address counts as nonexistent
                 answer = Answer(records=(*answer.records, *further.records)) if further.records else Answer()
         reply = pack(self._reply(record, answer), record, stream=stream)
-        if not stream and len(answer.records) <= 1:  # several records are turned at each answer, to spread clients
+        if not stream and len(answer.records) <= 1:  # several records are rotated on each answer, to spread clients
             if len(self._known) >= REMEMBERED:
                 self._known.clear()
             self._known[bytes(query[2:])] = (reply[2:], answer.rcode)
@@ -142,9 +142,9 @@ class DnsServer:
         return reply
 
     async def _resolve(self, question: Question, *, stream: bool) -> bytes:
-        """The answer to what the resolvers know. One that does not come is a failure: the client may try again."""
+        """Ask the upstream resolvers. No reply counts as a failure, so the client may try again."""
         query, record = question.query, question.record
-        if question.target:  # a name of the cluster leads there: the client gets both
+        if question.target:  # a cluster name is a CNAME for it: the client gets both
             lookup = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
             lookup.add_ar(EDNS0(udp_len=EDNS_LIMIT))
             query = bytes(lookup.pack())
@@ -169,7 +169,7 @@ class DnsServer:
         for _ in range(AT_ONCE):
             try:
                 query, client = self._datagrams.recvfrom(65535)
-            except OSError:  # there is no more
+            except OSError:  # nothing left to read
                 return
             self._answer_datagram(query, client)
 
@@ -191,7 +191,7 @@ class DnsServer:
 
     def _send(self, answer: bytes, client: tuple[str, int], began: float) -> None:
         assert self._datagrams
-        with suppress(OSError):  # the client is gone, or takes no more
+        with suppress(OSError):  # the client is gone, or has stopped reading
             self._datagrams.sendto(answer, client)
         metrics.DNS_SECONDS.observe(self._clock.monotonic() - began)
 
@@ -222,7 +222,7 @@ class DnsServer:
 
 
 def _objection(query: bytes, record: DNSRecord) -> int:
-    """Why a question that can be read is not answered, or 0."""
+    """The error code for a well-formed question that is not answered, or 0."""
     if (query[2] >> 3) & 0xF:
         return NOTIMP
     if len(record.questions) != 1:

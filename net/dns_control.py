@@ -23,10 +23,11 @@ GREETING_BYTES: Final = 64 << 10
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """What a process is started with. One that has others than an agent would give it is replaced.
+    """What a process is started with. The agent replaces a process whose settings differ from its own.
 
     Attributes:
-        program, release: the command line that starts it, and of which version it is: a process does not change with its files.
+        program, release: the command line that starts it, and its version: a running process does not pick up new
+            files.
         control: the path at which agents find it.
     """
 
@@ -50,7 +51,7 @@ class Names(msgspec.Struct, frozen=True):
 
 
 class Sockets(NamedTuple):
-    """Where questions arrive. Agent and process both have them open: what comes while one of them ends waits for the other."""
+    """Where questions arrive. Agent and process both hold them open, so queries queue up while one restarts."""
 
     datagrams: socket.socket
     streams: socket.socket
@@ -61,7 +62,7 @@ class Sockets(NamedTuple):
 
 
 def greet(agent: socket.socket, settings: bytes, sockets: Sockets) -> None:
-    """Tell an agent that came who is here. Raises OSError."""
+    """Introduce this process to an agent that connected. Raises OSError."""
     socket.send_fds(agent, [settings], [channel.fileno() for channel in sockets])
 
 

@@ -1,4 +1,4 @@
-"""DNS messages: the zone's answers as bytes, cut to what a client takes, and refusals."""
+"""DNS messages: the zone's answers as bytes, truncated to the client's limit, and refusals."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from net import dns_records
 from net.dns_records import Record
 
 HEADER = 12
-PLAIN_LIMIT = 512  # bytes in a UDP answer to a client that says nothing else (RFC 1035, 4.2.1)
-EDNS_LIMIT = 1232  # at most, whatever it says: fits every path unfragmented
+PLAIN_LIMIT = 512  # bytes in a UDP answer to a client that advertises no size (RFC 1035, 4.2.1)
+EDNS_LIMIT = 1232  # the maximum, whatever it advertises: fits every path unfragmented
 STREAM_LIMIT = 65535
-SMALLEST_RECORD = 12  # bytes: a pointer to its name, type, class, life and length
+SMALLEST_RECORD = 12  # bytes: a pointer to its name, type, class, TTL and length
 OPT = b"\0" + struct.pack(">HHIH", QTYPE.OPT, EDNS_LIMIT, 0, 0)
 
 
@@ -27,7 +27,7 @@ def limit_of(question: DNSRecord, *, stream: bool) -> int:
 
 
 def pack(reply: DNSRecord, question: DNSRecord, *, stream: bool) -> bytes:
-    """The bytes of an answer: as many records as the client takes, and whether there are more (the truncation bit)."""
+    """The bytes of an answer: as many records as the client accepts, with the truncation bit if there are more."""
     limit = limit_of(question, stream=stream)
     if len(reply.rr) * SMALLEST_RECORD > limit:
         reply.rr, reply.header.tc = reply.rr[: limit // SMALLEST_RECORD], 1
@@ -54,7 +54,7 @@ def pack(reply: DNSRecord, question: DNSRecord, *, stream: bool) -> bytes:
 def refusal(query: bytes, rcode: int) -> bytes:
     """An answer that says no more than what went wrong, with the question if that can be found."""
     end = _question_end(query)
-    flags = 0x80 | (query[2] & 0x79)  # an answer; the client's opcode and wish for recursion
+    flags = 0x80 | (query[2] & 0x79)  # an answer; the client's opcode and recursion-desired flag
     opt = OPT if query[end : end + 3] == OPT[:3] else b""
     counts = struct.pack(">4H", end > HEADER, 0, 0, bool(opt))
     return query[:2] + bytes([flags, rcode]) + counts + query[HEADER:end] + opt

@@ -1,7 +1,8 @@
 """The process of a host's DNS server. An agent starts it, and it outlives the agent: names are answered while none runs.
 
 It begins to answer with the first `Names` that it receives, and answers from the last ones when its agent ends. The next
-agent finds it at its control socket and tells it all names anew. It ends when an agent says so, and when none will come:
+agent finds it at its control socket and sends it all names again. It ends when an agent says so, and when none will
+come:
 
 - the control socket's file is gone, or another process': the host has left the cluster
 - an agent runs that answers names itself, as those of version 0.1 do: it emptied the file that agents lock
@@ -33,8 +34,8 @@ from steersman.clock import SystemClock
 
 log = logging.getLogger("net.dns")
 
-REPORT_S: Final = 1.0  # between metrics, while there are questions
-LOOK_S: Final = 0.1  # between looks whether an agent may come: one that answers names itself wants the address soon
+REPORT_S: Final = 1.0  # between metrics reports, while queries arrive
+LOOK_S: Final = 0.1  # between checks for a new agent: one that serves DNS itself needs the address soon
 
 
 class DnsProcess:
@@ -78,7 +79,7 @@ class DnsProcess:
         return ours and (not lock.exists() or lock.stat().st_size > 0)
 
     async def _follow(self, agent: socket.socket) -> bool:
-        """Take in what an agent tells; whether that is the end, and not just the agent's."""
+        """Apply an agent's messages; return whether this process is to end, as opposed to just the agent."""
         reader, writer = await asyncio.open_unix_connection(sock=agent)
         reporting = asyncio.create_task(_report_metrics(writer))
         try:

@@ -12,7 +12,7 @@ Each of a Service's names has SRV records as well, of all ports that it stands f
 are CoreDNS'.
 
 A name that does not exist is NXDOMAIN; one that exists without records of the asked type is NOERROR without an answer;
-both carry the zone's SOA, so that resolvers remember them. The two must not be mixed up: a resolver with search domains
+both carry the zone's SOA, so that resolvers cache them. The two must not be mixed up: a resolver with search domains
 stops at the first name that exists. Names outside the zone are not answered here (`Answer.outside`).
 
 Names are compared in lower case, without the final dot.
@@ -40,7 +40,7 @@ SRV_WEIGHT_TOTAL = 100
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One record; `data` is an address, a name or a text, and for SRV (priority, weight, port, name)."""
+    """One record; `data` is an address, a name or a string, and for SRV (priority, weight, port, name)."""
 
     name: str
     type: int
@@ -50,7 +50,7 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What to say: `outside` means that the name is no business of the zone."""
+    """The result of a lookup; `outside` means that the name is not in the zone."""
 
     rcode: int = NOERROR
     records: tuple[Record, ...] = ()
@@ -84,7 +84,8 @@ class Entry:
         ports: those that the Service declares, as (name, protocol, number).
         addresses: the ClusterIPs; a headless Service has none.
         external_name: where an ExternalName leads; None for every other Service.
-        silent: endpoints that served when their nodes were last heard from: what a name leads to that no ready one has.
+        silent: endpoints that served when their nodes were last heard from: the fallback for a name without ready
+            endpoints.
     """
 
     name: str
@@ -143,7 +144,7 @@ class Zone:
         return self._entries.keys()
 
     def update(self, key: str, entry: Entry | None) -> None:
-        """Take in a Service ("namespace/name"); None when it is gone."""
+        """Add or update a Service ("namespace/name"); None removes it."""
         old = self._entries.pop(key, None)
         if old:
             self._count[old.namespace] -= 1
@@ -214,7 +215,7 @@ class Zone:
         base = ".".join((labels[-2], namespace, "svc", self.domain))
         if entry.external_name is not None:
             return NO_SUCH_NAME if below else _external(name, kind, entry.external_name)
-        if len(below) == 1 and below[0].startswith("_"):  # "_http" or "_tcp" alone: on the way to names that exist
+        if len(below) == 1 and below[0].startswith("_"):  # "_http" or "_tcp" alone: a parent of names that exist
             known = {word for port, protocol, _ in _ports(entry) for word in (f"_{port}", f"_{protocol}")}
             return NO_SUCH_RECORD if below[0] in known else NO_SUCH_NAME
         targets = list(_targets(entry, entry.subsets, base, below)) or list(_targets(entry, entry.silent, base, below))
@@ -305,7 +306,7 @@ def _answer(name: str, kind: int, targets: list[_Target]) -> Answer:
 
 
 def entry_of(service: Service, slices: Collection[EndpointSlice]) -> Entry:
-    """What DNS is to know of a Service and its slices."""
+    """What DNS needs to know of a Service and its slices."""
     spec = service.spec
     every = spec.publish_not_ready_addresses
     return Entry(

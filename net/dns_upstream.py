@@ -11,7 +11,7 @@ from net.dns_messages import HEADER
 
 PORT = 53
 TIMEOUT_S = 2.0  # a stub resolver gives up after 5
-AT_ONCE = 256  # questions under way; more are refused, so that a dead resolver cannot use up the sockets
+AT_ONCE = 256  # queries in flight; more are refused, so that a dead resolver cannot use up the sockets
 
 
 class Upstream:

@@ -26,7 +26,7 @@ class EndpointSliceCache:
         self._by_service: dict[str, dict[str, EndpointSlice]] = {}
 
     def update(self, view: NetworkView) -> set[str]:
-        """Take in a view; the keys of the Services that are new, gone or changed, or whose slices are."""
+        """Apply a view; return the keys of the Services that are new, gone or changed, or whose slices are."""
         changed = set(_replace(self.services, view.services))
         for key, before in _replace(self._slices, view.endpoint_slices).items():
             after = self._slices.get(key)
@@ -52,7 +52,7 @@ def service_of(piece: EndpointSlice) -> str:
 
 
 def _replace(held: dict[str, O], given: Mapping[str, O]) -> dict[str, O | None]:
-    """Make `held` equal `given`; what was held before, by the keys that changed."""
+    """Make `held` equal `given`; return the previous values of the keys that changed."""
     changed: dict[str, O | None] = {}
     for key, item in given.items():
         before = held.get(key)

@@ -1,8 +1,8 @@
 """Tells load balancers outside whether this node has endpoints of a Service (`spec.healthCheckNodePort`).
 
 With externalTrafficPolicy Local a balancer must send only to nodes that have some. It asks each: 200 means yes, 503 no.
-Source: kube-proxy's service health server, whose answers these are. The DNS server's process serves them, because a node must
-not lose its clients while its agent starts again.
+Source: kube-proxy's service health server, whose responses these match. The DNS server's process serves them, because a
+node must not lose its clients while its agent restarts.
 """
 
 from __future__ import annotations
@@ -24,16 +24,14 @@ PATIENCE_S = 10.0  # for a request
 
 @dataclass(frozen=True, slots=True)
 class HealthCheck:
-    """What is told of a Service: at which port, and how many endpoints this node has."""
+    """A Service's health check: its port, and how many endpoints this node has."""
 
     port: int
     endpoints: int
 
 
 def check_of(service: Service | None, slices: Collection[EndpointSlice], node_name: str) -> HealthCheck | None:
-    """What a Service wants to be told of it; None: nothing. Endpoints that end take clients that come, but ask for no
-    more of them.
-    """
+    """A Service's health check, or None. Terminating endpoints still accept clients, but do not attract more."""
     if service is None or not service.spec.health_check_node_port:
         return None
     endpoints = (endpoint for piece in slices for endpoint in piece.endpoints if endpoint.node_name == node_name)
@@ -49,7 +47,7 @@ class HealthChecks:
         self._servers: dict[str, tuple[int, asyncio.Server]] = {}
 
     async def follow(self, checks: Mapping[str, HealthCheck]) -> None:
-        """Listen where it is wanted and nowhere else. A port that is taken is logged."""
+        """Listen on exactly the requested ports. A port that is taken is logged."""
         self._checks = checks
         for key in [key for key, (port, _) in self._servers.items() if key not in checks or checks[key].port != port]:
             self._servers.pop(key)[1].close()
@@ -66,13 +64,13 @@ class HealthChecks:
                 self._servers[key] = check.port, server
 
     def close(self) -> None:
-        """Listen no more."""
+        """Stop listening."""
         for _, server in self._servers.values():
             server.close()
         self._servers.clear()
 
     def answer(self, key: str) -> tuple[int, bytes]:
-        """What is told of a Service, and how many endpoints that are."""
+        """The number of a Service's endpoints on this node, and the response body."""
         namespace, _, name = key.partition("/")
         endpoints = self._checks[key].endpoints
         body = {
@@ -97,6 +95,6 @@ class HealthChecks:
             writer.write(head.encode() + body)
             await writer.drain()
         except (OSError, TimeoutError, ValueError, KeyError):
-            pass  # whoever asked is gone or talks no HTTP, or the Service is gone
+            pass  # the client is gone or does not speak HTTP, or the Service is gone
         finally:
             writer.close()

@@ -25,7 +25,7 @@ class Ipam:
     """Addresses of one node's range.
 
     Raises:
-        ValueError: `cidr` is no IPv4 network, or too small to hold a gateway and a pod.
+        ValueError: `cidr` is not an IPv4 network, or too small to hold a gateway and a pod.
     """
 
     def __init__(self, cidr: str) -> None:

@@ -1,7 +1,8 @@
 """The proxy mode `iptables`: Services' addresses are translated by chains of iptables' table `nat`, all named ST-….
 
-What else there is to do for Services stays with nftables: masquerading, refusals, host ports, NetworkPolicies. `iptables-restore`
-takes each change as a whole. The chains are written anew when the agent starts and whenever somebody else changed the rules.
+The rest of the work for Services stays with nftables: masquerading, refusals, host ports, NetworkPolicies.
+`iptables-restore` takes each change as a whole. The chains are rewritten when the agent starts and whenever somebody
+else changed the rules.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ JUMPS = tuple(
 LOCK_S = 5  # others use iptables too, one at a time
 
 
-def parted(rules: Rules) -> tuple[Rules, Rules]:
-    """What of a Service's rules is iptables' part, and what stays with nftables."""
+def split_rules(rules: Rules) -> tuple[Rules, Rules]:
+    """Split a Service's rules into the part for iptables and the part that stays with nftables."""
     dispatch = {element: value for element, value in rules.elements.items() if element[0] in DISPATCH}
     others = {element: value for element, value in rules.elements.items() if element[0] not in DISPATCH}
     return Rules(rules.chains, {}, dispatch), Rules(elements=others, targets=rules.targets)
@@ -31,7 +32,7 @@ def parted(rules: Rules) -> tuple[Rules, Rules]:
 
 def commands(delta: Delta) -> tuple[str, ...]:
     """Lines for iptables-restore."""
-    lines = [f":{name} - [0:0]" for name in (*delta.written, *delta.removed_chains)]  # makes it, or empties it
+    lines = [f":{name} - [0:0]" for name in (*delta.written, *delta.removed_chains)]  # creates or flushes it
     lines += [f"-D {_dispatch(element, value)}" for element, value in delta.removed.items()]
     lines += [f"-A {name} {rule}" for name, rules in delta.written.items() for rule in rules]
     lines += [f"-A {_dispatch(element, value)}" for element, value in delta.added.items()]
@@ -52,10 +53,10 @@ class Iptables:
     def __init__(self) -> None:
         self._table = RuleTable(commands)
         self._complete = False  # whether the kernel has all of it
-        self._seen: list[str] = []  # our lines as iptables tells them, after the last commit
+        self._seen: list[str] = []  # our lines as iptables prints them, after the last commit
 
     def apply(self, changes: Mapping[str, Rules]) -> tuple[str, ...]:
-        """Take in the rules of some Services; answers what to commit."""
+        """Update the rules of some Services; return what to commit."""
         return self._table.apply(changes).commands
 
     def doubt(self) -> None:
@@ -74,7 +75,7 @@ class Iptables:
         self._complete, self._seen = True, _saved()
 
     def repair(self) -> bool:
-        """Write all of it if somebody else changed it; whether that was so. Raises NetworkError."""
+        """Rewrite everything if somebody else changed it; return whether that happened. Raises NetworkError."""
         if not self._complete or _saved() == self._seen:
             return False
         self._complete = False
@@ -84,15 +85,15 @@ class Iptables:
     def _write_all(self) -> None:
         wanted = self._table.chains
         stale = [name for name in _present() if name not in wanted and name not in DISPATCH.values()]
-        anew = [f":{name} - [0:0]" for name in (*DISPATCH.values(), *stale)]
-        _restore([*anew, *self._table.everything(), *(f"-X {name}" for name in stale)])
+        flushed = [f":{name} - [0:0]" for name in (*DISPATCH.values(), *stale)]
+        _restore([*flushed, *self._table.everything(), *(f"-X {name}" for name in stale)])
         for jump in JUMPS:
             if _run("iptables", "-t", "nat", "-C", *jump.split()).returncode != 0:
                 _restore([f"-A {jump}"])
 
 
 def remove() -> None:
-    """Take everything away, as another proxy mode wants it."""
+    """Remove everything, for a switch to another proxy mode."""
     if chains := _present():
         jumps = [jump for jump in JUMPS if _run("iptables", "-t", "nat", "-C", *jump.split()).returncode == 0]
         _restore(
@@ -111,7 +112,7 @@ def _saved() -> list[str]:
 
 
 def _present() -> list[str]:
-    """Our chains that there are."""
+    """Our chains that exist."""
     return [line.split()[0].removeprefix(":") for line in _saved() if line.startswith(":ST-")]
 
 

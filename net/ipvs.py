@@ -4,9 +4,9 @@ It takes packets on their way to the host, so a route makes all of these address
 balancers and external addresses stay with nftables, as does all else that belongs to Services. Not every kernel has it
 (`is_there`).
 
-`ipvsadm` is told what differs from what the kernel has, so connections outlive a restart of the agent. An endpoint of
-TCP that leaves gets weight 0: no new clients, but it keeps those that it has; `repair` removes it when they are gone.
-Virtual servers outside the Services' range are somebody else's.
+`ipvsadm` is given only the differences from the kernel's state, so connections outlive a restart of the agent. An
+endpoint of TCP that leaves gets weight 0: no new clients, but it keeps those that it has; `repair` removes it when they
+are gone. Virtual servers outside the Services' range are somebody else's.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class VirtualServer(NamedTuple):
 
 
 class Endpoints(NamedTuple):
-    """Where a virtual server's clients are sent, as "address:port", and how many seconds each stays with his (0: not at all)."""
+    """A virtual server's endpoints, as "address:port", and its session affinity in seconds (0: none)."""
 
     places: tuple[str, ...]
     seconds: int
@@ -84,8 +84,8 @@ def servers_of(
     return found
 
 
-def parted(rules: Rules, servers: Collection[VirtualServer]) -> Rules:
-    """The rules that stay with nftables: what virtual servers answer is let in instead of being translated."""
+def split_rules(rules: Rules, servers: Collection[VirtualServer]) -> Rules:
+    """The rules that stay with nftables: packets for virtual servers are accepted instead of being translated."""
     own = [f"{one.address} . {one.protocol} . {one.port}" for one in servers]
     led = {rules.elements.get(("services", key), "").removeprefix("goto ") for key in own}
     elements = {
@@ -96,7 +96,7 @@ def parted(rules: Rules, servers: Collection[VirtualServer]) -> Rules:
 
 
 def next_state(server: VirtualServer, held: Held | None, wanted: Endpoints | None) -> Held | None:
-    """What the kernel is to have: the endpoints that are wanted, and without weight those that may still have clients."""
+    """The kernel's next state: the desired endpoints, plus, with weight 0, those that may still have clients."""
     weights = {}
     if held is not None and server.protocol == TCP:
         weights = {place: 0 for place in held.weights if place not in held.abandoned}
@@ -106,7 +106,7 @@ def next_state(server: VirtualServer, held: Held | None, wanted: Endpoints | Non
 
 
 def commands(server: VirtualServer, old: Held | None, new: Held | None) -> Iterator[str]:
-    """What makes one of the other, as ipvsadm's arguments."""
+    """The ipvsadm arguments that turn one state into the other."""
     if new is None:
         if old is not None:
             yield f"-D {server}"
@@ -117,14 +117,14 @@ def commands(server: VirtualServer, old: Held | None, new: Held | None) -> Itera
     before = old.weights if old is not None else {}
     for place, weight in sorted(
         new.weights.items(), key=lambda item: -item[1]
-    ):  # new ones first: no moment without any
+    ):  # new ones first, so that there is always an endpoint
         if before.get(place) != weight:
             yield f"{'-e' if place in before else '-a'} {server} -r {place} -m -w {weight}"
     yield from (f"-d {server} -r {place}" for place in before if place not in new.weights)
 
 
 def parse(listing: str, service_cidr: str) -> dict[VirtualServer, Held]:
-    """The virtual servers in the Services' range, from what `ipvsadm -Ln` tells."""
+    """The virtual servers in the Services' range, from the output of `ipvsadm -Ln`."""
     ours = ipaddress.ip_network(service_cidr)
     found: dict[VirtualServer, Held] = {}
     held = Held({}, 0)
@@ -154,7 +154,7 @@ class Ipvs:
         self._held: dict[VirtualServer, Held] | None = None  # None: the kernel must be asked
 
     def apply(self, key: str, servers: Servers) -> None:
-        """Take in those of one Service."""
+        """Update the virtual servers of one Service."""
         self._changed.update(self._by_service.pop(key, ()), servers)
         if servers:
             self._by_service[key] = servers
@@ -167,7 +167,7 @@ class Ipvs:
             self._write(self._held, self._changed)
 
     def repair(self) -> bool:
-        """Compare all with the kernel's, and remove abandoned endpoints; whether somebody changed any. Raises NetworkError."""
+        """Reconcile the kernel and remove abandoned endpoints; return whether there was drift. Raises NetworkError."""
         held = _read(self._service_cidr)
         drifted = self._held is not None and held != self._held
         self._write(held, set(held).union(*self._by_service.values()))
@@ -188,7 +188,7 @@ class Ipvs:
 
 
 def remove(service_cidr: str) -> None:
-    """Take the Services' virtual servers away, as another proxy mode wants it. Raises NetworkError."""
+    """Remove the Services' virtual servers, for a switch to another proxy mode. Raises NetworkError."""
     if KERNEL.exists() and shutil.which("ipvsadm"):
         _restore(f"-D {server}" for server in _read(service_cidr))
 

@@ -1,7 +1,7 @@
-"""The kernel's links, addresses, routes and neighbours: reads them as plan items, and makes plan items so (pyroute2).
+"""The kernel's links, addresses, routes and neighbours: reads them as plan items, and applies plan items (pyroute2).
 
 Everything here runs inside the host's `NamespaceThread`: netlink sockets are made and used in that one thread only. A
-pod's namespace is set up from the inside by a socket that lives as long as the visit. The veth pair is born with its
+pod's namespace is set up from the inside by a socket that lives as long as the visit. The veth pair is created with its
 far end already in the pod's namespace, so no half-configured link is ever seen on the host.
 
 Adding is replacing: `add` may be called for what is there already. What is gone already counts as removed.
@@ -117,7 +117,7 @@ class HostLinks:
         raise NetworkError(f"{where} has the address {host_ip}: give the node the address of one of its links")
 
     def read(self, wanted: Items) -> Items:
-        """What is there, of the kinds of things that are ours.
+        """Read the current state of the kinds of items that we manage.
 
         Settings (sysctls) are read only where `wanted` names them; routes, if they carry our protocol number; neighbours
         and forwarding entries, if they are permanent and on our links.
@@ -163,12 +163,12 @@ class HostLinks:
     # --- changing -----------------------------------------------------------------------------------------------
 
     def add(self, item: Item, attachments: Mapping[str, Attachment], gateway: Gateway) -> None:
-        """Make one item so.
+        """Apply one item.
 
         Args:
             item: what should be.
             attachments: by link name; a Port that is missing is made by attaching its pod again.
-            gateway: for the same.
+            gateway: needed to attach it.
 
         Raises:
             NetworkError: the kernel refused.
@@ -196,7 +196,7 @@ class HostLinks:
         self.detach(ports)
 
     def attach(self, attachment: Attachment, gateway: Gateway) -> None:
-        """Plug a pod's network namespace into the bridge; once more: put right what differs.
+        """Plug a pod's network namespace into the bridge; if it is attached already, repair what differs.
 
         Raises:
             NetworkError: the namespace is gone or a step was refused; a link made here is removed again.
@@ -250,7 +250,7 @@ class HostLinks:
         _write_sysctl(f"ipv6/conf/{name}/disable_ipv6", "1", needed=False)
 
     def detach(self, names: Iterable[str]) -> None:
-        """Delete pods' links, all in one stroke: the kernel waits some 20 ms for each deletion however many links it has.
+        """Delete pods' links, all in one call: the kernel waits some 20 ms for each deletion however many links it has.
 
         Raises:
             NetworkError: the kernel refused.
@@ -308,7 +308,7 @@ class HostLinks:
         index = self._index[item.name] = link["index"]
         if link.get_attr("IFLA_ADDRESS") != item.mac:  # setting the same would flush the link's neighbours
             self._route.link("set", index=index, address=item.mac)
-        if link.get_attr("IFLA_MTU") != item.mtu:  # not at birth: a bridge keeps only an MTU that was set later
+        if link.get_attr("IFLA_MTU") != item.mtu:  # not at creation: a bridge keeps only an MTU that was set later
             self._route.link("set", index=index, mtu=item.mtu)
         self._route.link("set", index=index, state="up" if item.up else "down")
 
@@ -476,7 +476,7 @@ class _explained:  # noqa: N801 - reads as a verb in `with`
 
 
 class _gone:  # noqa: N801 - reads as an adjective in `with`
-    """Let pass that something to be removed is not there."""
+    """Ignore the error that something to be removed does not exist."""
 
     def __enter__(self) -> None:
         pass

@@ -20,7 +20,7 @@ TCP: Final = PROTOCOLS["TCP"]
 
 
 def arrivals(bridge: str) -> Rules:
-    """What is sent to pods here by the mesh comes to the proxy."""
+    """Redirect mesh traffic for this node's pods to the proxy."""
     chain = "arrivals-of-the-mesh"
     return Rules(
         {chain: (f"meta l4proto {TCP} dnat ip to {bridge}:{INBOUND}",)},

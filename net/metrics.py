@@ -30,7 +30,7 @@ DRIFT_REPAIRED = Counter(
     "steersman_network_drift_repaired_total", "Things found changed by someone else and put right.", ["kind"]
 )
 
-# Those of the DNS server are counted in its own process, which outlives agents; the agent shows what it was told last.
+# Those of the DNS server are counted in its own process, which outlives agents; the agent exports the last report.
 DNS = CollectorRegistry()
 DNS_QUERIES = Counter("steersman_dns_queries_total", "Queries answered, by response code.", ["rcode"], registry=DNS)
 DNS_SECONDS = Histogram(

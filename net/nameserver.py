@@ -1,8 +1,8 @@
 """The DNS server of a host, as its agent sees it: a process that answers also while no agent runs (`dns_process`).
 
-`start` finds the process of an agent before this one. Where there is none, or one of another version or with other settings, one
-is started, and the old one ends when that has learnt all names. Agent and process hold the same sockets, so that no question is
-lost in between, nor when the process ends by itself and is started again.
+`start` finds the process that a previous agent started. Where there is none, or one of another version or with other
+settings, one is started, and the old one ends when the new one has received all names. Agent and process hold the same
+sockets, so that no question is lost in between, nor when the process ends by itself and is started again.
 """
 
 from __future__ import annotations
@@ -35,13 +35,13 @@ PORT: Final = 53
 BACKLOG: Final = 256  # connections that wait while a process starts
 IP_FREEBIND: Final = 15  # listen though the address may come back only with the next repair
 RETRY_S: Final = 1.0  # before a process that ended is started again
-PATIENCE_S: Final = 10.0  # for the word of a process that runs
-CALLS: Final = 3  # to a process that hangs up without a word
+PATIENCE_S: Final = 10.0  # for a running process's greeting
+CALLS: Final = 3  # to a process that hangs up without a greeting
 CONTROL: Final = "dns.sock"
 
 
 class Nameserver:
-    """`names` answers all names of the moment, or None before they are known; `changed` tells what is new since."""
+    """`names` returns all current names, or None before they are known; `changed` sends later changes."""
 
     def __init__(self, host: HostNetwork, names: Callable[[], Names | None]) -> None:
         self._control = Path(host.state_dir, CONTROL)
@@ -62,12 +62,12 @@ class Nameserver:
         self._names = names
         self._sockets: Sockets | None = None
         self._process: asyncio.StreamWriter | None = None
-        self._knows = False  # whether the process was told all names
-        self._outdated: socket.socket | None = None  # the way to a process that ends when another knows them
+        self._knows = False  # whether the process has received all names
+        self._outdated: socket.socket | None = None  # to an old process, which ends once its successor has them
         self._task: asyncio.Task[None] | None = None
 
     async def start(self, thread: NamespaceThread) -> None:
-        """Have names answered, in the thread's network namespace.
+        """Start serving DNS in the thread's network namespace.
 
         Raises:
             NetworkError: the address or the port is taken or not ours.
@@ -80,14 +80,14 @@ class Nameserver:
         self._task = asyncio.create_task(self._keep(thread, process), name="net-dns")
 
     def changed(self, names: Names) -> None:
-        """Tell what changed."""
+        """Send the changes to the process."""
         if self._process and self._knows:
             send(self._process, msgspec.json.encode(names))
         else:
             self._send_all()
 
     async def stop(self, *, leave: bool) -> None:
-        """End the agent's part; the process answers on, unless it is not to be left."""
+        """End the agent's part; the process keeps serving, unless it is to be stopped too."""
         if self._process and not leave:
             send(self._process, b"")
             await self._process.drain()
@@ -100,7 +100,7 @@ class Nameserver:
     # --- the process ---
 
     def _find(self) -> socket.socket | None:
-        """Take the sockets of the process that is there, or make some; answers the way to it if it can stay. Raises OSError."""
+        """Reuse the process's sockets, or make some; return a connection to it if it can stay. Raises OSError."""
         greeted = self._greeted()
         if greeted is None:
             self._sockets = _listen(self._address)
@@ -118,7 +118,7 @@ class Nameserver:
         return None
 
     def _greeted(self) -> tuple[socket.socket, bytes, Sockets] | None:
-        """The way to the process, and what it says first; None: there is none. Raises OSError."""
+        """The connection to the process, and its greeting; None: there is no process. Raises OSError."""
         for _ in range(CALLS):
             process = socket.socket(socket.AF_UNIX)
             process.settimeout(PATIENCE_S)
@@ -147,7 +147,7 @@ class Nameserver:
             await asyncio.sleep(RETRY_S)
 
     async def _start_another(self, thread: NamespaceThread) -> socket.socket:
-        """Start a process; answers the way to it. Raises OSError."""
+        """Start a process; return the connection to it. Raises OSError."""
         ours, its = socket.socketpair()
         with its:
             try:
@@ -167,12 +167,12 @@ class Nameserver:
             control.listen()
             fresh.replace(self._control)
             descriptors = [channel.fileno() for channel in (*self._sockets, control, agent)]
-            # `setsid --fork`: it is nobody's child, and so nobody's to wait for.
+            # `setsid --fork`: it is not our child, so we need not reap it.
             argv = ["setsid", "--fork", *self._program, self._settings.decode(), *map(str, descriptors)]
             subprocess.run(argv, stdin=subprocess.DEVNULL, pass_fds=descriptors, cwd="/", check=True)
 
     async def _follow(self, process: socket.socket) -> None:
-        """Tell a process all names, and listen to it until it ends."""
+        """Send a process all names, and read from it until it ends."""
         process.setblocking(False)
         reader, self._process = await asyncio.open_unix_connection(sock=process)
         try:
@@ -217,7 +217,7 @@ def _listen(address: tuple[str, int]) -> Sockets:
 
 @contextmanager
 def _reachable(path: Path) -> Iterator[str]:
-    """The path in few letters: that of a socket has room for 107."""
+    """A short form of the path: a socket's path is limited to 107 characters."""
     folder = os.open(path.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         yield f"/proc/self/fd/{folder}/{path.name}"

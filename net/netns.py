@@ -1,9 +1,9 @@
 """Threads that belong to a network namespace.
 
 A network namespace belongs to a thread, not to a process. All work on the kernel's network goes through a
-`NamespaceThread`: one thread that entered the host's namespace when it was born, opens its sockets there (a socket stays
-in the namespace it was opened in) and visits a pod's namespace only inside `visiting`. Nothing else in the process
-changes namespace, so no code can act on the wrong one by accident.
+`NamespaceThread`: one thread that entered the host's namespace when it was started, opens its sockets there (a socket
+stays in the namespace it was opened in) and visits a pod's namespace only inside `visiting`. Nothing else in the
+process changes namespace, so no code can act on the wrong one by accident.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def enter(fd: int) -> None:
     """Move the calling thread into the network namespace that `fd` is open on.
 
     Raises:
-        OSError: it is no network namespace, or the thread may not.
+        OSError: it is not a network namespace, or the thread lacks permission.
     """
     if _libc.setns(fd, CLONE_NEWNET) != 0:
         errno = ctypes.get_errno()
@@ -63,7 +63,7 @@ class NamespaceThread:
     def visiting(self, fd: int) -> Iterator[None]:
         """Inside the thread: be in the namespace `fd` for the length of the block.
 
-        A thread that cannot come home would set up the host's network inside a pod; the process ends instead.
+        A thread that cannot switch back would set up the host's network inside a pod; the process ends instead.
         """
         enter(fd)
         try:

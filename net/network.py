@@ -3,9 +3,9 @@
 The desired state is data on the event loop (peers, attached pods, Services' rules); two threads apply it, one for links
 and routes, one for nftables. Each change computes its difference in memory and sends just that. Beside them a watch
 looks for drift: on a hint from the kernel, and every half minute without one, what is there is read, compared with what
-should be, and put right.
+should be, and repaired.
 
-Failure: a step that the kernel refuses raises NetworkError to whoever asked and is tried again by the next sync or
+Failure: a step that the kernel refuses raises NetworkError to the caller and is tried again by the next sync or
 rescan. After a restart of the agent `start` finds what the last run left and keeps what fits; links of pods stay as they
 are until `retain` has said which pods are alive, routes and rules until the first view has come.
 """
@@ -66,7 +66,7 @@ from steersman.types.core import ContainerPort
 
 log = logging.getLogger(__name__)
 
-PASSES = 3  # a repair may undo another (a link set anew loses its neighbours); more never helps
+PASSES = 3  # a repair may undo another (a link that is set up again loses its neighbours); more never helps
 
 
 class PodNetwork:
@@ -81,7 +81,7 @@ class PodNetwork:
         self._retained: set[str] | None = None  # link names given to `retain`; None before
         self._nodes: dict[str, Node] = {}
         self._peers: dict[str, Peer] = {}
-        self._routed: dict[str, Peer] = {}  # the peers that the kernel has been told of
+        self._routed: dict[str, Peer] = {}  # the peers that are configured in the kernel
         self._slices = EndpointSliceCache()
         self._services = RuleTable()
         self._policies = NetworkPolicies()
@@ -104,7 +104,7 @@ class PodNetwork:
     async def start(self, pod_cidr: str) -> None:
         """Set up bridge, tunnel, sysctls, service table and DNS, keeping what fits of what is there; watch for drift.
 
-        Again with the same range: nothing happens.
+        Calling it again with the same range does nothing.
 
         Raises:
             NetworkError: a step was refused, or this host already serves another range with pods attached.
@@ -195,7 +195,7 @@ class PodNetwork:
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort] = ()) -> None:
         """Give the network namespace at `netns_path` loopback, `eth0` with `ip`/32 and a default route by the bridge.
 
-        Those of the `ports` that name one of the host lead from there to the pod.
+        The host ports among `ports` are forwarded to the pod.
 
         Raises:
             NetworkError: the namespace is gone, or a step was refused; nothing is left half done.
@@ -204,7 +204,7 @@ class PodNetwork:
         began = self._clock.monotonic()
         attachment = Attachment(pod_uid, netns_path, ip)
         name = pod_link(pod_uid)
-        # Known before it is done: a rescan in between then completes it and does not take it for a stale link.
+        # Recorded first: a rescan in between then completes it and does not take it for a stale link.
         self._attachments[name] = attachment
         try:
             await self._publish(lambda: self._policies.attach(pod_uid, ip))  # before it can send or receive anything
@@ -220,7 +220,7 @@ class PodNetwork:
         metrics.ATTACHED_PODS.set(len(self._attachments))
 
     async def keep_to(self, policies: PolicyView) -> None:
-        """Take in NetworkPolicies alone, before a pod is attached that they are about.
+        """Apply NetworkPolicies alone, before a pod that they select is attached.
 
         Raises:
             NetworkError: the kernel refused.
@@ -228,7 +228,7 @@ class PodNetwork:
         await self._publish(lambda: self._policies.update(policies))
 
     async def _publish(self, changed: Callable[[], Mapping[str, Rules]]) -> None:
-        """Change rules of pods; what they are is asked when nobody else changes any."""
+        """Change pods' rules; they are computed while no other change is in progress."""
         async with self._syncing:
             change = self._services.apply(changed())
             known = self._informed or not self._rules_doubtful  # otherwise the first view writes everything
@@ -259,7 +259,7 @@ class PodNetwork:
         metrics.ATTACHED_PODS.set(len(self._attachments))
 
     async def retain(self, pod_uids: Collection[str]) -> tuple[str, ...]:
-        """Detach every pod but these, also those attached before the agent restarted; the names of links removed.
+        """Detach every pod but these, also those attached before the agent restarted; return the removed links' names.
 
         Until it is called, links of pods that an earlier run attached are left as they are.
         """
@@ -323,7 +323,7 @@ class PodNetwork:
         await self._announcements.follow({one for held in self._balancers.values() for one in held})
 
     def _take_in(self, view: NetworkView) -> set[str]:
-        """Update what is known of the cluster; the keys of the Services that changed."""
+        """Update what is known of the cluster; return the keys of the Services that changed."""
         for name, node in view.nodes.items():
             if self._nodes.get(name) is not node:
                 self._nodes[name] = node
@@ -362,7 +362,7 @@ class PodNetwork:
         return self._names(self._slices.services, whole=True) if self._informed else None
 
     def _names(self, keys: Collection[str], *, whole: bool = False) -> Names:
-        """What the DNS server is to know of Services."""
+        """What the DNS server needs to know of Services."""
         services = self._slices.services
         entries = {key: entry_of(services[key], self._slices.slices(key)) if key in services else None for key in keys}
         return Names(entries, tuple(self._view.namespaces), self._health_checks, whole)
@@ -387,7 +387,7 @@ class PodNetwork:
         metrics.COMMANDS.inc(len(commands))
 
     async def _forget(self, change: Change) -> None:
-        """Let go of connections that lead elsewhere now: at once, but for TCP, whose clients wait for a second anyway."""
+        """Drop connections to old endpoints: at once, except for TCP, whose clients wait for a second anyway."""
         running = self._the_running()
         running.forget_soon({target for target in change.dropped if target[0] == conntrack.TCP})
         gone = {target for target in change.dropped if target[0] != conntrack.TCP}
@@ -422,7 +422,7 @@ class PodNetwork:
     # --- drift -----------------------------------------------------------------------------------------------------
 
     async def repair(self, *, links: bool = True, rules: bool = True) -> int:
-        """Compare what is there with what should be and put it right; how many things were wrong.
+        """Compare the actual state with the desired one and repair it; return how many things were wrong.
 
         Raises:
             NetworkError: the kernel refused a repair.
@@ -455,9 +455,9 @@ class PodNetwork:
         return found
 
     def _ours(self, change: Difference) -> Difference:
-        """Without the removal of what an earlier run made and this one cannot judge yet.
+        """Leave out the removal of what an earlier run made and this one does not know enough about yet.
 
-        Before `retain`, pods' links; before the first view, ways to other nodes.
+        Before `retain`, pods' links; before the first view, routes to other nodes.
         """
         waiting = self._retained is None or any(name not in self._attachments for name in self._retained)
         removed = tuple(

@@ -13,7 +13,7 @@ that comes or goes, wherever it runs, is a few elements.
         ip saddr @pods-default/app=frontend-… meta l4proto 6 th dport { 80 } accept
 
 Only packets that this host passes on are looked at, after a Service's address was translated: the host reaches its own
-pods, and they reach it. Connections that are open are asked about again when what allowed them may have changed
+pods, and they reach it. Connections that are open are checked again when what allowed them may have changed
 (`PolicySnapshot`).
 Source: the NetworkPolicy API; its meaning is modelled in `steersman.networkpolicies`.
 """
@@ -53,10 +53,10 @@ NamedPort = tuple[str, str]  # protocol, name
 
 
 class NetworkPolicies:
-    """The rules as they should be. Each method answers the new ones, by owner."""
+    """The desired rules. Each method returns the new ones, by owner."""
 
     def __init__(self) -> None:
-        self.doubtful = False  # whether open connections may be forbidden since the last look
+        self.doubtful = False  # whether open connections may have become forbidden since the last check
         self._view = PolicyView()
         self._policies: dict[str, Policy] = {}
         self._sets: dict[str, str] = {}  # definitions, by name
@@ -78,7 +78,7 @@ class NetworkPolicies:
         return self._rules_for(key for key, pod in self._view.pods.items() if pod.uid == uid)
 
     def update(self, view: PolicyView) -> dict[str, Rules]:
-        """Take in what was told."""
+        """Apply the policies and pods that the control plane sent."""
         if view.number < self._view.number:
             return {}
         before, self._view = self._view, view
@@ -94,19 +94,19 @@ class NetworkPolicies:
         changes |= self._rules_for({*self._parties, *view.pods, *view.peers} if policies or labelled else pods)
         relabelled = any(party.namespace in labelled for party in self._parties.values()) if labelled else False
         differs = bool(policies) or relabelled or any(self._parties.get(key) != was for key, was in known.items())
-        self.doubtful |= differs and bool(self._policies)  # a look reads every connection of the host
+        self.doubtful |= differs and bool(self._policies)  # a check reads every connection of the host
         return changes
 
     def snapshot(self) -> PolicySnapshot:
-        """Who can say, in another thread, which connections are forbidden as things are at this moment."""
+        """A snapshot from which another thread can work out which connections are forbidden now."""
         by_address = {party.address: party for party in self._parties.values()}
         labels = {name: namespace.metadata.labels for name, namespace in self._view.namespaces.items()}
         return PolicySnapshot(tuple(self._policies.values()), by_address, frozenset(self._local), labels)
 
-    # --- what follows from what was told ---
+    # --- derived state ---
 
     def _read(self, keys: Collection[str]) -> dict[str, Rules]:
-        """Take in changed policies: their rules, and the sets that these need."""
+        """Apply changed policies: their rules, and the sets that these need."""
         changes: dict[str, Rules] = {}
         for key in keys:
             policy = self._view.policies.get(key)
@@ -143,7 +143,7 @@ class NetworkPolicies:
         return changes
 
     def _party(self, key: str) -> Party | None:
-        """A pod as it is on the network; those that are here are known by what they were given here."""
+        """A pod as it is on the network; a local pod has the address that it was attached with."""
         pod, peer = self._view.pods.get(key), self._view.peers.get(key)
         self._local.discard(key)
         if pod is not None:
@@ -159,7 +159,7 @@ class NetworkPolicies:
         return Party(peer.address, key, peer.namespace, peer.metadata.labels, _by_name(peer.ports))
 
     def _pod_rules(self, party: Party) -> Rules:
-        """The sets that a pod is in and, if it is here, the chains that keep it to its policies."""
+        """The sets that a pod is in and, if it is here, the chains that enforce its policies."""
         chains: dict[str, tuple[Rule, ...]] = {}
         elements: dict[Element, str] = {}
         for group, name in self._groups.items():
@@ -188,7 +188,7 @@ class NetworkPolicies:
 
 @dataclass(frozen=True, slots=True)
 class PolicySnapshot:
-    """What is known of policies and pods at one moment."""
+    """What is known of policies and pods at one point in time."""
 
     policies: tuple[Policy, ...]
     parties: Mapping[str, Party]  # by address
@@ -196,7 +196,7 @@ class PolicySnapshot:
     labels: Mapping[str, Mapping[str, str]]  # by namespace
 
     def forbidden(self, flows: Iterable[Entry]) -> list[Entry]:
-        """The open connections that would not come about any more."""
+        """The open connections that would no longer be allowed."""
         return [flow for flow in flows if not self._allows(flow)]
 
     def _allows(self, flow: Entry) -> bool:
@@ -260,7 +260,7 @@ def named_ports(policy: Policy) -> set[NamedPort]:
 
 
 def _peers(peers: Iterable[Group | Block] | None, end: str) -> Iterator[str]:
-    """One condition for each peer; an empty one holds for everybody."""
+    """One condition for each peer; an empty one matches everything."""
     if peers is None:
         yield ""
         return
@@ -322,5 +322,5 @@ def _labels(namespaces: Mapping[str, Namespace], name: str) -> Mapping[str, str]
 
 
 def _changed(before: Mapping[str, object], after: Mapping[str, object]) -> set[str]:
-    """The keys of what came, went or is another object."""
+    """The keys of the objects that were added, removed or replaced."""
     return {key for key in before.keys() | after.keys() if before.get(key) is not after.get(key)}

@@ -77,7 +77,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
     dropped = f"meta mark & {DROP_MARK:#x} == {DROP_MARK:#x} drop"
     refused = "ip daddr . meta l4proto . th dport @refused"
     of_the_mesh = f"ip dscp {DSCP} ip daddr {pod_cidr}"  # and for a pod here
-    # While the agent starts again nobody answers DNS. A client that is refused gives up; one that hears nothing asks again.
+    # While the agent restarts, DNS is not served. A client that is refused gives up; one that gets no reply retries.
     patient = (f"ip saddr {host.dns_ip} icmp type destination-unreachable drop",) if host.dns_ip else ()
     return {
         "dispatch": FixedChain(
@@ -118,7 +118,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
             "type filter hook forward priority 0;",
             (
                 "jump refuse",
-                "ct state invalid drop",  # it was not translated, and whoever gets it would end his connection
+                "ct state invalid drop",  # it was not translated, and its recipient would end the connection
                 "ip saddr . ip daddr @hairpin accept",
                 "meta l4proto 6 ip daddr . meta l4proto . th dport @strict reject with tcp reset",
             ),
@@ -172,7 +172,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
 
 
 def _answered_by_ipvs(host: HostNetwork) -> tuple[Rule, ...]:
-    """All ClusterIPs are the host's then: what no virtual server answers must not come to the host's own servers."""
+    """All ClusterIPs are the host's then: what no virtual server takes must not reach the host's own servers."""
     others = f"ip daddr {host.service_cidr}" + (f" ip daddr != {host.dns_ip}" if host.dns_ip else "")
     return (
         "ip daddr . meta l4proto . th dport @virtual accept",
@@ -239,7 +239,7 @@ class Nftables:
         """Run commands of the nft language as one transaction.
 
         Raises:
-            NftError: with the library's words.
+            NftError: with the library's message.
         """
         self._run("\n".join(commands) + "\n")
 
@@ -352,13 +352,13 @@ def _key(key: Any) -> str:
 
 
 class TableSyncer:
-    """Keeps the kernel's table equal to a `RuleTable`. Make it and use it inside one `NamespaceThread`."""
+    """Keeps the kernel's table equal to a `RuleTable`. Create it and use it inside one `NamespaceThread`."""
 
     def __init__(self, host: HostNetwork, pod_cidr: str) -> None:
         self._host = host
         self._pod_cidr = pod_cidr
         self._nft = Nftables()
-        self._generation = -1  # of the last transaction of ours after which nobody else had written
+        self._generation = -1  # of our last transaction that no other writer's followed
 
     def close(self) -> None:
         """Free the library's context."""
@@ -376,7 +376,7 @@ class TableSyncer:
             self._generation = after
 
     def sync(self, services: RuleTable, *, trusting: bool = True) -> bool:
-        """Compare if anyone but us wrote (or always, when not `trusting`), and rebuild what differs; whether it did.
+        """Compare if others wrote (always, when not `trusting`), and rebuild what differs; return whether it did.
 
         Raises:
             NftError: the rebuilding was refused.

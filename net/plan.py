@@ -17,8 +17,8 @@ How packets go:
              │ UDP 8472
           the underlay
 
-MAC addresses are functions of IP addresses, so no host needs to be told another's, and a link made anew is the link it
-was. Neighbour entries are permanent on both sides: no packet waits for ARP and no pod can claim another's address.
+MAC addresses are functions of IP addresses, so no host has to learn another's, and a recreated link is identical to the
+old one. Neighbour entries are permanent on both sides: no packet waits for ARP and no pod can claim another's address.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class Link:
         return self.name
 
     def adjustable_to(self, other: Link) -> bool:
-        """Whether this link can become `other` without being made anew."""
+        """Whether this link can become `other` without being recreated."""
         return (self.kind, self.local, self.underlay, self.vni) == (other.kind, other.local, other.underlay, other.vni)
 
 
@@ -238,7 +238,7 @@ def desired(
             local=host.host_ip, underlay=underlay.name, vni=VNI,
         ),
         Sysctl("ipv4/ip_forward", "1"),
-        # Pods are told the way by the bridge alone; a redirect would send them past the NAT.
+        # Pods must route through the bridge alone; a redirect would send them past the NAT.
         Sysctl("ipv4/conf/all/send_redirects", "0"),
         Sysctl(f"ipv4/conf/{BRIDGE}/send_redirects", "0", BRIDGE),
         # Packets are routed, so the routing hooks see them all. Let the bridge call those hooks as well and it translates
@@ -288,10 +288,9 @@ def desired(
 def peers_to_compare(
     host: HostNetwork, pod_cidr: str, before: Mapping[str, Peer], after: Mapping[str, Peer]
 ) -> tuple[Mapping[str, Peer], Mapping[str, Peer]]:
-    """Of two states of the other nodes, those that `desired` can differ for: what a new node costs does not grow with
-    their number.
+    """The nodes for which `desired` can differ between two states, so that adding one does not cost more with many.
 
-    Where two claim the same range or address, that is everybody, for names decide who has it.
+    Where two claim the same range or address, all nodes are returned, because name order decides which one gets it.
     """
     if _is_contested(host, pod_cidr, before) or _is_contested(host, pod_cidr, after):
         return before, after
@@ -346,7 +345,7 @@ class Difference:
 def difference(wanted: Mapping[tuple[str, ...], Item], actual: Mapping[tuple[str, ...], Item]) -> Difference:
     """Compare two sets of items.
 
-    A link of the wrong kind is removed and made anew, and what hangs on it with it.
+    A link of the wrong kind is removed and recreated, along with everything that depends on it.
     """
     remade = {
         item.name

@@ -5,7 +5,7 @@
     ipvs         the kernel's load balancer does (`ipvs.py`)
     userspace    the agent passes on what clients send (`userspace.py`)
 
-In every mode the table has what belongs to Services besides: masquerading, refusals, host ports.
+In every mode the table holds the other rules for Services: masquerading, refusals, host ports.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def usable(mode: str) -> str:
 
 
 class ServiceProxy:
-    """One host's. `start` it with a thread in the host's network namespace."""
+    """The proxy of one host. `start` it with a thread in the host's network namespace."""
 
     def __init__(self, host: HostNetwork) -> None:
         self._host = host
@@ -55,7 +55,7 @@ class ServiceProxy:
         self._pod_cidr = ""
 
     async def start(self, thread: NamespaceThread, pod_cidr: str) -> None:
-        """Begin, and take away what another mode left."""
+        """Start, and remove what another mode left behind."""
         self._pod_cidr = pod_cidr
         if self._host.proxy_mode == "userspace":
             self._userspace = Userspace(thread, gateway(pod_cidr))
@@ -72,7 +72,7 @@ class ServiceProxy:
             self._userspace.close()
 
     async def rules(self, keys: Iterable[str], services: EndpointSliceCache, zone: str) -> dict[str, Rules]:
-        """The table's rules for some Services as they are now; what is iptables' waits for `commit`."""
+        """The table's rules for some Services as they are now; the part for iptables waits for `commit`."""
         found = {}
         for key in keys:
             service, slices = services.services.get(key), services.slices(key)
@@ -97,9 +97,9 @@ class ServiceProxy:
                 there = {"node_name": self._host.node_name, "zone": zone, "dns_ip": self._host.dns_ip}
                 servers = ipvs.servers_of(service, slices, **there) if key not in self.mesh else {}
                 self._ipvs.apply(key, servers)
-                found[key] = ipvs.parted(found[key], servers.keys())
+                found[key] = ipvs.split_rules(found[key], servers.keys())
         if self._iptables is not None:
-            parts = {key: iptables.parted(rules) for key, rules in found.items()}
+            parts = {key: iptables.split_rules(rules) for key, rules in found.items()}
             self._pending += self._iptables.apply({key: own for key, (own, _) in parts.items()})
             return {key: rest for key, (_, rest) in parts.items()}
         return found
@@ -113,6 +113,6 @@ class ServiceProxy:
             await thread.run(self._iptables.commit, lines)
 
     async def repair(self, thread: NamespaceThread) -> bool:
-        """Put right what somebody else changed; whether anything was."""
+        """Repair what somebody else changed; return whether there was anything."""
         table = self._iptables or self._ipvs
         return table is not None and await thread.run(table.repair)

@@ -36,20 +36,20 @@ class Target:
         return f"{self.address} . {self.port}"
 
 
-Known = Sequence[tuple[str, str]]  # what remembers an endpoint's clients, and the endpoint's chain
+Known = Sequence[tuple[str, str]]  # the set that remembers an endpoint's clients, and the endpoint's chain
 
 
 class Syntax(Protocol):
     """Attributes:
     keep_source: lets the endpoint see the client's own address.
-    drop: the end of a packet.
+    drop: discards a packet.
     """
 
     keep_source: Rule
     drop: Rule
 
     def name(self, prefix: str, *parts: object) -> str:
-        """A chain's, or a memory's."""
+        """The name of a chain, or of a session affinity set."""
         ...
 
     def from_inside(self, cluster_cidr: str, chain: str) -> tuple[Rule, ...]:
@@ -149,7 +149,7 @@ class _Iptables:
 
 
 def _chances(count: int) -> list[str]:
-    """Conditions under which each of so many rules in a row is as likely as any other."""
+    """Conditions under which consecutive rules are each equally likely to match."""
     return [f"-m statistic --mode random --probability {1 / left:.10f} " for left in range(count, 1, -1)] + [""]
 
 
@@ -204,9 +204,7 @@ class Builder:
         *,
         strict: bool,
     ) -> None:
-        """A port whose clients come to this node's proxy. A pod that is an endpoint itself comes to itself, which the
-        proxy could not do in its name.
-        """
+        """A port whose clients go to this node's proxy. An endpoint pod reaches itself: the proxy cannot do that."""
         if not targets:
             return
         here = [target for target in targets if self._is_here(target)]
@@ -257,7 +255,7 @@ class Builder:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
 
     def _firewalled(self, port: ServicePort, protocol: int, chain: str) -> str:
-        """The chain that lets only those through who may use the load balancer."""
+        """The chain that admits only the clients that may use the load balancer."""
         if self._sources is None:
             return chain
         firewall = self._syntax.name("firewall", self._service.namespace, self._service.name, protocol, port.port)
@@ -270,7 +268,7 @@ class Builder:
         parts = (self._service.namespace, self._service.name, protocol, port.port)
         syntax = self._syntax
         chain = syntax.name(prefix, *parts)
-        if not targets:  # silence, by which a load balancer knows that this node has none
+        if not targets:  # no reply, from which a load balancer learns that this node has no endpoints
             self._chains[chain] = (*before, syntax.drop)
             return chain
         for target in targets:

@@ -1,7 +1,7 @@
-"""Rules of nftables as data, each owned by whoever they are for, and the commands that lead from one state to another.
+"""Rules of nftables as data, grouped by owner, and the commands that lead from one state to another.
 
 What one Service, one pod's host ports or one network policy needs is a `Rules`: chains, sets and elements. `RuleTable` holds the
-present ones by owner and answers, for the new rules of some owners, the one transaction that changes just what differs.
+present ones by owner and returns, for the new rules of some owners, the one transaction that changes just what differs.
 """
 
 from __future__ import annotations
@@ -69,7 +69,8 @@ class RuleTable:
     """The rules of all owners.
 
     Two may claim one key (an external address given twice, a ClusterIP moving between objects in one view); the first by
-    name has it, and when that one goes the next takes over. `commands` writes what differs; without, in nftables' words.
+    name has it, and when that one goes the next takes over. `commands` writes what differs; by default in nftables'
+    syntax.
     """
 
     def __init__(self, commands: Callable[[Delta], tuple[str, ...]] | None = None) -> None:
@@ -105,7 +106,7 @@ class RuleTable:
         return key in self._rules
 
     def apply(self, changes: Mapping[str, Rules]) -> Change:
-        """Take in the new rules of some owners (`NO_RULES` for one that is gone)."""
+        """Apply the new rules of some owners (`NO_RULES` for one that is gone)."""
         delta = Delta()
         before: dict[Element, str | None] = {}
         dropped: set[tuple[int, str, int]] = set()

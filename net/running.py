@@ -23,12 +23,12 @@ from steersman.logs import fields
 log = logging.getLogger(__name__)
 
 RESCAN_S = 30.0  # without a hint; reading 250 pods' links takes some 30 ms: 0.1 % of a core
-SETTLE_S = 0.2  # after a hint: one look for a burst of changes
-REST_S = 1.0  # at least, between two looks, however many hints come
+SETTLE_S = 0.2  # after a hint: one check for a burst of changes
+REST_S = 1.0  # at least, between two checks, however many hints come
 FORGET_S = 0.5  # the kernel's whole table is walked once for all endpoints that leave together; a SYN repeats after 1 s
 REVIEW_S = 0.05  # until open connections are compared with changed policies
 
-Repair = Callable[..., Awaitable[int]]  # takes `links` and `rules`: what to look at
+Repair = Callable[..., Awaitable[int]]  # takes `links` and `rules`: what to check
 
 
 class Running:
@@ -93,7 +93,7 @@ class Running:
             await asyncio.sleep(REST_S)
 
     def forget_soon(self, targets: Collection[conntrack.Target]) -> None:
-        """Let go of connections, together with those of other endpoints that leave within `FORGET_S`."""
+        """Delete conntrack entries, together with those of other endpoints that leave within `FORGET_S`."""
         self._leaving.update(targets)
         if self._leaving and self._forgetting is None:
             self._forgetting = asyncio.create_task(self._forget_later(), name="net-conntrack")
@@ -129,7 +129,7 @@ class Running:
         opened: Collection[conntrack.Target] = (),
         served: Collection[conntrack.Target] = (),
     ) -> None:
-        """Let go of connections now; see `conntrack.forget`."""
+        """Delete conntrack entries now; see `conntrack.forget`."""
         try:
             await self.rules_thread.run(conntrack.forget, gone, opened, served)
         except OSError as error:

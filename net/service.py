@@ -13,8 +13,8 @@ A Service with no usable endpoint has no key, and what is sent to it is refused 
 a TCP reset or an ICMP port-unreachable rather than silence. Its external addresses, which those rules cannot know, are
 put into the set `refused`.
 
-The address of a load balancer leads to the same rules on every node, past those that keep to
-`loadBalancerSourceRanges`. Which node has the address on the network is `announcements`' business.
+The address of a load balancer leads to the same rules on every node, past those that enforce
+`loadBalancerSourceRanges`. `announcements` handles which node has the address on the network.
 
 With session affinity each endpoint has a chain and a set of the clients it serves; the kernel adds a client when it
 picks the endpoint and forgets it after the affinity's time.
@@ -40,7 +40,7 @@ from steersman.types.apps import Endpoint, EndpointHints
 from steersman.types.core import ContainerPort, ServicePort
 
 EVERY_ADDRESS = "0.0.0.0"
-SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field counts more
+SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence
 
 HEADLESS = "service.kubernetes.io/headless"  # label of Services and slices that no proxy serves
 OTHERS = ("service.kubernetes.io/service-proxy-name", HEADLESS)  # labels of Services that this proxy leaves alone
@@ -68,12 +68,12 @@ def rules_of(
     Args:
         service: None when it is gone; its slices then have no effect.
         slices: those labelled with its name.
-        node_name: this node, for traffic policies that keep to it.
+        node_name: this node, for traffic policies that prefer or require local endpoints.
         pod_cidr: this node's range: its pods may be their own Service's client (hairpin).
         cluster_cidr: all pods'; for them, and for this host's own clients, externalTrafficPolicy means nothing.
         dns_ip: answered by the agent itself; a Service with this address is left to it.
         zone: this node's, for endpoints that are meant for some zones' clients.
-        syntax: whose rules they are to be.
+        syntax: the proxy mode whose rules to write.
         through: where packets for a port's endpoints are sent instead.
         meshed: how it is in the mesh, "" if it is not; its clients in the cluster then come to this node's proxy.
     """
@@ -116,7 +116,7 @@ def proxied(slices: Iterable[EndpointSlice]) -> list[EndpointSlice]:
 
 
 def cluster_addresses(service: Service, dns_ip: str) -> list[str]:
-    """The addresses that a Service has in the cluster, but for the DNS server's."""
+    """The addresses that a Service has in the cluster, except the DNS server's."""
     spec = service.spec
     return [ip for ip in (spec.cluster_ips or (spec.cluster_ip,)) if ip != dns_ip and is_ipv4(ip)]
 
@@ -139,7 +139,7 @@ def balancer_addresses(service: Service) -> list[str]:
 
 
 def source_ranges(service: Service) -> tuple[str, ...] | None:
-    """Who may use a Service's load balancer: disjoint ranges; None: everybody."""
+    """The disjoint ranges that may use a Service's load balancer; None: all."""
     written = service.spec.load_balancer_source_ranges
     if not written and (annotation := service.metadata.annotations.get(SOURCE_RANGES, "").strip()):
         written = tuple(annotation.split(","))
@@ -225,7 +225,7 @@ def _first(endpoint: Endpoint) -> tuple[str, ...]:
 
 
 def is_ipv4(text: str) -> bool:
-    """Whether a text is such an address."""
+    """Whether a string is an IPv4 address."""
     try:
         ipaddress.IPv4Address(text)
     except ValueError:

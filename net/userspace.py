@@ -1,8 +1,8 @@
 """The proxy mode `userspace`: the agent itself passes on what is sent to Services.
 
 Every port of a Service has a listener on the bridge's address, and the table leads there instead of to the endpoints.
-The kernel's own ways are faster, keep clients' addresses and go on while the agent starts again: this one is for hosts
-where they are in doubt.
+The kernel's modes are faster, keep clients' addresses and go on while the agent restarts: this one is for hosts
+where they may not work.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Relay:
         return endpoints[first:] + endpoints[:first]
 
     def choose(self, client: str) -> Address | None:
-        """One for a client that only sends."""
+        """Pick an endpoint for a datagram client."""
         found = next(iter(self.choices(client)), None)
         if found is not None and self.sticky is not None:
             self.sticky[client] = found
@@ -90,7 +90,7 @@ class Userspace:
         self._relays: dict[Place, Relay] = {}
 
     async def prepare(self, key: str, service: Service | None, slices: Iterable[EndpointSlice]) -> None:
-        """Listen for every port of a Service; for those that it has no more, no longer."""
+        """Listen on every port of a Service, and stop listening on those that it no longer has."""
         pieces, wanted = tuple(slices), set[Place]()
         for port in service.spec.ports if service is not None else ():
             place = key, port.protocol, port.port

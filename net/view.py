@@ -1,6 +1,6 @@
 """The pod network's input: the host it serves, and the cluster as the agent sees it.
 
-Both are data. `NetworkView` holds the agent's own mappings, not copies; whoever reads one compares the objects in it by
+Both are data. `NetworkView` holds the agent's own mappings, not copies; a reader compares the objects in it by
 identity, because a watch cache replaces an object when it changes and never edits it.
 """
 
@@ -46,9 +46,9 @@ class HostNetwork:
 
 @dataclass(frozen=True, slots=True)
 class PolicyView:
-    """What the control plane told: policies that concern this node's pods, those pods, and others that the policies name.
+    """What the control plane sent: policies for this node's pods, those pods, and others that the policies name.
 
-    `number` tells which of two is newer: one that was made before another has no effect after it.
+    `number` orders views: an older one has no effect after a newer one.
     """
 
     policies: Mapping[str, NetworkPolicy] = field(default_factory=dict)

@@ -1,9 +1,8 @@
-"""Hears from the kernel that someone changed the network.
+"""Receives the kernel's notifications of network changes.
 
-Two netlink sockets: one hears of links, addresses, routes and neighbours that go away, the other of new generations of
-nftables. What they say is only a hint to look: our own changes are heard too, and when the kernel had more to say than
-the socket could hold it says so, which is a hint as well. Messages are read by their headers alone, because a start of
-fifty pods makes hundreds of them.
+Two netlink sockets: one reports links, addresses, routes and neighbours that go away, the other new generations of
+nftables. A notification is only a hint to check: our own changes are reported too, and an overflow of the socket counts
+as a hint as well. Messages are read by their headers alone, because a start of fifty pods makes hundreds of them.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ def headers(data: bytes) -> Iterator[tuple[int, int]]:
         offset += (length + 3) & ~3
 
 
-def links_suffered(data: bytes, own_links: Collection[int]) -> bool:
+def links_disturbed(data: bytes, own_links: Collection[int]) -> bool:
     """Whether something was removed, or one of our own links (by interface number) is down."""
     for kind, offset in headers(data):
         if kind in REMOVALS:
@@ -78,7 +77,7 @@ class DriftWatch:
         self._sockets = sockets
         self._loop = asyncio.get_running_loop()
         routing, rules = sockets
-        self._loop.add_reader(routing, self._read, routing, lambda data: links_suffered(data, own_links()), on_links)
+        self._loop.add_reader(routing, self._read, routing, lambda data: links_disturbed(data, own_links()), on_links)
         self._loop.add_reader(rules, self._read, rules, rules_changed, on_rules)
 
     @staticmethod

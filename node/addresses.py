@@ -14,7 +14,7 @@ class AddressBook:
         self._used: dict[str, str] = {}
 
     def serve(self, cidr: str) -> None:
-        """The node's range is known. Raises ValueError when it is no usable range."""
+        """The node's range is known. Raises ValueError when it is not a usable range."""
         self._ipam = Ipam(cidr)
 
     def adopt(self, uid: str, address: str) -> None:

@@ -1,4 +1,4 @@
-"""The agent: one process per node that makes its part of the cluster's state true and says what it observed.
+"""The agent: one process per node that runs its share of the cluster's desired state and reports what it observes.
 
 `Agent` joins the parts: the session brings assignments, `podworkers` keeps one worker for each pod, the reporter sends the
 outcome, `networking` follows Services and nodes. The order of a start matters for what a crash left behind:
@@ -6,7 +6,7 @@ outcome, `networking` follows Services and nodes. The order of a start matters f
 1. what the control plane said last is read, and the network set up by it; then the runtime is asked what runs, and the
    records are read: every recorded pod gets its worker back, which adopts its containers. This needs no control plane,
    so a node that is cut off keeps its pods' containers running and restarts them.
-2. the lease of the time before is looked at: pods that ask to be fenced by it, and whose time was up while the agent
+2. the previous lease is checked: pods that ask to be fenced by it, and whose time was up while the agent
    was away, are stopped first.
 3. the session begins. When its first state is complete, pods that are no longer assigned are ended and whatever
    belongs to no record is cleaned up (`housekeeping`).
@@ -69,10 +69,10 @@ from steersman.version import VERSION
 log = logging.getLogger(__name__)
 
 LOGS = "logs"  # in the data directory
-NODE_STATUS_PERIOD_S = 10.0  # how often the node's own status is looked at; it is sent only when it changed
+NODE_STATUS_PERIOD_S = 10.0  # how often the node's own status is checked; it is sent only when it changed
 LEASE_SAVE_PERIOD_S = 1.0  # how stale the lease on disk may be; stale means fencing too early, never too late
 RUNTIME_GRACE_S = 5.0  # a runtime that is away for less does not make the node NotReady
-FENCE_PERIOD_S = 0.5  # between looks at the lease while no fence is near: what a pod that just came may be fenced late
+FENCE_PERIOD_S = 0.5  # between lease checks while no fence is near: how late a pod that just arrived may be fenced
 # Pods being set up beyond one per core: they fill the waits of the others; the runtime bounds runc itself.
 SPARE_STARTS = 2
 TOKEN_TIMEOUT_S = 10.0  # of asking for a token; a leader answers within milliseconds
@@ -81,7 +81,7 @@ CONCURRENT_PULLS = 4  # mostly waiting for the registry and unpacking
 
 @dataclass(frozen=True, slots=True)
 class AgentConfig:
-    """What the agent is told on its command line."""
+    """The agent's command-line settings."""
 
     name: str
     address: str
@@ -127,7 +127,7 @@ class Agent:
         self._lease = Lease(0.0, -math.inf)
         self._lease_saved = -math.inf
         self._next_fence = math.inf
-        self._knows_cluster = False  # whether all nodes and Services are known, if only as they once were
+        self._knows_cluster = False  # whether all nodes and Services are known, even if out of date
         self._tasks: set[asyncio.Task[None]] = set()
         self._exits = ExitWatch(runtime)
         self._exit_events: AsyncIterator[RuntimeEvent] | None = None  # from before the pods were adopted
@@ -179,7 +179,7 @@ class Agent:
             ),
         )
         self._status: NodeStatus | None = None
-        self._conditions: dict[str, str] = {}  # the node's: type and the last reason that an event told
+        self._conditions: dict[str, str] = {}  # the node's: type and the reason last reported in an event
         self._csi = CSI(
             config.name,
             config.kubelet_dir or config.data_dir / "kubelet",
@@ -302,7 +302,7 @@ class Agent:
             await self._runtime.close()
 
     async def _begin(self) -> None:
-        """Find what runs, and take it up."""
+        """Find what is running, and adopt it."""
         await self._runtime.start()
         self._exit_events = await self._exits.start()
         self._exits.on_connection = self._runtime_connection
@@ -333,7 +333,7 @@ class Agent:
         return ""
 
     async def _recall(self) -> None:
-        """Go on from what the control plane said last: Services, DNS, and what containers need to start again."""
+        """Resume from the control plane's last known state: Services, DNS, and what containers need to restart."""
         try:
             self._files.prepare()
         except OSError as error:
@@ -349,7 +349,7 @@ class Agent:
             self.network.outdated()
 
     def _adopt(self) -> None:
-        """Take up what the agent before this one left, by its records."""
+        """Adopt what the previous agent left, from its records."""
         records = self._checkpoint.load()
         for uid, record in records.items():
             if record.local.ip:
@@ -378,7 +378,7 @@ class Agent:
         )
 
     async def welcomed(self, welcome: node_pb2.Welcome) -> None:
-        """A session is up: the network's ranges are known, everything is reported anew."""
+        """A session is up: the network's ranges are known, and everything is reported again."""
         await self.network.set_ranges(
             NetworkRecord(
                 welcome.pod_cidr, welcome.cluster_cidr, welcome.service_cidr, welcome.dns_ip, welcome.cluster_domain
@@ -435,7 +435,7 @@ class Agent:
         log.info("the session ended")
 
     async def _report_mesh(self) -> None:
-        """The proxy serves the mesh by now, or does no more: first packets are led there, then others are told."""
+        """The proxy started or stopped serving the mesh: update the redirects first, then notify the other nodes."""
         self.network.outdated()
         self.proxy.outdated()
         await self.network.in_line()
@@ -519,14 +519,14 @@ class Agent:
             self._record_condition(condition["type"], condition["reason"])
 
     def _record_condition(self, kind: str, reason: str) -> None:
-        """An event when a condition has another reason than before. That a node is not ready yet is none."""
+        """Record an event when a condition's reason changes, except for a node that is not ready yet."""
         if self._conditions.get(kind, "KubeletNotReady") != reason:
             event_reason = f"Node{reason.removeprefix('Kubelet')}"
             self._host.events.node(event_reason, f"Node {self.config.name} status is now: {event_reason}")
         self._conditions[kind] = reason
 
     def _runtime_connection(self, connected: bool) -> None:
-        """The runtime was lost or found. A short absence, as of a restart, is nobody's business."""
+        """The runtime disconnected or reconnected. A short outage, such as a restart, is not reported."""
         if connected:
             self._look_at_node()
         else:

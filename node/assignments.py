@@ -4,9 +4,9 @@
 Secrets and volume claims that those name, and all Nodes, Namespaces, Services and EndpointSlices. A session begins with
 the present state; when its last part has arrived (`synced`), whatever the agent held and was not sent is gone. Until
 then nothing is taken away, so a slow or broken first sync stops no pod. An agent that starts while the control plane is
-away goes on from what the one before it received (`objectfiles`).
+away goes on from what its predecessor received (`objectfiles`).
 
-`plan` compares the assigned pods with the pods that run here and answers actions with reasons.
+`plan` compares the assigned pods with the pods that run here and returns actions with reasons.
 """
 
 from __future__ import annotations
@@ -94,9 +94,9 @@ class Assignments:
         self.objects: dict[str, dict[str, Any]] = {kind: {} for kind in KINDS}
         self.documents: dict[str, bytes] = {}
         self.revision = 0
-        self.synced = False  # whether the state is complete as of some moment, in this session or one before
+        self.synced = False  # whether the state is complete as of some point in this session or an earlier one
         self._arrived: dict[str, set[str]] | None = None
-        self.keep: Keep = lambda _kind, _key, _document: None  # is told of everything but pods, for the next agent
+        self.keep: Keep = lambda _kind, _key, _document: None  # receives everything but pods, for the next agent
 
     @property
     def pods(self) -> dict[str, Pod]:
@@ -123,14 +123,14 @@ class Assignments:
         return self.objects["Service"]
 
     def seed(self, document: bytes) -> Pod:
-        """Take in a pod from a record: it counts as assigned until a session says otherwise."""
+        """Add a pod from a record: it counts as assigned until a session says otherwise."""
         pod = Pod.decode(document)
         self.pods[pod.key] = pod
         self.documents[pod.key] = document
         return pod
 
     def restore(self, kind: str, key: str, document: bytes) -> None:
-        """Take in an object that an agent before this one was told of. Raises MsgspecError, ValueError."""
+        """Restore an object that a previous agent received. Raises MsgspecError, ValueError."""
         if kind in KINDS:
             self.objects[kind][key] = KINDS[kind].decode(document)
 
@@ -139,7 +139,7 @@ class Assignments:
         self._arrived = {kind: set() for kind in KINDS}
 
     def apply(self, changes: node_pb2.Changes) -> Difference:
-        """Take in one message."""
+        """Apply one message."""
         difference = Difference()
         for event in changes.events:
             message = event.object
@@ -174,7 +174,7 @@ class Assignments:
             difference.note(message.kind, key)
         self.revision = max(self.revision, changes.revision)
         if changes.synced and self._arrived is not None:
-            if PORTS not in self._arrived[ProxyPorts.KIND]:  # the leader does not know yet what proxies are to do
+            if PORTS not in self._arrived[ProxyPorts.KIND]:  # the leader does not have the proxies' configuration yet
                 del self._arrived[ProxyPorts.KIND], self._arrived[ProxyHost.KIND]
             for name, arrived in self._arrived.items():
                 for key in [key for key in self.objects[name] if key not in arrived]:
@@ -231,7 +231,7 @@ class Update:
 
 @dataclass(frozen=True, slots=True)
 class Kill:
-    """Stop a pod at once and clean up after it: the API knows it no more."""
+    """Stop a pod at once and clean up after it: it is gone from the API."""
 
     uid: str
     reason: str
@@ -239,7 +239,7 @@ class Kill:
 
 @dataclass(frozen=True, slots=True)
 class ReportGone:
-    """Tell the API that nothing of a pod that it wants deleted is here."""
+    """Report to the API that nothing is left here of a pod that is being deleted."""
 
     pod: Pod
 

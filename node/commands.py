@@ -10,7 +10,7 @@ def run(*command: str, ends: Container[int] = (0,)) -> str:
     """What a program prints; it may take as long as it needs. `ends` are the exit codes of success.
 
     Raises:
-        OSError: it is not there, or failed; with its own words.
+        OSError: it is not there, or failed; with the program's error message.
     """
     try:
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)

@@ -18,7 +18,7 @@ CONNECT_S = 10.0  # a pod's own loopback answers at once or not at all
 
 
 class DialError(Exception):
-    """No address answered; says what each of them did."""
+    """No address answered; the message has the error of each."""
 
 
 async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket:
@@ -55,7 +55,7 @@ async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket
 
 
 def joined(address: str, port: int) -> str:
-    """Both as they stand in URLs and messages: an IPv6 address in brackets (RFC 3986)."""
+    """Host and port as written in URLs and messages: an IPv6 address in brackets (RFC 3986)."""
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 

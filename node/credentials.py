@@ -1,9 +1,9 @@
 """How a node becomes known to the cluster: it trades a join token for a certificate of its own.
 
 Before the node has a certificate it knows two things: the token and the SHA-256 of the cluster's CA certificate. It
-connects without trusting anybody, looks for the certificate with that hash in the chain that the server presents, and
-from there on trusts only that: the token is sent over a connection that the pinned CA vouches for. The private key is
-made here and never leaves; the certificate is renewed, with a new key, when half of its life is over.
+connects without verifying the server, looks for the certificate with that hash in the chain that the server presents,
+and from there on trusts only that: the token is sent over a connection that the pinned CA vouches for. The private key
+is made here and never leaves; the certificate is renewed, with a new key, when half of its life is over.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 def _chain(host: str, port: int) -> list[bytes]:
-    """The DER certificates that a TLS server presents, whoever vouches for them."""
+    """The DER certificates that a TLS server presents, without verifying them."""
     import socket  # noqa: PLC0415 - needed once in a node's life
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -107,7 +107,7 @@ def pinned(chain: list[bytes], ca_hash: str) -> bytes:
     """The CA certificate (PEM) of a chain that has the pinned hash.
 
     Raises:
-        JoinError: none has; whoever answered is not the cluster that the token is for.
+        JoinError: none has; the server is not the cluster that the token is for.
     """
     wanted = ca_hash.removeprefix("sha256:").lower()
     for der in chain:
@@ -138,7 +138,7 @@ def new_key(node_name: str) -> tuple[bytes, bytes]:
 
 
 def life(certificate: bytes) -> tuple[dt.datetime, dt.datetime]:
-    """When a PEM certificate begins and ends."""
+    """A PEM certificate's validity period."""
     from cryptography import x509  # noqa: PLC0415
 
     parsed = x509.load_pem_x509_certificate(certificate)
@@ -146,7 +146,7 @@ def life(certificate: bytes) -> tuple[dt.datetime, dt.datetime]:
 
 
 def renewal_due(certificate: bytes, now: dt.datetime) -> float:
-    """Seconds until half of the certificate's life is over; 0: it is."""
+    """Seconds until half of the certificate's life is over; 0: it already is."""
     begins, ends = life(certificate)
     return max(0.0, (begins + (ends - begins) / 2 - now).total_seconds())
 

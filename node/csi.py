@@ -36,16 +36,16 @@ T = TypeVar("T")
 
 ASK_S: Final = 15.0  # for what the control plane answers within milliseconds
 RECOUNT_S: Final = 10.0  # the shortest period that a driver may ask for
-REPUBLISH_S: Final = 60.0  # between calls for volumes that their drivers publish anew, as the kubelet's
+REPUBLISH_S: Final = 60.0  # between calls for volumes whose drivers require republishing, as in the kubelet
 
 
 class CSI:
     """Args:
     kubelet: the folder that drivers know as /var/lib/kubelet.
-    told_of: the CSIDrivers, by name.
+    csi_drivers: the CSIDrivers, by name.
     look: sends the node's status if it changed.
     refresh: brings the volumes of the pod with this uid up to date.
-    retry: has pods try again whose volumes may come by now.
+    retry: retries the pods whose volumes may be available now.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class CSI:
                     log.warning("driver %s does not say how many volumes it can attach: %s", driver.name, error)
 
     async def republish(self) -> None:
-        """Have volumes looked at again now and then, until cancelled."""
+        """Refresh volumes periodically, until cancelled."""
         while True:
             await self._sleep(REPUBLISH_S)
             for uid in self._records.pods():
@@ -122,7 +122,7 @@ class CSI:
             self._acknowledged.intersection_update(found)
         return found
 
-    # --- what the control plane is told ---
+    # --- reports to the control plane ---
 
     def _drivers_changed(self) -> None:
         self.report()
@@ -163,10 +163,10 @@ class CSI:
         if self._loop is not None:
             self._loop.call_soon_threadsafe(work)
 
-    # --- what it is asked ---
+    # --- requests to the control plane ---
 
     def _token(self, pod: Pod, audience: str, seconds: int) -> tuple[str, str]:
-        """In a thread: a pod's token, and when it ends. Raises ConfigError."""
+        """In a thread: a pod's token, and when it expires. Raises ConfigError."""
         if self.tokens is None:
             raise ConfigError("there are no tokens on this node")
         try:

@@ -34,7 +34,7 @@ _BAD_NAME = re.compile(r"[^ -<>-~]|^$")  # all but printable ASCII without "=" (
 
 
 class ConfigError(Exception):
-    """A container cannot be configured until somebody mends the objects it names (CreateContainerConfigError)."""
+    """A container cannot be configured until somebody fixes the objects it names (CreateContainerConfigError)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ def sub_path(mount: VolumeMount, known: Mapping[str, str]) -> str:
     """The part of a volume that a mount shows, its references replaced.
 
     Raises:
-        ConfigError: a variable is not there, or the result is no path inside the volume.
+        ConfigError: a variable is not there, or the result is not a path inside the volume.
     """
     if not mount.sub_path_expr:
         return mount.sub_path
@@ -89,7 +89,7 @@ def field_value(pod: Pod, path: str, around: Surroundings) -> str:
     """The value of a `fieldRef`.
 
     Raises:
-        ConfigError: the path is none that Kubernetes offers.
+        ConfigError: the path is not one that Kubernetes offers.
     """
     subscript = _SUBSCRIPT.fullmatch(path)
     if subscript:
@@ -167,7 +167,7 @@ def _key_of(
 
 
 def _text(secret: Secret, key: str) -> str:
-    """A value of a Secret as a variable's. Raises ConfigError: it is no text."""
+    """A value of a Secret as a variable's. Raises ConfigError: it is not text."""
     try:
         return base64.b64decode(secret.data[key]).decode("utf-8")
     except UnicodeDecodeError:

@@ -58,7 +58,7 @@ def fqdn(pod: Pod, cluster_domain: str) -> str:
 
 
 def kernel_name(pod: Pod, cluster_domain: str, node: str) -> str:
-    """What `hostname` prints in the pod: its full name, if it wishes so; in the host's network, the node's."""
+    """What `hostname` prints in the pod: its full name, if it asks for that; in the host's network, the node's."""
     if pod.spec.host_network:
         return node
     return (fqdn(pod, cluster_domain) if pod.spec.set_hostname_as_fqdn else "") or hostname(pod)
@@ -67,7 +67,7 @@ def kernel_name(pod: Pod, cluster_domain: str, node: str) -> str:
 def hosts(pod: Pod, ip: str, cluster_domain: str) -> str:
     """/etc/hosts of a pod with its own network."""
     lines = [
-        "# Kubernetes-managed hosts file.",  # by this line programs know it
+        "# Kubernetes-managed hosts file.",  # programs recognise the file by this line
         "127.0.0.1\tlocalhost",
         "::1\tlocalhost ip6-localhost ip6-loopback",
         "fe00::0\tip6-localnet",

@@ -1,7 +1,7 @@
 """Kubernetes Events about pods and the node, worded as the kubelet words them.
 
 The same event seen again raises its count instead of making another object. The most recent ones are remembered; an
-event older than that begins to count anew, as all do when the agent starts again. Names end in the time of the first
+event older than that restarts its count, as all do when the agent restarts. Names end in the time of the first
 one (hexadecimal nanoseconds), so a pod's events are listed as they happened, the scheduler's among them.
 """
 
@@ -40,7 +40,7 @@ class EventRecorder:
     def pod(
         self, pod: Pod, reason: str, message: str, *, warning: bool = False, container: str = "", init: bool = False
     ) -> None:
-        """Something about a pod, or about one of its containers."""
+        """Record an event about a pod, or about one of its containers."""
         reference = {
             "kind": "Pod",
             "apiVersion": "v1",
@@ -56,11 +56,11 @@ class EventRecorder:
         self._record(reference, pod.namespace, reason, message, warning=warning)
 
     def claim(self, reference: Mapping[str, str], reason: str, message: str, *, warning: bool = False) -> None:
-        """Something about a PersistentVolumeClaim, as its volume refers to it."""
+        """Record an event about a PersistentVolumeClaim, as its volume refers to it."""
         self._record(dict(reference), reference["namespace"], reason, message, warning=warning)
 
     def node(self, reason: str, message: str, *, warning: bool = False) -> None:
-        """Something about the node itself; such events live in the namespace default."""
+        """Record an event about the node itself; such events live in the namespace default."""
         reference = {"kind": "Node", "apiVersion": "v1", "name": self._node, "uid": self._node}
         self._record(reference, "default", reason, message, warning=warning)
 

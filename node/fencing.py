@@ -2,8 +2,8 @@
 
 Most run on while the control plane is away: running twice for a while does them no harm, or the control plane does not
 replace them before it hears from their node (`control/controllers/nodelifecycle.py`). A pod whose annotation asks for
-fencing by lease is replaced without a word from its node, so the node must have stopped it by then: it holds a lease,
-which every acknowledged heartbeat renews.
+fencing by lease is replaced without confirmation from its node, so the node must have stopped it by then: it holds a
+lease, which every acknowledged heartbeat renews.
 
 The control plane deletes such a pod when no heartbeat came for the lease, a margin, and the time that the pod tolerates the taint
 `node.kubernetes.io/unreachable:NoExecute`. The agent stops the same pod *before* that: the lease and the tolerated time
@@ -11,7 +11,7 @@ after it **sent** the last heartbeat that was acknowledged. Sending comes before
 is the leader's, so as long as the two clocks run at the same rate within the margin, the pod is dead before its
 replacement starts. Both sides count on monotonic clocks; nobody compares wall clocks.
 
-An agent that does not run cannot fence. Whoever supervises it must start it again at once; it then looks at the lease
+An agent that does not run cannot fence. Its supervisor must restart it at once; it then looks at the lease
 that it held, which is on disk, and stops what should have been stopped before it does anything else.
 """
 
@@ -37,7 +37,7 @@ class Fence:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """Under which a node runs pods.
+    """The terms under which a node runs pods.
 
     Attributes:
         acknowledged: when the last acknowledged heartbeat was sent, on the monotonic clock.

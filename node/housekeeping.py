@@ -1,7 +1,7 @@
-"""Removes what belongs to nobody: containers, namespaces, links and directories that no pod of this node accounts for.
+"""Removes orphans: containers, namespaces, links and directories that no pod of this node accounts for.
 
 Such things are left by an agent that was killed between two steps, and by what could not be removed when its pod ended.
-What cannot be removed now does not keep the rest: it is tried again with the next round.
+What cannot be removed now does not block the rest: it is tried again with the next round.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ LONGEST_S = 60.0  # for one thing to go: what hangs is left to the next round
 
 
 class Housekeeping:
-    """`ask` for a round, as after each sync; without that there is one now and then."""
+    """`ask` requests a round, as after each sync; otherwise rounds run periodically."""
 
     def __init__(self, host: PodHost, workers: PodWorkers, network: Networking) -> None:
         self._host = host

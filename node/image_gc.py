@@ -3,7 +3,7 @@
 An image is in use while a container here was made from it or a pod assigned here names it. The one that has been out of
 use for longest goes first, and none that came a moment ago: the pod that it was pulled for may not be known yet. The disk
 is measured again after each removal: what an image frees cannot be known beforehand, since images share layers. What was
-used when is remembered only as long as the agent runs; after a restart all images begin anew, and stay a while.
+used when is remembered only as long as the agent runs; after a restart all images count as just used, and stay a while.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class ImageCollector:
         free, disk: how many bytes of the disk are free now, and how many it has.
 
     Attributes:
-        images: those that there were at the last look.
+        images: the images found by the last check.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class ImageCollector:
         self._use = ImageUse()
 
     async def look(self) -> None:
-        """List the images; remove some when the disk is full, until it is no longer. Raises RuntimeFailure."""
+        """List the images; remove some for as long as the disk is full. Raises RuntimeFailure."""
         self.images = await self._runtime.images()
         self._use.observe([image.name for image in self.images], await self._in_use(), self._clock.monotonic())
         if not self._assignments.synced or not self._fuller_than(FULL):
@@ -97,6 +97,6 @@ class ImageCollector:
         for pod in self._assignments.pods.values():
             named = [container.image for container in (*pod.spec.init_containers, *pod.spec.containers)]
             for name in (*named, *(volume.image.reference for volume in pod.spec.volumes if volume.image is not None)):
-                with suppress(RuntimeFailure):  # a name that is none
+                with suppress(RuntimeFailure):  # an invalid name
                     used.add(str(reference.parse(name)))
         return used

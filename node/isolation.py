@@ -41,7 +41,7 @@ async def keep_running(name: str, work: Callable[[], Awaitable[None]], sleep: Sl
             log.warning("%s was given up by what it waited for: it is started again", name)
         except Exception:
             log.exception("%s failed: it is started again", name)
-        if is_cancelled():  # it failed just when it was to end
+        if is_cancelled():  # it failed just as it was being cancelled
             raise asyncio.CancelledError
         if clock() - began > LONGEST_PAUSE_S:
             pause = FIRST_PAUSE_S
@@ -55,7 +55,7 @@ async def in_thread(function: Callable[..., T], *args: Any) -> T:
     future: asyncio.Future[T] = loop.create_future()
 
     def settle(set_outcome: Callable[[Any], None], outcome: object) -> None:
-        if not future.done():  # else whoever waited was cancelled
+        if not future.done():  # otherwise the caller was cancelled
             set_outcome(outcome)
 
     def work() -> None:
@@ -72,10 +72,10 @@ async def in_thread(function: Callable[..., T], *args: Any) -> T:
 
 
 class Slots:
-    """Bounds how many do something at once: `async with slots:`, at most once in each task.
+    """Limits how many tasks do something at once: `async with slots:`, at most once in each task.
 
-    Who takes longer than `longest_s` keeps at it, but holds its place no more: something hangs, and the others shall
-    not wait for it.
+    A task that takes longer than `longest_s` continues, but loses its slot: it hangs, and the others should not wait
+    for it.
     """
 
     def __init__(self, count: int, longest_s: float = SLOT_S) -> None:

@@ -1,4 +1,4 @@
-"""Finding the member that leads, among those that are known.
+"""Finds the leader among the known members.
 
 Members are dialled one after the other, but connect side by side: the next is dialled when one failed, or has no connection
 within `NEXT_S` (as RFC 8305 has it for addresses). So a host that is off costs a moment of the node's lease instead of a whole
@@ -20,7 +20,7 @@ import grpc.aio
 from steersman.clock import Clock, Entropy
 
 NEXT_S: Final = 0.2  # a connection inside a network takes milliseconds
-LOOK_S: Final = 0.02  # between two looks at the connections
+LOOK_S: Final = 0.02  # between two checks of the connections
 FIRST_PAUSE_S: Final = 0.05  # a leader change takes about a second: the first rounds may be quick
 MAX_PAUSE_S: Final = 1.0  # several such must fit into a node's lease
 
@@ -62,11 +62,11 @@ class Search:
         self._entropy = entropy
         self._sleep = sleep
         self._lines: dict[str, _Line] = {}
-        self._leader = ""  # by the word of a member
+        self._leader = ""  # according to a member
         self._next_dial = 0.0
 
     async def next(self, members: Sequence[str], connect_s: float = 0.0) -> tuple[str, grpc.aio.Channel]:
-        """The member to ask for a session, and the way to it: the one that is said to lead before all others.
+        """The member to ask for a session, and its channel; the reported leader comes first.
 
         `connect_s`: how long a connection is expected to take, where many agents dial at once.
         """
@@ -84,7 +84,7 @@ class Search:
             await self._sleep(LOOK_S)
 
     def refused(self, address: str, leader: str, retry_after: float = 0.0) -> None:
-        """No session came of it; `leader`: who leads instead, by the member's word, "" where it knows nobody.
+        """The member refused the session; `leader`: the leader according to that member, "" if it knows none.
 
         A leader that has too much to do says after how many seconds to ask again.
         """
@@ -104,7 +104,7 @@ class Search:
             await _close(line)
 
     async def end(self, leader: str = "") -> None:
-        """The session is over, or nobody searches any more; `leader`: who is to be dialled first now."""
+        """The session is over, or the search was stopped; `leader`: the member to dial first next time."""
         self._leader, self._next_dial = leader, 0.0
         while self._lines:
             await _close(self._lines.popitem()[1])

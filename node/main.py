@@ -45,7 +45,7 @@ MAX_JOIN_RETRY_S = 5.0
 # A refusal counts only after this: a cluster that just begins learns its first token a moment late.
 JOIN_PATIENCE_S = 5.0
 RENEWAL_RETRY_S = 600.0
-SHORTEST_INTERVAL_S, LONGEST_INTERVAL_S = 0.1, 600.0  # of measuring: less costs more than it tells, more tells nothing
+SHORTEST_INTERVAL_S, LONGEST_INTERVAL_S = 0.1, 600.0  # of measuring: less is too costly, more is uninformative
 
 
 class Enrolment:
@@ -106,7 +106,7 @@ class Enrolment:
             self.identity = identity
 
     def connect(self, address: str) -> grpc.aio.Channel:
-        """A channel to a member with the certificate of the moment."""
+        """A channel to a member with the current certificate."""
         assert self.identity is not None
         return grpc.aio.secure_channel(address, self.identity.channel_credentials(), options=PATIENT_OPTIONS)
 
@@ -148,7 +148,7 @@ def _mirrors(pairs: Sequence[str]) -> dict[str, str]:
 
 
 def _token(token: str, token_file: Path | None) -> str:
-    """The join token; from the file if one is named. A file that is gone is no error: a node with a certificate needs none."""
+    """The join token, from the file if one is named. The file may be gone: a node with a certificate needs no token."""
     if token and token_file is not None:
         raise click.UsageError("give --token or --token-file, not both")
     if token_file is None:
@@ -263,11 +263,11 @@ def run(
     max_pods: int,
     log_level: str,
 ) -> None:
-    """Join the cluster and run the pods assigned to this node, until told to stop. Pods outlive the agent."""
+    """Join the cluster and run the pods assigned to this node, until stopped. Pods outlive the agent."""
     logs.setup(log_level.upper())
     members, mirrors, token = _addresses(servers), _mirrors(registry_mirrors), _token(token, token_file)
     interval_s = _interval(metrics_interval)
-    # Containers run as any user and read what is made here for them. What is nobody's business is made with a mode that says so.
+    # Containers run as any user and read what is made here for them. Private files are given an explicit mode.
     os.umask(0o022)
     try:
         data_dir.mkdir(parents=True, exist_ok=True, mode=0o711)

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 NODE: Final = ""  # the account of the node itself
-READY: Final = "MeshReady"  # the condition by which nodes tell that their proxies take part
+READY: Final = "MeshReady"  # the condition by which nodes report that their proxies take part
 LOOK_S: Final = 60.0  # for certificates that are due
 RETRY_S: Final = 1.0
 
@@ -56,7 +56,7 @@ class Kept(msgspec.Struct):
 
 class Mesh:
     """Args: facts: the network's, once they are known. listens: whether the proxy serves the mesh. changed: is called
-    when there are other certificates.
+    when the certificates change.
     """
 
     def __init__(
@@ -97,7 +97,7 @@ class Mesh:
         return {key: mode for key, mode in found if mode}
 
     def served(self) -> dict[str, str]:
-        """Those whose clients may be led to the proxy."""
+        """The Services whose clients may be redirected to the proxy."""
         return self.modes() if self._listens() else {}
 
     # --- for the proxy ---
@@ -145,7 +145,7 @@ class Mesh:
         self._outdated.set()
 
     async def run(self) -> None:
-        """Have a certificate for every service account that pods here run as, while there is a mesh."""
+        """Keep a certificate for every service account that pods here run as, while there is a mesh."""
         while True:
             self._outdated.clear()
             pause = LOOK_S

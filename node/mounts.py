@@ -59,7 +59,7 @@ class _MountAttributes(ctypes.Structure):
 
 
 def mount_idmapped(source: str | Path, target: str | Path, user_namespace: str | Path) -> None:
-    """Show a file or directory at another place, owned there by whom the owners' ids mean in a user namespace.
+    """Mount a file or directory at another place, with its owners' ids mapped through a user namespace.
 
     Raises OSError: EINVAL when its file system cannot do that.
     """
@@ -90,7 +90,7 @@ def unmount(target: str | Path) -> None:
 
 
 def share(directory: Path) -> None:
-    """Let mounts below a directory come to, and from, containers that have it with Bidirectional propagation. Raises OSError."""
+    """Propagate mounts below a directory to and from containers that mount it as Bidirectional. Raises OSError."""
     with Path("/proc/self/mountinfo").open(encoding="utf-8") as table:
         found = [line.split(" - ")[0].split() for line in table]
     covering = [fields for fields in found if directory.is_relative_to(_unescaped(fields[4]))]

@@ -24,7 +24,7 @@ from steersman.types.core import ContainerPort
 log = logging.getLogger(__name__)
 
 RETRY_S = 1.0
-PATIENCE_S = 10.0  # for a network that is slow, on a busy host; one that is out of order is not waited for
+PATIENCE_S = 10.0  # for a network that is slow, on a busy host; one that is broken is not waited for
 
 
 class PodNetworking(Protocol):
@@ -44,7 +44,7 @@ MakeNetwork = Callable[[NetworkRecord], PodNetworking]
 
 class Networking:
     """Attributes:
-    facts: the ranges, as last told; None before a first session.
+    facts: the ranges, as last received; None before a first session.
     problem: why pods cannot be attached; "" when they can.
     """
 
@@ -69,17 +69,17 @@ class Networking:
         self._addresses = addresses
         self._assignments = assignments
         self._checkpoint = checkpoint
-        self._changed = changed  # is told when `problem` may be another
+        self._changed = changed  # called when `problem` may have changed
         self._sleep = sleep
         self._network: PodNetworking | None = None
         self._outdated = asyncio.Event()
         self._looks = itertools.count(1)
-        self._changes = self._done = 0  # changes, and how many of them clients are led by
+        self._changes = self._done = 0  # changes, and how many of them have been applied
         self._turn = asyncio.Condition()
         self._broken = asyncio.Event()
 
     async def restore(self) -> None:
-        """Set the network up as an agent before this one had it."""
+        """Set the network up as the previous agent had it."""
         facts = self._checkpoint.load_network()
         if facts is not None:
             await self._start(facts)
@@ -110,7 +110,7 @@ class Networking:
         self._changed()
 
     async def mend(self) -> None:
-        """Try again to set the network up whenever it could not be."""
+        """Retry setting up the network whenever that failed."""
         while True:
             await self._broken.wait()
             self._broken.clear()
@@ -127,7 +127,7 @@ class Networking:
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None:
         if self._network is None:
             raise RuntimeError("the pod network is not set up yet")
-        await self._network.keep_to(self._policies())  # they came before the pod, and hold from its first packet on
+        await self._network.keep_to(self._policies())  # they came before the pod, and apply from its first packet on
         await self._network.attach(pod_uid, netns_path, ip, ports)
         self._link(ip, netns_path)
 
@@ -155,9 +155,7 @@ class Networking:
         self._outdated.set()
 
     async def in_line(self) -> None:
-        """Wait until clients are led as was told by now, but not for ever: a network that is out of order must not hold
-        up pods.
-        """
+        """Wait until all changes so far are applied, but not for ever: a broken network must not hold up pods."""
         changes = self._changes
         if self._done >= changes or self._network is None:
             return
@@ -166,7 +164,7 @@ class Networking:
                 await self._turn.wait_for(lambda: self._done >= changes)
 
     async def _followed(self, changes: int) -> None:
-        """Let go on who waits for these changes."""
+        """Wake those waiting for these changes."""
         async with self._turn:
             self._done = changes
             self._turn.notify_all()

@@ -41,7 +41,7 @@ class HostFacts:
 
 @dataclass(frozen=True, slots=True)
 class HostLoad:
-    """What does."""
+    """What changes while the host is up."""
 
     memory_available: int
     disk_available: int
@@ -91,7 +91,7 @@ class Observer:
         )
 
     def _free(self) -> int:
-        """A disk that does not say has no room."""
+        """A disk that cannot be queried counts as full."""
         try:
             return shutil.disk_usage(self._data_dir).free
         except OSError:
@@ -161,7 +161,7 @@ def _conditions(facts: HostFacts, load: HostLoad, problem: str) -> list[Document
 
 
 class NodeStatus:
-    """The node's status over time: since when each condition is what it is, and whether anything changed."""
+    """The node's status over time: when each condition last changed, and whether anything changed."""
 
     def __init__(self, name: str, address: str, facts: HostFacts, runtime_version: str) -> None:
         self._name = name
@@ -182,7 +182,7 @@ class NodeStatus:
         volumes: Sequence[str] = (),
         meshed: bool = False,
     ) -> tuple[Document, bool]:
-        """The NodeStatus document, and whether it differs from the last one but for the times of observation.
+        """The NodeStatus document, and whether it differs from the last one apart from the times of observation.
 
         `problem` says why the node cannot run pods, "" when it can; `volumes` are those whose directories are here;
         `meshed`: its proxy serves the mesh.

@@ -1,8 +1,8 @@
 """What the control plane last said of ConfigMaps, Secrets, Services and the like: kept for an agent that starts while it is away.
 
 Each object is a file of its own, so that a change costs as much as the object, whatever the cluster's size. They are written by a
-thread, a moment after they changed. Secrets lie in a memory file system and never on the disk: they outlive the agent,
-not the host.
+thread, a moment after they changed. Secrets are kept in a memory file system and never on the disk: they outlive the
+agent, not the host.
 
     <data>/objects/<kind>/<namespace>/<name>     the JSON document; "-" for the namespace of what has none
     <data>/objects/complete                      there is a whole state to go on from, and it is up to date
@@ -11,7 +11,7 @@ not the host.
 Pods are not among them: their records are (`checkpoint`). What cannot be written is tried again; what cannot be read is left out.
 
 What the network is made of counts only as a whole. While a full disk keeps some of it from its file, the next agent
-leaves Services and names as they are until the control plane tells it all.
+leaves Services and names as they are until the control plane sends everything.
 """
 
 from __future__ import annotations
@@ -72,12 +72,12 @@ class ObjectFiles:
                     yield folder.name, key, file.read_bytes()
 
     def changed(self, kind: str, key: str, document: bytes | None) -> None:
-        """An object is as told now; None: it is gone."""
+        """Record an object's new document; None: it is gone."""
         self._waiting[kind, key] = document
         self._ready.set()
 
     def synced(self) -> None:
-        """With what was told so far the state is whole."""
+        """The objects received so far are the complete state."""
         self._whole = True
         self._ready.set()
 

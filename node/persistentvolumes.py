@@ -23,7 +23,7 @@ class ClaimStatus(View, frozen=True):
 
     @property
     def grows_on_node(self) -> bool:
-        """Whether the volume was made larger, and its node has to follow."""
+        """Whether the volume was made larger, and its node has to expand it too."""
         step = self.allocated_resource_statuses.get("storage", "")
         pending = any(one.type == "FileSystemResizePending" and one.status == "True" for one in self.conditions)
         return pending or step in ("NodeResizePending", "NodeResizeInProgress")

@@ -1,4 +1,4 @@
-"""The folder of pods' logs, shown where log collectors look: NAMESPACE_POD_UID/CONTAINER/N.log below /var/log/pods, as
+"""The folder of pods' logs, mounted where collectors look: NAMESPACE_POD_UID/CONTAINER/N.log below /var/log/pods, as
 the kubelet has it.
 
 It is a mount, not a link: a collector that mounts /var/log from the host finds files in it.

@@ -1,8 +1,8 @@
 """The workers of a node's pods: one for each, kept in line with the assignments.
 
-Whatever goes wrong with one pod is reported in its events and tried again, and reaches no other. A worker that fails for a
-reason that nobody thought of is replaced by another, which takes the pod up as after a restart of the agent: its
-containers run on meanwhile.
+Whatever goes wrong with one pod is reported in its events and tried again, and affects no other pod. A worker that
+fails unexpectedly is replaced by another, which adopts the pod as after a restart of the agent: its containers run on
+meanwhile.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class PodWorkers(Mapping[str, PodWorker]):
     # --- what to do ---
 
     def adopt(self, records: Mapping[str, PodRecord]) -> None:
-        """Take up what an agent before this one left."""
+        """Adopt what the previous agent left."""
         for uid, record in records.items():
             document = bytes(record.document)
             try:
@@ -72,7 +72,7 @@ class PodWorkers(Mapping[str, PodWorker]):
                 log.exception("the record of pod %s cannot be taken up: it waits for the control plane", uid)
 
     def follow(self) -> None:
-        """Make the workers what the assignments ask for."""
+        """Start, update and stop workers to match the assignments."""
         assignments = self._host.assignments
         again = False
         for action in plan(assignments.pods, self._workers, synced=assignments.synced):
@@ -120,14 +120,14 @@ class PodWorkers(Mapping[str, PodWorker]):
         return waits
 
     def surroundings_changed(self, difference: Difference) -> None:
-        """Tell the pods that name what changed."""
+        """Notify the pods that refer to what changed."""
         for pod in self._host.assignments.naming(difference):
             worker = self._workers.get(pod.uid)
             if worker is not None:
                 worker.surroundings_changed()
 
     def fence(self, terms: fencing.Terms) -> float:
-        """Stop the pods whose fence is due; answers when the next one will be."""
+        """Stop the pods whose fence is due; return when the next one will be."""
         live = {uid: w.pod for uid, w in self._workers.items() if not w.torn_down and w.local.ended is None}
         for due in fencing.fence(live, terms, self._host.clock.monotonic()):
             log.warning("pod %s is fenced: %s", live.pop(due.uid).key, due.reason)
@@ -194,7 +194,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    # --- what is asked ---
+    # --- queries ---
 
     def find(self, namespace: str, name: str) -> tuple[Pod, PodLocal] | None:
         """An assigned pod that has a worker, and what is known of it."""
@@ -203,7 +203,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         return (worker.pod, worker.local) if worker is not None else None
 
     def observe(self, uid: str) -> Observation | None:
-        """A pod's status as it is to be reported now; None: there is nothing to say."""
+        """A pod's status as it is to be reported now; None: there is nothing to report."""
         worker = self._workers.get(uid)
         if worker is None:
             return self._gone.get(uid)
@@ -217,5 +217,5 @@ class PodWorkers(Mapping[str, PodWorker]):
         return Observation(pod.namespace, pod.name, pod.uid, status, worker.terminated, pod.metadata.revision)
 
     def report_all(self) -> None:
-        """A session begins: tell everything anew."""
+        """A session begins: report everything again."""
         self._reporter.begin([*self._workers, *self._gone])

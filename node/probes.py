@@ -1,8 +1,8 @@
-"""Probes and hooks: ask a container whether it is well, as the kubelet does.
+"""Probes and hooks: ask a container whether it is healthy, as the kubelet does.
 
-`check` performs one probe and answers whether it succeeded and in which words it failed. `Threshold` is the pure counting of
-successes and failures. The container's worker acts on the outcome. Source: k8s.io/kubernetes/pkg/kubelet/prober
-and pkg/probe.
+`check` performs one probe and returns whether it succeeded, with a message if it failed. `Threshold` is the pure
+counting of successes and failures. The container's worker acts on the outcome. Source:
+k8s.io/kubernetes/pkg/kubelet/prober and pkg/probe.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Target:
 
 
 class Threshold:
-    """Counts listener: a verdict changes after `success_threshold` or `failure_threshold` equal ones in a row."""
+    """Counts results: a verdict changes after `success_threshold` or `failure_threshold` equal ones in a row."""
 
     def __init__(self, probe: Probe) -> None:
         self._needed = {True: max(1, probe.success_threshold), False: max(1, probe.failure_threshold)}
@@ -129,7 +129,7 @@ async def _check(probe: Probe, target: Target) -> ProbeResult:
 async def act(action: Action, target: Target, *, any_answer: bool = False) -> ProbeResult:
     """Perform what a probe or a hook asks for, without a time limit of its own.
 
-    With `any_answer` an HTTP server need only answer, whatever it says: a hook tells it something and asks nothing.
+    With `any_answer` an HTTP server need only respond, with any status: a hook is a notification, not a check.
     """
     try:
         if action.exec is not None:
@@ -165,7 +165,7 @@ async def _tcp(host: str, port: int) -> ProbeResult:
     return ProbeResult(True)
 
 
-# Go's words, which people search for.
+# Go's wording, which people search for.
 _ERRORS = {
     errno.ECONNREFUSED: "connection refused",
     errno.ETIMEDOUT: "i/o timeout",
@@ -196,7 +196,7 @@ class _Answer:
 
 
 async def _http(action: HTTPGetAction, target: Target, *, any_answer: bool) -> ProbeResult:
-    """Ask a server. Redirects are followed on the same host; one that leads to another is well enough, with a warning."""
+    """Ask a server. Redirects are followed on the same host; one to another host counts as success, with a warning."""
     server = joined(action.host or target.address, port_number(target.container, action.port))
     url = f"{action.scheme.lower()}://{server}/{action.path.removeprefix('/')}"
     headers = {header.name.lower(): header.value for header in action.http_headers}
@@ -216,7 +216,7 @@ async def _http(action: HTTPGetAction, target: Target, *, any_answer: bool) -> P
 
 
 async def _get(url: str, headers: Mapping[str, str]) -> _Answer:
-    """One request. Raises OSError, ValueError and EOFError with the words that tell why there was no answer."""
+    """One request. Raises OSError, ValueError and EOFError with a message that says why there was no answer."""
     parts = urlsplit(url)
     secure = parts.scheme == "https"
     host, port = parts.hostname or "", parts.port or (443 if secure else 80)
@@ -239,7 +239,7 @@ async def _get(url: str, headers: Mapping[str, str]) -> _Answer:
 
 
 async def _redirect(status: int, reader: asyncio.StreamReader) -> _Answer:
-    """The rest of an answer that sends elsewhere."""
+    """The rest of a redirect response."""
     location, length = "", MAX_BODY
     while line := (await reader.readline()).strip():
         name, _, value = line.decode("latin-1").partition(":")

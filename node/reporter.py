@@ -1,6 +1,6 @@
-"""Tells the control plane what became of the pods: coalesced, acknowledged, never twice the same.
+"""Reports pod statuses to the control plane: coalesced, acknowledged, and never repeated.
 
-A change waits a moment for others (somebody waits for urgent ones, so their moment is short), then one report carries
+A change waits briefly for others (urgent changes wait less), then one report carries
 them all, each pod's newest status once. One report is under way at a time, so while the log is slow reports grow
 larger instead of more. What was acknowledged is remembered and not sent again; what was not acknowledged when a
 session ended is sent in the next one. Events travel in reports of their own and never hold up a status.
@@ -68,7 +68,7 @@ class Reporter:
             None
         )  # the control plane has this status of the node
 
-    # --- what is to be told ---
+    # --- changes to report ---
 
     def changed(self, uid: str, urgent: bool) -> None:
         """A pod's state changed."""
@@ -84,7 +84,7 @@ class Reporter:
         self._urgent.set()
 
     def drivers_changed(self, drivers: node_pb2.CSIDrivers) -> None:
-        """Other drivers of volumes are registered on the node."""
+        """The node's registered volume drivers changed."""
         self._drivers = drivers
         self._any.set()
 
@@ -106,7 +106,7 @@ class Reporter:
     # --- sessions ---
 
     def begin(self, uids: list[str]) -> None:
-        """A session is up: everything is told anew, because what the last one had under way is not known."""
+        """A session is up: everything is reported again, because the fate of the last one's reports is unknown."""
         self._acknowledged.clear()
         self._flight.clear()
         self._awaited = 0
@@ -152,7 +152,7 @@ class Reporter:
                 self._awaited = 0
 
     async def _gather(self) -> None:
-        """Let a moment pass in which more may change."""
+        """Wait briefly for more changes."""
         if not self._urgent.is_set():
             plain = asyncio.ensure_future(self._sleep(PLAIN_WINDOW_S))
             urgent = asyncio.ensure_future(self._urgent.wait())

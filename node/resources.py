@@ -1,7 +1,7 @@
 """What a pod may use: QoS class, limits, and how it ranks when the node runs out of memory. Pure.
 
-What the pod's own `spec.resources` says counts before the sum of its containers' (KEP-2837), and a container without a limit of
-its own may use as much as the pod.
+What the pod's own `spec.resources` says takes precedence over the sum of its containers' (KEP-2837), and a container
+without a limit of its own may use as much as the pod.
 
 Sources: k8s.io/kubernetes/pkg/apis/core/v1/helper/qos and pkg/kubelet/qos.
 """
@@ -79,7 +79,7 @@ def pod_resources(pod: Pod) -> Resources:
 
 
 def larger(one: Resources, other: Resources) -> Resources:
-    """What two pods' worth of bounds both fit into."""
+    """The smallest limits that cover both."""
 
     def most(first: int | None, second: int | None) -> int | None:
         return max(first, second) if first is not None and second is not None else None  # None: no bound

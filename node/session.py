@@ -43,7 +43,7 @@ LEADER_KEY = "steersman-leader"
 LATE_SHARE = 0.75  # of the time between two heartbeats: an agent that wakes so much too late was not listening
 SILENT_HEARTBEATS = 5.0  # unacknowledged ones after which a session is given up
 SILENT_SHARE = 0.625  # of the lease after which it is given up anyway: another must begin in the rest
-WELCOME_TIMEOUT_S = 15.0  # a leader that everybody comes to at once needs some
+WELCOME_TIMEOUT_S = 15.0  # a leader that all agents connect to at once needs time
 
 
 class Lease:
@@ -64,7 +64,7 @@ class Lease:
         self._sent.append((sequence, at))
 
     def confirm(self, sequence: int) -> float | None:
-        """A heartbeat was acknowledged; answers when it was sent, None for one that is not waited for."""
+        """A heartbeat was acknowledged; return when it was sent, None for one that is not waited for."""
         at = None
         while self._sent and self._sent[0][0] <= sequence:
             at = self._sent.popleft()[1]
@@ -78,7 +78,7 @@ class Lease:
 
 
 class Handler(Protocol):
-    """Who makes use of the session."""
+    """The consumer of the session."""
 
     def hello(self) -> node_pb2.Hello: ...
     async def welcomed(self, welcome: node_pb2.Welcome) -> None: ...
@@ -110,15 +110,15 @@ class Outbox:
 
 
 class ControlPlane:
-    """Keeps a session with whoever leads.
+    """Keeps a session with the current leader.
 
     Args:
         members: gRPC addresses to begin with.
-        connect: makes a channel to an address with the node's certificate of the moment.
+        connect: makes a channel to an address with the node's current certificate.
         handler: see `Handler`; called from this task only.
 
     Attributes:
-        on_members: is told the present members' addresses, to keep them.
+        on_members: called with the current members' addresses, to save them.
     """
 
     def __init__(
@@ -146,7 +146,7 @@ class ControlPlane:
         self._clock = clock
         self._sleep = sleep
         self._outbox: Outbox | None = None
-        self._last_message = -math.inf  # when the leader said anything last
+        self._last_message = -math.inf  # when the leader last sent anything
         self._period_s = 1.0  # between two heartbeats
         self._sequence = 0
 
@@ -170,7 +170,7 @@ class ControlPlane:
             while True:
                 target, channel = await self.dial()
                 welcomed, leader, problem, retry_after = await self._session(target, channel)
-                if is_cancelled():  # which gRPC may tell as a call that failed
+                if is_cancelled():  # which gRPC may report as a failed call
                     raise asyncio.CancelledError
                 if reasons.get(target) != problem:
                     log.info("no session with %s: %s", target, problem)
@@ -185,11 +185,11 @@ class ControlPlane:
             await self._search.end()
 
     async def dial(self) -> tuple[str, grpc.aio.Channel]:
-        """The member to ask next, and the way to it."""
+        """The member to ask next, and its channel."""
         return await self._search.next(self.members, self._spread_s / 10)
 
     async def _session(self, target: str, channel: grpc.aio.Channel) -> tuple[bool, str, str, float]:
-        """One session. Answers whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how
+        """One session. Returns whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how
         many seconds to wait.
         """
         began = self._clock.monotonic()
@@ -254,7 +254,7 @@ class ControlPlane:
             now, period = self._clock.monotonic(), self._period_s
             if now - wakes > LATE_SHARE * period:
                 began = now  # this agent did not get its turn: that is not the leader's silence
-            last_message = max(self._last_message, began)  # a slow leader is no silent one
+            last_message = max(self._last_message, began)  # a slow leader is not a silent one
             given_up = last_message + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
             if now >= given_up:
                 raise TimeoutError(f"the leader said nothing for {now - last_message:.1f} s")
@@ -267,7 +267,7 @@ class ControlPlane:
             await self._sleep(wakes - now)
 
     def unpack(self, packed: bytes) -> None:
-        """Take in what all nodes are told alike."""
+        """Unpack the part that is the same for all nodes."""
         self._handler.changes(node_pb2.Changes.FromString(zlib.decompress(packed)))
 
     async def _read(self, call: Any) -> None:
@@ -296,7 +296,7 @@ class ControlPlane:
 
 
 async def _write(call: Any, outbox: Outbox) -> None:
-    """Send what waits until the call is over; why it is, its status says."""
+    """Send queued messages until the call is over; its status says why it ended."""
     with suppress(asyncio.InvalidStateError):  # gRPC's word for a call that ended between two messages
         while True:
             await call.write(await outbox.get())

@@ -1,4 +1,4 @@
-"""Logs, exec, attach, connections to ports and the agent's pages: byte streams that the agent opens towards whoever asked.
+"""Logs, exec, attach, connections to ports and the agent's pages: byte streams that the agent opens towards a client.
 
 The gateway says `OpenStream`; the agent dials `NodeGateway.Stream` on the session's channel, names the stream and
 serves it. A request that cannot be served is answered with a `Refused` frame that says why in Kubernetes' words. A
@@ -127,7 +127,7 @@ class _Peer:
         return held if held is not None else await self._frames.get()
 
     async def first_size(self) -> tuple[int, int] | None:
-        """The width and height of the other side's terminal, when it tells them before anything else."""
+        """The width and height of the other side's terminal, if it sends them before anything else."""
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_SIZE_S):
                 frame = await self._frames.get()
@@ -172,7 +172,7 @@ class StreamServer:
         task.add_done_callback(lambda _: self._tasks.pop(command.stream_id, None))
 
     def end(self, stream_id: str) -> None:
-        """End a stream whose client is gone. One that is over already is passed over."""
+        """End a stream whose client is gone. One that is over already is ignored."""
         task = self._tasks.get(stream_id)
         if task is not None:
             task.cancel()
@@ -315,7 +315,7 @@ class StreamServer:
             since=self._since(request),
             stream=STREAMS[request.stream],
         )
-        await peer.send(Frame(stdout=b""))  # the request is good: who follows a silent log is told so at once
+        await peer.send(Frame(stdout=b""))  # the request is valid: a client following a silent log learns that at once
         reading = asyncio.create_task(self._send_lines(path, options, request, peer))
         gone = asyncio.create_task(peer.gone.wait())
         try:

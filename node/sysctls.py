@@ -44,7 +44,7 @@ def forbidden(pod: Pod) -> str:
 
 
 def write(wanted: Iterable[tuple[str, str]], new: Container[str]) -> None:
-    """Set parameters of those of the calling thread's namespaces that are `new`: the others may be the host's. Raises OSError."""
+    """Set parameters of the calling thread's `new` namespaces only: the others may be the host's. Raises OSError."""
     for name, value in wanted:
         if ("net" if name.startswith("net.") else "ipc") in new:
             (ROOT / name.replace(".", "/")).write_text(value)

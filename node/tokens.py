@@ -1,9 +1,9 @@
 """Tokens of service accounts, for the volumes of this node's pods.
 
-A pod's projected volumes say for whom (audience) and for how long a token shall count. The agent asks the leader for
+A pod's projected volumes say for whom (audience) and for how long a token is valid. The agent asks the leader for
 it, bound to the pod, when the pod is set up and again when four fifths of the token's life are over (or a day), as the
-kubelet does. While nobody answers, a token that still counts stays; one that an agent before this one fetched is taken
-up from the pod's volume, so that adopting pods needs no control plane.
+kubelet does. While nobody answers, a token that is still valid stays; one that a previous agent fetched is read from
+the pod's volume, so that adopting pods needs no control plane.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ TokenSpec = tuple[str, int]  # audience, seconds
 
 
 class TokenError(Exception):
-    """A token cannot be had at the moment; says why."""
+    """A token cannot be obtained right now; the message says why."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ def token_spec(source: Mapping[str, Any]) -> TokenSpec:
 
 
 def times(token: str) -> tuple[float, float]:
-    """When a token was made and when it ends, as it says itself; zeros when it does not."""
+    """When a token was issued and when it expires, from its own claims; zeros if it has none."""
     try:
         body = token.split(".")[1]
         times = msgspec.json.decode(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), type=_Times)
@@ -95,8 +95,8 @@ class ServiceAccountTokens:
         """Fetch the pod's tokens that are missing or due.
 
         Raises:
-            TokenError: one is not to be had, and there never was any. An old one stays, even when it has ended: most
-                pods do not ask the control plane for anything, and shall run on while that is away.
+            TokenError: one cannot be obtained, and there is no earlier one. An old one stays, even when it has expired:
+                most pods do not ask the control plane for anything, and should keep running while that is away.
         """
         held = self._held.setdefault(pod.uid, {})
         for wanted, where in projected_tokens(pod).items():
@@ -147,7 +147,7 @@ class ServiceAccountTokens:
         return None
 
     def _now(self) -> float:
-        """Monotonic: a host's clock that is set back must not keep a token until it has ended."""
+        """Monotonic: a host's clock that is set back must not keep a token until it has expired."""
         return self._clock.monotonic()
 
 

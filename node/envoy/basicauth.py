@@ -32,7 +32,7 @@ def question(auth: BasicAuth) -> str:
 
 
 def kept(secret: Secret, user: str, *, by_user: bool) -> str:
-    """A user's password as the Secret keeps it; "": there is no such user."""
+    """A user's password as stored in the Secret; "": there is no such user."""
     if by_user:
         return _text(secret.data.get(user, ""))
     lines = (line.partition(":") for line in _text(secret.data.get("auth", "")).splitlines())
@@ -58,8 +58,8 @@ class BasicAuthServer:
 
     def __init__(self, secret: Callable[[str], Secret | None]) -> None:
         self._secret = secret
-        self._right: set[tuple[str, str]] = set()  # password and how it was kept
-        self._one = asyncio.Lock()  # libcrypt has one place for its answer
+        self._right: set[tuple[str, str]] = set()  # password and its stored form
+        self._one = asyncio.Lock()  # libcrypt has a single result buffer
         self._runner: web.ServerRunner | None = None
 
     async def start(self, folder: Path) -> None:

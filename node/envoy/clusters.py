@@ -17,7 +17,7 @@ from steersman.types.proxy import Backend, BackendTLS
 
 NOWHERE: Final = "nowhere"  # no cluster has this name
 PASSWORDS: Final = "passwords"  # the agent's server that checks them
-# Servers close connections that nobody uses, some after 5 s. A request that is sent just then is lost: be earlier.
+# Servers close idle connections, some after 5 s. A request sent just then is lost, so close them earlier.
 IDLE_S: Final = 4.0
 MANY: Final = 1 << 30  # Envoy's own bounds of 1,024 connections and requests would refuse what a node can carry
 HTTP2: Final = frozenset(("kubernetes.io/h2c", "h2c", "grpc", "http2"))
@@ -25,7 +25,7 @@ TLS: Final = frozenset(("https", "kubernetes.io/wss", "grpcs", "tls"))
 
 
 def cluster_name(backend: Backend) -> str:
-    """ "namespace/service:port", and what tells it from others to the same port."""
+    """ "namespace/service:port", and a suffix that distinguishes clusters for the same port."""
     if not backend.service and not backend.address:
         return NOWHERE
     plain = plain_of(backend)
@@ -36,7 +36,7 @@ def cluster_name(backend: Backend) -> str:
 
 
 def plain_of(backend: Backend) -> Backend:
-    """A backend without what is its route's."""
+    """A backend without its route-specific settings."""
     return Backend(
         service=backend.service,
         port=backend.port,
@@ -56,7 +56,7 @@ def port_of(service: Service | None, port: str) -> ServicePort | None:
 
 
 def endpoints_name(backend: Backend) -> str:
-    """The name of what tells a cluster's endpoints."""
+    """The name of the resource that lists a cluster's endpoints."""
     return f"{backend.service}:{backend.port}" + ("/near" if backend.near else "")
 
 
@@ -93,7 +93,7 @@ def cluster(backend: Backend, service: Service | None) -> cluster_pb2.Cluster:
 
 
 def passwords(socket: Path) -> cluster_pb2.Cluster:
-    """The agent, asked about passwords."""
+    """The cluster for the agent's password checks."""
     pipe = core_pb2.Address(pipe=core_pb2.Pipe(path=str(socket)))
     endpoint = endpoint_pb2.LbEndpoint(endpoint=endpoint_pb2.Endpoint(address=pipe))
     localities = [endpoint_pb2.LocalityLbEndpoints(lb_endpoints=[endpoint])]
@@ -161,7 +161,7 @@ def _tls(tls: BackendTLS, backend: Backend, *, two: bool) -> core_pb2.TransportS
 
 
 def _name_of(backend: Backend) -> str:
-    """What a server is asked for that nobody named."""
+    """The server name to ask for when none is configured."""
     if backend.address:
         return backend.address.rpartition(":")[0]
     namespace, _, name = backend.service.partition("/")
@@ -169,7 +169,7 @@ def _name_of(backend: Backend) -> str:
 
 
 def authorities_name(tls: BackendTLS) -> str:
-    """The name of the secret that says whom a backend's certificate must be from."""
+    """The name of the secret with the CAs that a backend's certificate must come from."""
     backend_tls = BackendTLS(hostname=tls.hostname, authorities=tls.authorities, names=tls.names)
     return f"authorities/{hashlib.blake2b(backend_tls.encode(), digest_size=8).hexdigest()}"
 

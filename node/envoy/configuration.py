@@ -26,7 +26,7 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 ACCESS_LOG: Final = "access.log"
 NOBODY: Final = Ranges()
-FORWARDED: Final = {  # what backends are told beside X-Forwarded-For and -Proto, as ingress-nginx does
+FORWARDED: Final = {  # headers sent to backends besides X-Forwarded-For and -Proto, as ingress-nginx does
     "X-Real-IP": "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%",
     "X-Forwarded-Host": "%REQ(:AUTHORITY)%",
     "X-Forwarded-Port": "%DOWNSTREAM_LOCAL_PORT%",
@@ -40,7 +40,7 @@ class Inputs:
     Attributes:
         slices: the EndpointSlices of a Service, by its key.
         member: this node in the mesh; None: it takes no part.
-        traces: who is told of requests.
+        traces: the collector that receives request traces.
     """
 
     ports: ProxyPorts
@@ -54,16 +54,17 @@ class Inputs:
 
 
 class Memo:
-    """What was made, with what it was made from."""
+    """A cache of results, with the inputs that they were made from."""
 
     def __init__(self) -> None:
         self._made: dict[Any, tuple[tuple[Any, ...], Any]] = {}
         self._used: set[Any] = set()
 
     def get(self, key: Any, sources: tuple[Any, ...], make: Callable[[], T]) -> T | None:
-        """What was made under a key from these very objects, or what `make` makes.
+        """The cached result for a key and these same objects, or else the result of `make`.
 
-        When that fails, what was made before stays; None: nothing was. So what is wrong with one thing harms no other.
+        When that fails, the previous result stays (None if there is none), so one bad object does not affect the
+        others.
         """
         self._used.add(key)
         held = self._made.get(key)
@@ -82,7 +83,7 @@ class Memo:
         return found
 
     def forget(self) -> None:
-        """Let go of what nobody asked for since the last time."""
+        """Drop the entries that were not used since the last call."""
         if len(self._used) != len(self._made):
             self._made = {key: self._made[key] for key in self._used}
         self._used = set()
@@ -153,7 +154,7 @@ class Configuration:
     def _usual_tables(
         self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], inputs: Inputs
     ) -> dict[str, dict[str, _Host]]:
-        """The routes of the mesh's ports that nobody attached any to."""
+        """The default routes of mesh ports that have no routes attached."""
         found = {}
         for port in meshed:
             if port.table and port.table not in tables:
@@ -173,7 +174,7 @@ class Configuration:
         traces: Tracing | None,
         found: dict[str, dict[str, Resource]],
     ) -> None:
-        """Add what the mesh needs besides."""
+        """Add the extra resources that the mesh needs."""
         here = member.bridge, member.authority
         outbound = self._memo.get(
             (mesh.OUT, here, meshed, traces), (), lambda: resource(mesh.outbound(member, meshed, traces))

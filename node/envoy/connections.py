@@ -1,8 +1,8 @@
-"""Counts how many requests each client has under way, for routes with `limit-connections`. Envoy's own limits know
+"""Counts how many requests each client has in flight, for routes with `limit-connections`. Envoy's own limits know
 nothing of clients.
 
 Envoy opens a stream to the agent for each request of such a route and closes it when the request is over (its ext_proc
-filter). While no agent runs nobody is refused.
+filter). While no agent runs no request is refused.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from node.envoy.api import external_processor_pb2 as pb
 from node.envoy.api import external_processor_pb2_grpc, type_pb2
 
 ROUTE, LIMIT = "steersman-route", "steersman-limit"  # what a stream begins with
-CLIENT: Final = "x-forwarded-for"  # its last address is who speaks to the proxy
+CLIENT: Final = "x-forwarded-for"  # its last address is the proxy's direct client
 COUNTED: Final[dict[str, object]] = {
     "grpc_service": {"envoy_grpc": {"cluster_name": "agent"}},
     "failure_mode_allow": True,
@@ -29,14 +29,14 @@ COUNTED: Final[dict[str, object]] = {
 
 
 def route_metadata(route: str, limit: int) -> Iterator[tuple[str, str]]:
-    """What the agent is told of a route, with each of its requests."""
+    """The route metadata that Envoy sends the agent with each request."""
     yield ROUTE, route
     yield LIMIT, str(limit)
 
 
 class ConnectionCounter(external_processor_pb2_grpc.ExternalProcessorServicer):
     """Attributes:
-    open: requests under way, by route and client.
+    open: requests in flight, by route and client.
     """
 
     def __init__(self) -> None:

@@ -23,12 +23,12 @@ from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, PREFIX, ROUTES,
 log = logging.getLogger(__name__)
 
 ALL: Final = "*"
-ABSENT: Final = ""  # the version of a resource that Envoy was told is not there
-FOUNDATIONS: Final = (CLUSTERS, ENDPOINTS, SECRETS)  # what listeners and routes stand on
+ABSENT: Final = ""  # the version of a resource that was reported to Envoy as missing
+FOUNDATIONS: Final = (CLUSTERS, ENDPOINTS, SECRETS)  # what listeners and routes depend on
 BUILT: Final = (LISTENERS, ROUTES)
 TABLES_MAX: Final = 64 << 10  # bytes of routes after which a response ends: Envoy reads all of it before it uses any
 
-Change = tuple[str, Resource | None]  # a name, and what it is from now on
+Change = tuple[str, Resource | None]  # a name, and its new value
 Answered = Callable[
     [str, Mapping[str, str], str], None
 ]  # type, versions by name, why Envoy refuses them; "": it took them
@@ -46,7 +46,7 @@ class _Subscription:
 
 
 class DeltaStream:
-    """One stream. `receive` takes a request, `next_response` answers the next response; both are pure but for their state."""
+    """One stream. `receive` takes a request, `next_response` returns a response; both touch only its state."""
 
     def __init__(self, snapshot: Snapshot, answered: Answered = lambda _kind, _sent, _reason: None) -> None:
         self.snapshot = snapshot
@@ -55,7 +55,7 @@ class DeltaStream:
         self._count = 0
 
     def receive(self, request: pb.DeltaDiscoveryRequest) -> None:
-        """Take in what Envoy wants, holds and thinks of the last response."""
+        """Process Envoy's subscriptions, the versions it holds, and its ACK or NACK of the last response."""
         known = self._subscriptions.get(request.type_url)
         one = known or self._subscriptions.setdefault(request.type_url, _Subscription())
         subscribed = set(request.resource_names_subscribe)
@@ -65,7 +65,7 @@ class DeltaStream:
             self._answered(request.type_url, dict(request.initial_resource_versions), "")
         one.names |= subscribed - {ALL}
         for name in subscribed - set(request.initial_resource_versions):
-            one.held.pop(name, None)  # who asks again has forgotten
+            one.held.pop(name, None)  # a repeated subscription means that Envoy has dropped it
         for name in request.resource_names_unsubscribe:
             one.names.discard(name)
             one.held.pop(name, None)
@@ -75,20 +75,20 @@ class DeltaStream:
             self._answered(request.type_url, sent, reason)
 
     def offer_again(self, kind: str, names: Iterable[str]) -> None:
-        """What was refused may be taken by now, as a port that somebody else had."""
+        """Offer refused resources again: they may be accepted now, such as a port that was in use."""
         one = self._subscriptions.get(kind)
         for name in names if one is not None else ():
             one.held.pop(name, None)  # type: ignore[union-attr]
 
     def next_response(self, *, patient: bool = True) -> pb.DeltaDiscoveryResponse | None:
-        """The next response; None: there is nothing to say, or Envoy must answer first.
+        """The next response; None: there is nothing to send, or Envoy must answer first.
 
-        `patient`: listeners and routes wait until Envoy has what they stand on.
+        `patient`: listeners and routes wait until Envoy has what they depend on.
         """
         for kind in FOUNDATIONS:
             if response := self._news(kind, removing=False):
                 return response
-        if patient and not self._founded():
+        if patient and not self._has_all_clusters():
             return None
         for kind in BUILT:
             if response := self._news(kind, removing=True):
@@ -99,10 +99,10 @@ class DeltaStream:
 
     @property
     def waits(self) -> bool:
-        """Whether something is left to say."""
+        """Whether something is left to send."""
         return any(self._open(kind) for kind in self._subscriptions)
 
-    def _founded(self) -> bool:
+    def _has_all_clusters(self) -> bool:
         """Whether Envoy has all clusters with their endpoints."""
         endpoints = self._subscriptions.get(ENDPOINTS)
         if any(self._open(kind, removing=False) for kind in FOUNDATIONS):
@@ -141,7 +141,7 @@ class DeltaStream:
         one.nonce = str(self._count)
         response = pb.DeltaDiscoveryResponse(type_url=kind, nonce=one.nonce)
         for name, resource in changes:
-            one.held.pop(name, None)  # what was sent last stands last
+            one.held.pop(name, None)  # the most recently sent comes last
             if resource is not None:
                 response.resources.add(name=name, version=resource.version, resource=resource.body)
                 one.held[name] = one.sent[name] = resource.version

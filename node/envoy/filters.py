@@ -84,7 +84,7 @@ def _origin(origin: str) -> matcher_pb2.StringMatcher:
 
 
 def addresses(allowed: Sequence[str], denied: Sequence[str]) -> Packed:
-    """Who may by address: one of the allowed, if there are any, and none of the denied."""
+    """Access control by address: one of the allowed, if there are any, and none of the denied."""
     principal = rbac_pb2.Principal
     rules = [principal(not_id=block) for block in _blocks(denied)]
     if allowed:
@@ -118,7 +118,7 @@ def limits(rate_limits: Sequence[RateLimit]) -> Packed:
         max_dynamic_descriptors=UInt32Value(value=CLIENTS),
         token_bucket=type_pb2.TokenBucket(
             max_tokens=UNBOUNDED, tokens_per_fill=UInt32Value(value=UNBOUNDED), fill_interval=duration(1)
-        ),  # there must be one for those whom no descriptor is about
+        ),  # a default is required for clients that no descriptor matches
         always_consume_default_token_bucket=BoolValue(value=False),
     )
     for number, limit in enumerate(rate_limits):
@@ -139,7 +139,7 @@ def limits(rate_limits: Sequence[RateLimit]) -> Packed:
 
 
 def connection_limit(route: Route) -> Packed:
-    """How many requests of one client's address may be under way: the agent counts."""
+    """How many requests of one client's address may be in flight: the agent counts."""
     metadata = [
         {"key": key, "value": value} for key, value in connections.route_metadata(route.name, route.max_connections)
     ]
@@ -149,7 +149,7 @@ def connection_limit(route: Route) -> Packed:
 
 
 def authentication(route: Route) -> Packed | None:
-    """Whom the script `authentication.lua` asks about a route's requests."""
+    """The server that the script `authentication.lua` asks about a route's requests."""
     questions: list[dict[str, Any]] = []
     if route.basic_auth is not None:
         path = basicauth.question(route.basic_auth)

@@ -27,7 +27,7 @@ from node.envoy.resources import address, duration, from_agent, packed
 from node.envoy.tracing import Tracing
 from steersman.types.proxy import Chain, Port
 
-OWN_CERTIFICATE: Final = "own"  # the name of the one that the proxy signed itself
+OWN_CERTIFICATE: Final = "own"  # the name of the proxy's self-signed certificate
 LOGGED: Final = {  # field of the access log -> Envoy's command
     "time": "%START_TIME%",
     "route": "%ROUTE_NAME%",

@@ -3,9 +3,9 @@
     client ─► `mesh-out`: a chain and routes for each Service's port ─► the endpoint's node, by TLS ─► `mesh-in` ─► endpoint
 
 Connections to endpoints are made in the client's own network namespace. So they come from its address, and
-NetworkPolicies hold for them as for its others. Their TLS shows the certificate of the client's service account, which
-Envoy asks for when a client of that address comes for the first time; the other end shows that of the endpoint, whose
-address is the name that it is asked for.
+NetworkPolicies apply to them as to its other connections. Their TLS presents the certificate of the client's service
+account, which Envoy asks for when a client of that address comes for the first time; the other end presents that of the
+endpoint, whose address is the name that it is asked for.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class Member:
 
     Attributes:
         node, zone: which one it is.
-        bridge: where its pods come to the proxy.
+        bridge: where its pods reach the proxy.
         namespaces: the folder in which a client's network namespace is found by its address.
         domain: of the cluster.
         authority: the cluster's CA, PEM.
@@ -116,7 +116,7 @@ def _table(service: str, port: ServicePort, routed: Mapping[str, Any]) -> str:
 
 
 def usual_routes(port: MeshPort, service: Service) -> ProxyHost:
-    """What becomes of requests that nobody attached a route for."""
+    """The default routes, for requests that have no route attached."""
     sticky = service.spec.session_affinity == "ClientIP"
     route = Route(
         name=f"service/{port.service}",
@@ -130,7 +130,7 @@ def usual_routes(port: MeshPort, service: Service) -> ProxyHost:
 
 
 def outbound(member: Member, found: Iterable[MeshPort], traces: Tracing | None) -> listener_pb2.Listener:
-    """Where clients come, who believe that they speak to a Service's address."""
+    """The listener for clients, which believe that they are connected to a Service's address."""
     return listener_pb2.Listener(
         name=OUT,
         address=address(member.bridge, OUTBOUND),
@@ -155,7 +155,7 @@ def _chain(port: MeshPort, member: Member, traces: Tracing | None) -> listener_p
 
 
 def _client(namespaces: Path) -> Any:
-    """Tell connections to endpoints whose they are: the namespace that they are made in, and the identity that they show."""
+    """Tie upstream connections to their client: the namespace they are made in, and the identity they present."""
     where = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
     metadata = {
         "envoy.network.upstream_bind_override.network_namespace": f"{namespaces}/{where}",
@@ -183,12 +183,12 @@ def _http(table: str, traces: Tracing | None) -> http_connection_manager_pb2.Htt
         use_remote_address=BoolValue(value=True),
         upgrade_configs=[manager.UpgradeConfig(upgrade_type="websocket")],
         server_header_transformation=manager.PASS_THROUGH,
-        stream_idle_timeout=duration(0),  # what lasts long between two pods is their business
+        stream_idle_timeout=duration(0),  # long-lived connections between two pods are left alone
     )
 
 
 def inbound(member: Member) -> listener_pb2.Listener:
-    """Where other proxies come, who speak to a pod's address. Whoever has no certificate of the mesh is sent away."""
+    """The listener for other proxies, which connect to a pod's address. It requires a mesh certificate."""
     context = tls_pb2.DownstreamTlsContext(
         common_tls_context=_tls(member, f"spiffe://{member.domain}/", "sni"),
         require_client_certificate=BoolValue(value=True),
@@ -210,7 +210,7 @@ def inbound(member: Member) -> listener_pb2.Listener:
 
 
 def _original_destination() -> listener_pb2.ListenerFilter:
-    """What a client spoke to, before the kernel led it here."""
+    """The address that a client connected to, before the kernel redirected it here."""
     config = extension("envoy.extensions.filters.listener.original_dst.v3.OriginalDst")
     return listener_pb2.ListenerFilter(name="envoy.filters.listener.original_dst", typed_config=config)
 
@@ -220,7 +220,7 @@ def _tls(member: Member, names: str, chosen_by: str) -> tls_pb2.CommonTlsContext
     trusted = tls_pb2.CertificateValidationContext(trusted_ca=core_pb2.DataSource(inline_bytes=member.authority))
     expected = trusted.match_typed_subject_alt_names.add(san_type=tls_pb2.SubjectAltNameMatcher.URI)
     expected.matcher.prefix = names
-    newest = tls_pb2.TlsParameters.TLSv1_3  # a client's usual end is 1.2
+    newest = tls_pb2.TlsParameters.TLSv1_3  # a client's default maximum is 1.2
     return tls_pb2.CommonTlsContext(
         tls_params=tls_pb2.TlsParameters(tls_minimum_protocol_version=newest, tls_maximum_protocol_version=newest),
         validation_context=trusted,
@@ -265,7 +265,7 @@ def join(cluster: cluster_pb2.Cluster, service: Service, member: Member) -> clus
     context = tls_pb2.UpstreamTlsContext(
         common_tls_context=_tls(member, names, "client"),
         auto_host_sni=True,
-        max_session_keys=UInt32Value(value=0),  # a session that is taken up again would be another client's
+        max_session_keys=UInt32Value(value=0),  # a resumed session would be another client's
     )
     secure = core_pb2.TransportSocket(name="envoy.transport_sockets.tls", typed_config=packed(context))
     cluster.transport_socket_matches.add(name=SECURED, match=struct({SECURED: True}), transport_socket=secure)
@@ -287,7 +287,7 @@ def join(cluster: cluster_pb2.Cluster, service: Service, member: Member) -> clus
 
 
 def _bound() -> core_pb2.BindConfig:
-    """In the client's network namespace, with the number that tells nodes what comes from the mesh."""
+    """In the client's network namespace, with the DSCP value by which nodes recognise mesh traffic."""
     option = core_pb2.SocketOption(
         level=socket.SOL_IP, name=socket.IP_TOS, int_value=TOS, state=core_pb2.SocketOption.STATE_PREBIND
     )
@@ -300,6 +300,6 @@ def _bound() -> core_pb2.BindConfig:
 
 
 def identities(member: Member) -> Iterator[tuple[str, Pair]]:
-    """The names under which Envoy asks for certificates, and these."""
+    """The names under which Envoy asks for certificates, and the certificates."""
     yield NODE, member.own
     yield from member.identities.items()

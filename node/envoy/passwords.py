@@ -18,7 +18,7 @@ ALPHABET: Final = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvw
 
 
 def matches(password: str, kept: str) -> bool:
-    """Whether a password is the one that was kept."""
+    """Whether a password matches the stored hash."""
     if kept.startswith(APACHE):
         made = apache_md5(password.encode(), kept.split("$")[2].encode())
     elif kept.startswith(SHA):

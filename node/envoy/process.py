@@ -1,9 +1,9 @@
-"""Envoy itself: found, started, and found again by the next agent, for it goes on without one.
+"""Envoy itself: found, started, and found again by the next agent, since it keeps running without one.
 
 <data>/envoy/bootstrap.json    what it starts with: where the agent's socket is
 <data>/envoy/pid               its process
 <data>/envoy/access.log        a line for each request; when it is full it becomes access.log.1
-<data>/envoy/envoy.log         what it says itself
+<data>/envoy/envoy.log         its own log
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def find() -> Path:
 
 
 def bootstrap(folder: Path, node: str) -> dict[str, Any]:
-    """What Envoy starts with: all else it is told."""
+    """Envoy's bootstrap configuration; it gets everything else by xDS."""
     source = {"ads": {}, "resource_api_version": "V3"}
     http2 = {
         "@type": "type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions",
@@ -76,7 +76,7 @@ def bootstrap(folder: Path, node: str) -> dict[str, Any]:
 
 
 class EnvoyProcess:
-    """One Envoy, whoever started it."""
+    """One Envoy process, whichever agent started it."""
 
     def __init__(self, folder: Path, node: str) -> None:
         self.folder = folder
@@ -85,7 +85,7 @@ class EnvoyProcess:
 
     @property
     def pid(self) -> int:
-        """Of the one that runs; 0: none does."""
+        """The pid of the running Envoy; 0 if there is none."""
         try:
             pid = int(self._pid_file.read_text())
             with suppress(ChildProcessError):  # it is another agent's
@@ -126,7 +126,7 @@ class EnvoyProcess:
                 await asyncio.sleep(RETRY_S)
 
     async def ask(self, path: str, *, method: str = "GET") -> bytes:
-        """A page of Envoy's own administration. Raises OSError, aiohttp.ClientError."""
+        """A page of Envoy's admin interface. Raises OSError, aiohttp.ClientError."""
         connector = aiohttp.UnixConnector(path=str(self.folder / "admin.sock"))
         async with (
             aiohttp.ClientSession(connector=connector) as session,
@@ -136,7 +136,7 @@ class EnvoyProcess:
             return await answer.read()
 
     async def turn_log(self) -> None:
-        """Begin another access log when this one is full."""
+        """Rotate the access log when it is full."""
         current = self.folder / "access.log"
         with suppress(OSError, aiohttp.ClientError):
             if current.stat().st_size > FULL:

@@ -1,4 +1,6 @@
-"""The agent's part for Ingresses, Gateways and the mesh: Envoy runs while there are any, and has what the control plane said.
+"""The agent's part for Ingresses, Gateways and the mesh: Envoy runs while there are any.
+
+Its configuration comes from the control plane.
 
 An agent that has received nothing yet leaves a running Envoy alone, which goes on with what it has. What keeps Ingresses
 from being served is reported by an event of the node, once.
@@ -25,21 +27,21 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-GATHER_S: Final = 0.005  # changes that come together are one
-LOOK_S: Final = 5.0  # how often Envoy is looked after
+GATHER_S: Final = 0.005  # changes that arrive together are batched
+LOOK_S: Final = 5.0  # how often Envoy is checked
 
 RecordEvent = Callable[[str, str], None]  # reason and message of an event about the node
 
 
 def nobody() -> None:
-    """The mesh that there is not."""
+    """The default when there is no mesh."""
 
 
 class Proxy:
-    """Follows what was told; `run` until cancelled.
+    """Follows the control plane's configuration; `run` until cancelled.
 
     Attributes:
-        member: answers this node in the mesh, None if there is none.
+        member: returns this node in the mesh, None if there is none.
         serves_mesh: whether Envoy takes the connections of the mesh's clients.
         on_mesh: is called when that changed.
     """
@@ -64,7 +66,7 @@ class Proxy:
         self._problem = ""
         self.member: Callable[[], Member | None] = nobody
         self.on_mesh: Callable[[], None] = nobody
-        self._mark = folder / "serves-mesh"  # for the next agent, who finds Envoy running
+        self._mark = folder / "serves-mesh"  # for the next agent, which finds Envoy running
         self.serves_mesh = self._mark.exists() and bool(self.process.pid)
 
     def changed(self, difference: Difference) -> None:
@@ -76,7 +78,7 @@ class Proxy:
         self._outdated.set()
 
     async def metrics(self) -> bytes:
-        """Envoy's own page for Prometheus, without what nobody used."""
+        """Envoy's own page for Prometheus, without unused series."""
         try:
             return await self.process.ask("/stats/prometheus?usedonly") if self.process.pid else b""
         except (OSError, aiohttp.ClientError):

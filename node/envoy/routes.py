@@ -37,7 +37,7 @@ CODES: Final = {
     307: route_pb2.RedirectAction.TEMPORARY_REDIRECT,
     308: route_pb2.RedirectAction.PERMANENT_REDIRECT,
 }
-# What may be tried again whatever the request was: its backend has not seen it.
+# Failures that are safe to retry for any request: its backend has not seen it.
 UNSEEN: Final = "connect-failure,refused-stream,reset-before-request"
 TRIES: Final = 3
 LARGEST: Final = (1 << 63) - 1

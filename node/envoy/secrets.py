@@ -2,7 +2,7 @@
 
 Envoy would refuse an invalid one, and everything that names it would wait for a valid one. So what is missing
 or wrong is replaced:
-by a certificate that the proxy signed itself, and by a CA that has signed no certificate.
+by a self-signed certificate, and by a CA that has signed no certificate.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ LIFE: Final = dt.timedelta(days=3650)
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """A certificate with those that vouch for it, and its key; PEM."""
+    """A certificate with its chain, and its key; PEM."""
 
     chain: bytes
     key: bytes
 
 
 def self_signed(now: dt.datetime) -> Pair:
-    """What is shown to clients of names without a certificate."""
+    """The certificate presented for names that have none."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "Steersman's proxy: no certificate for this name")])
     certificate = (
@@ -58,7 +58,7 @@ def self_signed(now: dt.datetime) -> Pair:
 
 
 def pair_of(secret: Secret | None) -> Pair | None:
-    """The pair that a Secret holds; None: it holds none that fits together."""
+    """The pair that a Secret holds; None: it holds no matching pair."""
     if secret is None:
         return None
     try:
@@ -83,7 +83,7 @@ def certificate(name: str, pair: Pair) -> tls_pb2.Secret:
 
 
 def authorities(name: str, tls: BackendTLS, holders: Iterable[Secret | ConfigMap | None], own: Pair) -> tls_pb2.Secret:
-    """Whom a backend's certificate must be from, and the names that it may have."""
+    """The CAs that a backend's certificate must come from, and the names that it may have."""
     context = tls_pb2.CertificateValidationContext(match_typed_subject_alt_names=expected_names(tls))
     if tls.authorities:
         known = b"\n".join(_authority(holder) for holder in holders)
@@ -94,7 +94,7 @@ def authorities(name: str, tls: BackendTLS, holders: Iterable[Secret | ConfigMap
 
 
 def _authority(holder: Secret | ConfigMap | None) -> bytes:
-    """The certificates that can be read of those that a holder has."""
+    """The CA certificates in a ConfigMap or Secret; empty if they cannot be parsed."""
     text = holder.data.get(AUTHORITY, "") if holder is not None else ""
     try:
         found = base64.b64decode(text) if isinstance(holder, Secret) else text.encode()

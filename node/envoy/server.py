@@ -18,12 +18,12 @@ from node.envoy.resources import Snapshot
 
 log = logging.getLogger(__name__)
 
-PATIENCE_S: Final = 2.0  # for a cluster's endpoints to be asked for: then its routes go out without
+PATIENCE_S: Final = 2.0  # for Envoy to request a cluster's endpoints; after that its routes are sent anyway
 UNBOUNDED: Final = (("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1))
 
 
 class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
-    """Tells every Envoy that dials the newest snapshot, and what changes."""
+    """Sends every Envoy that connects the newest snapshot, and then the changes."""
 
     def __init__(self, answered: Answered) -> None:
         self._answered = answered
@@ -52,11 +52,11 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
 
     @property
     def settled(self) -> bool:
-        """Whether an Envoy is there that has everything."""
+        """Whether an Envoy is connected and up to date."""
         return bool(self._streams) and not any(one.waits for one in self._streams)
 
     def publish(self, snapshot: Snapshot) -> None:
-        """Everything is as in `snapshot` from now on."""
+        """Make `snapshot` the current configuration."""
         self._snapshot = snapshot
         for stream, wake in self._streams.items():
             stream.snapshot = snapshot
@@ -94,7 +94,7 @@ async def _listen(requests: AsyncIterator[pb.DeltaDiscoveryRequest], stream: Del
 
 
 async def _woken(wake: asyncio.Event, seconds: float | None) -> bool:
-    """Wait for something to happen, or so long; whether it did."""
+    """Wait for an event or the timeout; return whether there was an event."""
     try:
         async with asyncio.timeout(seconds):
             await wake.wait()

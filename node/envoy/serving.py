@@ -26,13 +26,13 @@ IPV6: Final = Path("/proc/net/if_inet6")
 
 
 class Serving:
-    """The servers that Envoy asks, and what it is told.
+    """The servers that Envoy calls, and the configuration that it is sent.
 
     Args:
         member: this node in the mesh.
         refused: is called with what Envoy refuses, and why.
         outdated: is called when Envoy needs a new snapshot.
-        joined: is called when Envoy serves the mesh, and when it does no more.
+        joined: is called when Envoy starts or stops serving the mesh.
     """
 
     def __init__(
@@ -68,7 +68,7 @@ class Serving:
         await self._passwords.stop()
 
     def publish(self) -> None:
-        """Tell Envoy what is told by now."""
+        """Send Envoy the current configuration."""
         self.server.publish(self._snapshot())
 
     def _answered(self, kind: str, sent: Mapping[str, str], reason: str) -> None:
@@ -110,7 +110,7 @@ class Serving:
 
 
 def _own(folder: Path, clock: Clock) -> Pair:
-    """The certificate that the proxy signed itself: once, for another would be a change."""
+    """The proxy's self-signed certificate; made only once, since a new one would count as a change."""
     files = folder / "own.crt", folder / "own.key"
     if not all(file.exists() for file in files):
         pair = self_signed(clock.now())

@@ -19,7 +19,7 @@ NAME: Final = "steersman"  # of the service that the proxies' spans are of
 
 @dataclass(frozen=True, slots=True)
 class Tracing:
-    """Who is told, and of how many per cent of the requests that nobody traces yet."""
+    """The collector, and the percentage of untraced requests to sample."""
 
     collector: Backend
     share: float

@@ -1,4 +1,4 @@
-"""One host that Envoy refuses harms no other.
+"""Keeps a host that Envoy refuses from affecting the others.
 
 Envoy takes a table of routes whole or not at all. When it refuses one, the hosts that changed since the last table that
 it took are to blame: they are offered again by halves until one alone is found, which stays as it was until it changes.
@@ -16,7 +16,7 @@ REMEMBERED: Final = 8  # offers of a table whose answer may still come
 
 
 class Trials(Generic[H]):
-    """Hosts are compared by identity: a changed one is another."""
+    """Hosts are compared by identity: a changed one is a different object."""
 
     def __init__(self, on_refusal: OnRefusal) -> None:
         self._on_refusal = on_refusal
@@ -44,7 +44,7 @@ class Trials(Generic[H]):
             del offers[next(iter(offers))]
 
     def answer(self, table: str, version: str, reason: str) -> bool:
-        """Envoy took a version, or refused it for a reason; whether there is something else to offer."""
+        """Envoy took a version, or refused it for a reason; return whether there is something else to offer."""
         offered = self._offers.get(table, {}).get(version)
         if offered is None:
             return False

@@ -71,7 +71,7 @@ class MetricsServer:
         self._server: asyncio.Server | None = None
 
     async def start(self, listen: str) -> int:
-        """Listen on "host:port"; answers the port."""
+        """Listen on "host:port"; return the port."""
         host, _, port = listen.rpartition(":")
         self._server = await asyncio.start_server(self._serve, host.strip("[]"), int(port))
         return int(self._server.sockets[0].getsockname()[1])
@@ -97,6 +97,6 @@ class MetricsServer:
             writer.write(head.encode() + body)
             await writer.drain()
         except (OSError, TimeoutError, ValueError):
-            pass  # whoever asked is gone or talks no HTTP
+            pass  # the client is gone or does not speak HTTP
         finally:
             writer.close()

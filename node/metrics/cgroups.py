@@ -14,7 +14,7 @@ from typing import Final
 TICK_NS: Final = 10_000_000  # cpuacct.stat counts hundredths of a second on every Linux that there is (USER_HZ)
 UNLIMITED: Final = 1 << 62  # version 1 writes "none" as the largest number of whole pages
 
-# The files to read, by controller (version 2 has one tree, so the controller is only a word there). The short lists are what
+# The files to read, by controller (version 2 has one tree, so the controller is only a label). The short lists are what
 # each interval needs: the fewer, the cheaper.
 BRIEF_1: Final = (
     ("cpuacct", "cpuacct.usage"),
@@ -201,7 +201,7 @@ def number(text: str) -> int:
 
 
 def keyed(text: str) -> dict[str, int]:
-    """A file of lines "key number"; lines of another form are passed over."""
+    """A file of lines "key number"; lines of another form are skipped."""
     found: dict[str, int] = {}
     for line in text.splitlines():
         key, _, value = line.partition(" ")

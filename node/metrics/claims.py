@@ -1,8 +1,8 @@
-"""How full volume claims are: `kubelet_volume_stats_*`, the summary's volumes, what `steer get pvc` tells, and an event
+"""How full volume claims are: `kubelet_volume_stats_*`, the summary's volumes, what `steer get pvc` shows, and an event
 for each pod whose claim holds more than it asked for.
 
 Each volume's plug-in is asked every few seconds; one that takes long, because it has to count files or its driver is
-slow, in proportion less often. One that does not answer keeps nobody else waiting.
+slow, in proportion less often. One that does not answer does not delay the others.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
 
 @dataclass(frozen=True, slots=True)
 class _Measured:
-    """One claim; `due` is the monotonic time of the next look."""
+    """One claim; `due` is the monotonic time of the next measurement."""
 
     fullness: VolumeUsage
     at: str

@@ -13,7 +13,7 @@ _ESCAPES: Final = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
 def labels(pairs: Mapping[str, str]) -> str:
-    r"""Labels as they stand between braces.
+    r"""Labels as they appear between braces.
 
     >>> labels({"pod": "web", "path": 'a"b'})
     'pod="web",path="a\\"b"'
@@ -22,7 +22,7 @@ def labels(pairs: Mapping[str, str]) -> str:
 
 
 class Page:
-    """A page in the making. Families appear in the order of their first sample."""
+    """A page being built. Families appear in the order of their first sample."""
 
     def __init__(self, families: Mapping[str, tuple[str, str]]) -> None:
         """`families`: type and help by name."""

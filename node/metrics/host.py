@@ -1,7 +1,7 @@
 """The machine's own files, parsed, and the reader of everything on disk that the metrics are made of.
 
-A node is the whole machine, unless it is told which control group it is (`--node-cgroup`): several nodes of a lab share
-one machine, and each would otherwise tell the load of all.
+A node is the whole machine, unless it is given a control group (`--node-cgroup`): several nodes of a lab share
+one machine, and each would otherwise report the load of all.
 """
 
 from __future__ import annotations

@@ -58,7 +58,7 @@ async def _nothing() -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class PageSources:
-    """Where pages have what they tell, other than readings.
+    """The sources of the pages' content, other than readings.
 
     Attributes:
         problem: why the node cannot run pods, "" when it can.

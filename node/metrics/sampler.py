@@ -1,9 +1,9 @@
 """Every interval: what the node and each container used since the last time, and how full volumes are, up the session
 to the leader.
 
-A sample carries the span that its CPU time was used in, so whoever receives one message knows rates. A container that
-was not there the last time is averaged over its life, once that is long enough to say anything. The last samples are sent
-again, with their age, when a session begins: a new leader need not wait for the next interval.
+A sample carries the span that its CPU time was used in, so rates can be computed from a single message. A container
+that was not there the last time is averaged over its life, once that is long enough to be meaningful. The last samples
+are sent again, with their age, when a session begins: a new leader need not wait for the next interval.
 
 Cheap by reading three files for each container, all in one thread.
 """
@@ -103,7 +103,7 @@ class Sampler:
         return samples
 
     def session_began(self) -> None:
-        """Tell whoever leads now what was measured last."""
+        """Send the last samples to the current leader."""
         if self._last is not None:
             taken, samples = self._last
             again = node_pb2.ResourceSamples()

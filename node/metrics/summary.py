@@ -1,6 +1,7 @@
 """/stats/summary: the kubelet's Summary API (k8s.io/kubelet/pkg/apis/stats/v1alpha1). Pure.
 
-`usageNanoCores` needs two readings: `Rates` keeps the one before for each control group and tells the mean between them.
+`usageNanoCores` needs two readings: `Rates` keeps the one before for each control group and returns the mean between
+them.
 """
 
 from __future__ import annotations

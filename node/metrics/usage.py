@@ -48,7 +48,7 @@ class ContainerReading:
 
 @dataclass(frozen=True, slots=True)
 class PodReading:
-    """A pod of whose containers any runs."""
+    """A pod with at least one running container."""
 
     uid: str
     namespace: str
@@ -129,7 +129,7 @@ class Reader:
             return self._last[1]
 
     async def _walk(self, running: Sequence[str], now: float) -> None:
-        """Have the layers measured whose size is old."""
+        """Measure the layers whose size is out of date."""
         self._layers = {found: kept for found in running if (kept := self._layers.get(found)) is not None}
         due = [found for found in running if found not in self._layers or now - self._layers[found][0] > LAYERS_S]
 
@@ -138,7 +138,7 @@ class Reader:
                 try:
                     taken = await self._runtime.layer(container_id)
                 except RuntimeFailure:
-                    return  # it goes away just now, or the runtime does: the next round knows
+                    return  # it, or the runtime, is just going away: the next round will find out
             self._layers[container_id] = now, Filesystem(taken.size_bytes, taken.inodes)
 
         await asyncio.gather(*map(walk, due))

@@ -18,7 +18,7 @@ DEFERRED, INFEASIBLE = "Deferred", "Infeasible"
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Why a pod gets no more: `reason` is that of its condition PodResizePending, `resource` what is short."""
+    """Why a pod's resize is refused: `reason` is that of its condition PodResizePending, `resource` what is short."""
 
     reason: str
     message: str
@@ -39,7 +39,7 @@ class Allocations:
         self._waiting: dict[str, _Waiting] = {}
 
     def give(self, pod: Pod) -> None:
-        """Note what a pod has from now on; it waits no more."""
+        """Record a pod's allocation; it is no longer waiting."""
         self._waiting.pop(pod.uid, None)
         before = self._given.get(pod.uid, {})
         now = self._given[pod.uid] = pod_requests(pod)
@@ -77,5 +77,5 @@ class Allocations:
 
     def _retry(self) -> None:
         for uid, waiting in sorted(self._waiting.items(), key=lambda entry: entry[1].rank):
-            if uid in self._waiting:  # an earlier one may have led to it already
+            if uid in self._waiting:  # an earlier one may have handled it already
                 waiting.retry()

@@ -3,10 +3,10 @@
 A record holds the pod document that the agent acts on and its local state: the address, the network namespace, the
 restart counts. It is written before an address is used and before a container is started, so whatever the agent left
 in the runtime or the kernel belongs to a record, or to nobody and is cleaned up. Writes replace the file by renaming
-and are not synced to the disk: a record has to survive the agent, not the host, for a host that lost power lost its
+and are not synced to the disk: a record has to survive the agent, not the host, since a host that lost power lost its
 containers too. A record that cannot be read (a torn disk) counts as absent.
 
-A full disk stops no pod: what is new of a running one is written when there is room (`keep`), and only a pod that needs
+A full disk stops no pod: changes to a running one are written when there is room (`keep`), and only a pod that needs
 an address waits.
 """
 
@@ -43,7 +43,7 @@ class LeaseRecord(Struct):
 
 
 class NetworkRecord(Struct, frozen=True):
-    """What the control plane told of the network: enough to start it again without the control plane."""
+    """The network settings from the control plane: enough to start the network again without it."""
 
     pod_cidr: str
     cluster_cidr: str
@@ -63,7 +63,7 @@ class Checkpoint:
         self._unsaved: dict[str, tuple[bytes, PodLocal]] = {}
 
     def directory(self, uid: str) -> Path:
-        """Where everything of one pod lies."""
+        """The directory for all of one pod's files."""
         return self._root / uid
 
     def directories(self) -> list[str]:
@@ -85,7 +85,7 @@ class Checkpoint:
         return found
 
     def keep(self, document: bytes, local: PodLocal) -> str:
-        """Write a pod's record; answers why it cannot be. Then `retry` writes what the pod has become by then."""
+        """Write a pod's record; return why that failed, if it did. `retry` then writes the pod's latest state."""
         try:
             self.save(document, local)
         except OSError as error:
@@ -128,7 +128,7 @@ class Checkpoint:
         return lease if lease.boot_id == boot_id else None
 
     def save_network(self, facts: NetworkRecord) -> None:
-        """Keep what was told of the network, if there is room."""
+        """Save the network settings, if there is room."""
         try:
             _replace(self._network, msgspec.json.encode(facts))
         except OSError as error:

@@ -5,8 +5,8 @@
 
 `ContainerWorker.run` goes round this loop until the container ended for good, or the pod is stopping and the instance
 that ran is gone. Every step may be repeated after a crash of the agent: an instance is named by its attempt number,
-which is on disk before the instance is started, and the runtime answers a repeated start with the first one's
-container. An instance that ended is recorded before it is removed from the runtime, so no exit is lost.
+which is on disk before the instance is started, and the runtime returns the first container for a repeated start. An
+instance that ended is recorded before it is removed from the runtime, so no exit is lost.
 
 What stops an instance is always an exit: a failed liveness probe, a failed hook and a stopping pod ask the runtime to
 stop the container, and the loop goes on when its exit is reported.
@@ -42,7 +42,7 @@ T = TypeVar("T")
 
 EPOCH = "1970-01-01T00:00:00Z"  # what the kubelet gives as start of an instance that never started
 STOP_RETRY_S = 5.0  # before the runtime is asked again to end a container that failed its probe, or whose image changed
-PULL_ERROR_SHOWN_S = 2.0  # how long ErrImagePull stands before it becomes ImagePullBackOff
+PULL_ERROR_SHOWN_S = 2.0  # how long ErrImagePull is shown before it becomes ImagePullBackOff
 
 
 class Stopping(Exception):  # noqa: N818 - not an error: the pod is being stopped
@@ -94,7 +94,7 @@ class ContainerWorker:
         self._killing: Killing | None = None  # of the instance that runs
         self._stops: set[asyncio.Task[None]] = set()
         self._wanted = spec.image  # the image that was last asked for: its own, or that of a volume
-        self._renewed = ""  # the instance that was told to make room for another
+        self._renewed = ""  # the instance that is being stopped to be replaced
         self._failures = 0  # attempts in a row to bring up the next instance
 
     # --- the loop ---
@@ -106,7 +106,7 @@ class ContainerWorker:
         return backoff.restarts(self.spec, self.pod.pod.spec.restart_policy, exit_code)
 
     async def run(self) -> None:
-        """Run instances until the container ended for good or the pod stops. What goes wrong troubles this container alone."""
+        """Run instances until the container ended for good or the pod stops. Failures affect only this container."""
         failures = 0
         try:
             while not self.local.done:
@@ -279,7 +279,7 @@ class ContainerWorker:
         return container
 
     async def _image_volumes(self, spec: Container) -> None:
-        """Have the files of the images that the container mounts."""
+        """Make available the files of the images that the container mounts."""
         pod, mounted = self.pod.pod, {mount.name for mount in spec.volume_mounts}
         for volume in pod.spec.volumes:
             if volume.image is not None and volume.name in mounted:
@@ -306,7 +306,7 @@ class ContainerWorker:
                 image = await self.pod.unless_stopping(host.runtime.pull(name, auths))
         except rt.RuntimeFailure:
             host.metrics.pulls.labels("failed").inc()
-            if present is not None:  # an older one does, where a newer can't be had
+            if present is not None:  # an older one will do if a newer one can't be pulled
                 return present
             raise
         now = host.clock.monotonic()
@@ -357,7 +357,7 @@ class ContainerWorker:
         return "127.0.0.1" if self.pod.pod.spec.host_network else self.pod.local.ip
 
     async def _attend(self, container: rt.Container, target: probes.Target, *, hooked: bool) -> None:
-        """What an instance needs once it runs; tried again if that fails in a way that nobody foresaw."""
+        """What an instance needs once it runs; tried again if that fails in a way that was not foreseen."""
         failures = 0
         while True:
             try:
@@ -406,7 +406,7 @@ class ContainerWorker:
         await self._killing.kill(grace, self.spec.lifecycle)
 
     def stop_soon(self, grace: float | None, reason: str) -> None:
-        """The same from within what the stop ends, or where nobody waits for it; without a grace, the pod's."""
+        """Stop without waiting, for callers that the stop ends or that need not wait; default: the pod's grace."""
         task = asyncio.create_task(self._stop_for_sure(self._grace() if grace is None else grace, reason))
         self._stops.add(task)
         task.add_done_callback(self._stops.discard)
@@ -423,7 +423,7 @@ class ContainerWorker:
                 await self._host.sleep(STOP_RETRY_S)
 
     def renew(self, reason: str) -> None:
-        """Stop the instance that runs, once, for another, whatever the restart policy says of its end."""
+        """Stop the instance that runs, once, and replace it, whatever the restart policy says."""
         running = isinstance(self.local.state, Running) and self._killing is not None
         if running and self._renewed != self.local.container_id:
             self._renewed = self.local.container_id
@@ -496,7 +496,7 @@ class ContainerWorker:
         self.pod.changed(urgent=urgent)
 
     def event(self, reason: str, message: str, *, warning: bool = False) -> None:
-        """Tell of something that happened to this container."""
+        """Record an event about this container."""
         self._host.events.pod(self.pod.pod, reason, message, warning=warning, container=self.spec.name, init=self.init)
 
 

@@ -23,7 +23,7 @@ from steersman.types.core import Pod, Secret
 
 log = logging.getLogger(__name__)
 
-DEFAULT_NAMES = ("docker.io", "index.docker.io")  # what credentials for Docker's own registry may stand under
+DEFAULT_NAMES = ("docker.io", "index.docker.io")  # keys under which Docker Hub's credentials may be listed
 MALFORMED = (ValueError, AttributeError, binascii.Error, msgspec.MsgspecError)
 
 
@@ -31,7 +31,7 @@ def pull_auths(pod: Pod, image: str, secrets: Mapping[str, Secret]) -> list[rt.R
     """Credentials for an image from the pod's imagePullSecrets, the most specific first.
 
     Raises:
-        RuntimeFailure: the image's name is none.
+        RuntimeFailure: the image's name is invalid.
     """
     found: list[tuple[str, rt.RegistryAuth]] = []
     for named in pod.spec.image_pull_secrets:
@@ -50,7 +50,7 @@ def node_auths(image: str, files: Iterable[Path]) -> list[rt.RegistryAuth]:
     """Credentials for an image from Docker configurations on this node, as they are now. Blocks for a moment.
 
     Raises:
-        RuntimeFailure: the image's name is none.
+        RuntimeFailure: the image's name is invalid.
     """
     found: list[tuple[str, rt.RegistryAuth]] = []
     for file in files:
@@ -101,12 +101,12 @@ def _read(configuration: bytes) -> list[tuple[str, rt.RegistryAuth]]:
 
 
 def _listed(entries: Mapping[str, Any]) -> list[tuple[str, rt.RegistryAuth]]:
-    """Entries without a credential are Docker's for what a program of its own keeps: nothing that could be sent."""
+    """Entries without a credential are kept by a Docker credential helper: there is nothing to send."""
     return [(_place(name), _auth(entry)) for name, entry in entries.items() if entry]
 
 
 def _place(name: str) -> str:
-    """A registry, and a path below it, of what Docker wrote: "https://index.docker.io/v1/" is the whole of one."""
+    """A registry, and a path below it, from Docker's key: "https://index.docker.io/v1/" means the whole registry."""
     server, _, path = name.removeprefix("https://").removeprefix("http://").partition("/")
     for version in ("v1", "v2"):
         path = path.removeprefix(f"{version}/") if path != version else ""

@@ -1,4 +1,4 @@
-"""Who waits for which container's end: the runtime's one stream of exits, handed to the life cycles by container id."""
+"""Waiting for containers to exit: the runtime's one stream of exits, handed to the life cycles by container id."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class ExitWatch:
         self.on_connection: Callable[[bool], None] = lambda _connected: None
 
     async def start(self) -> AsyncIterator[RuntimeEvent]:
-        """Subscribe, then take in what has ended already; answers the stream for `follow`."""
+        """Subscribe, then record what has already ended; return the stream for `follow`."""
         stream = self._runtime.events()
         for container in await self._runtime.containers():
             if container.exit is not None:
@@ -30,7 +30,7 @@ class ExitWatch:
         return stream
 
     async def follow(self, stream: AsyncIterator[RuntimeEvent]) -> None:
-        """Take in the runtime's events until cancelled."""
+        """Process the runtime's events until cancelled."""
         async for event in stream:
             if isinstance(event, Exited):
                 self._note(event.container)
@@ -62,7 +62,7 @@ class ExitWatch:
         return await asyncio.shield(waiter)
 
     def forget(self, container_id: str) -> None:
-        """The container was removed: its exit was taken note of."""
+        """The container was removed: its exit was recorded."""
         self._ended.pop(container_id, None)
         self._waiting.pop(container_id, None)
 

@@ -65,7 +65,7 @@ class NodeFacts:
 
 @dataclass(slots=True)
 class ClusterFacts:
-    """What the control plane tells at the start of a session; kept over restarts."""
+    """What the control plane sends at the start of a session; kept over restarts."""
 
     dns_ip: str = ""
     cluster_domain: str = "cluster.local"
@@ -75,11 +75,11 @@ class ClusterFacts:
 class PodHost:
     """The node as one pod sees it.
 
-    `report(uid, urgent)` tells that a pod's state changed; urgent changes are those that somebody waits for.
+    `report(uid, urgent)` signals that a pod's state changed; urgent changes are those that somebody waits for.
     `starts` bounds how many sandboxes and containers are being started at once, `pulls` how many images are fetched.
-    `set_ups` bounds how many of those who wait for a start are sandboxes. So of many pods the first run before the last
-    have their mounts, all of which runc copies and reads at each start.
-    What waits for a disk goes through `in_thread`: one that hangs shall stop this pod alone.
+    `set_ups` bounds how many of those that wait for a start are sandboxes. So when many pods start, the first ones run
+    before the last have their mounts, all of which runc copies and reads at each start. What waits for a disk goes
+    through `in_thread`: one that hangs must block this pod alone.
     """
 
     node: NodeFacts

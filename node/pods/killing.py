@@ -1,8 +1,8 @@
-"""How an instance of a container is ended, whoever asks for it: a pod that stops, a probe, a failed hook, a changed image.
+"""How an instance of a container is ended, whatever the cause: a stopping pod, a probe, a failed hook, a changed image.
 
     preStop hook ─► the container's stop signal ─► SIGKILL        all within one grace, as the kubelet's killContainer
 
-The hook's time is taken off the grace, but for the last two seconds, which the container always has for its signal.
+The hook's time is taken off the grace, except for the last two seconds, which the container always has for its signal.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ Warn = Callable[[str, str], None]  # an event's reason and message
 
 
 class Killing:
-    """The end of one instance. `kill` may be called by several, and again; it can only become sooner."""
+    """The end of one instance. `kill` may be called repeatedly, by several callers; the deadline only moves earlier."""
 
     def __init__(self, host: PodHost, target: probes.Target, warn: Warn) -> None:
         self._host = host

@@ -39,7 +39,7 @@ async def enforce_storage_limits(context: MonitoredPod) -> None:
         await context.host.sleep(USAGE_PERIOD_S)
         try:
             excess = await storage.excess(context.host, context.pod)
-        except OSError as error:  # the next look may find more
+        except OSError as error:  # the next measurement may succeed
             log.warning("what pod %s has on the disk cannot be measured: %s", context.pod.key, error)
     context.host.events.pod(context.pod, "Evicted", excess, warning=True)
     context.end("Evicted", excess, EVICTION_GRACE_S)

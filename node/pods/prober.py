@@ -20,14 +20,14 @@ STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
 
 
 class ProbeListener(Protocol):
-    """Who acts on verdicts."""
+    """Receives the probes' verdicts."""
 
     def changed(self) -> None:
         """`ready` or `started` changed."""
         ...
 
     def probed(self, kind: str, outcome: probes.ProbeResult, seconds: float) -> None:
-        """One probe went, in so many seconds."""
+        """One probe finished, and took this many seconds."""
         ...
 
     def kill(self, kind: str, grace: float | None) -> None:
@@ -95,7 +95,7 @@ class Prober:
             await self._host.sleep(max(1, probe.period_seconds))
 
     def _act(self, kind: str, probe: Probe, *, verdict: bool) -> bool:
-        """Do what a verdict leads to; True when this probe has nothing more to ask."""
+        """Do what a verdict leads to; True when this probe has finished for good."""
         if kind == READINESS:
             if verdict != self._local.ready:
                 self._local.ready = verdict
@@ -112,11 +112,11 @@ class Prober:
         return False
 
     async def stopping(self) -> None:
-        """The container is to end: ask only whether it still takes requests, so that nobody sends it what it refuses."""
+        """The container is stopping: keep only the readiness probe, so that it gets no requests it would refuse."""
         await self._end([task for kind, task in self._tasks if kind != READINESS])
 
     async def close(self) -> None:
-        """Ask no more."""
+        """Stop probing."""
         await self._end([task for _, task in self._tasks])
 
     async def _end(self, tasks: list[asyncio.Task[None]]) -> None:

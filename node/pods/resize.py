@@ -1,9 +1,9 @@
-"""Gives a running pod other amounts of cpu and memory (KEP-1287).
+"""Changes a running pod's cpu and memory in place (KEP-1287).
 
     asked for, in the document ─► allocated, when the node has room ─► applied, to the control groups or by a restart
 
 Each of the three is on disk, so an agent that is restarted on the way goes on from there. The conditions PodResizePending
-and PodResizeInProgress tell how far it is.
+and PodResizeInProgress show the progress.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class Resize:
         self._spawn = spawn
         self._task: asyncio.Task[None] | None = None
 
-    # --- may it have them? ---
+    # --- allocating ---
 
     def decide(self) -> None:
         """Give the pod what its document asks for, or say why not."""
@@ -86,7 +86,7 @@ class Resize:
         if pod.stopping:
             return
         if amounts(pod.desired) == pod.local.allocated:
-            if pod.local.resizes.pop(RESIZE_PENDING, None) is not None:  # it was taken back
+            if pod.local.resizes.pop(RESIZE_PENDING, None) is not None:  # the request was withdrawn
                 host.allocations.give(pod.pod)
                 pod.changed(urgent=True)
             return
@@ -111,7 +111,7 @@ class Resize:
             self._record_event(f"Resize{refusal.reason}", f"Pod resize {refusal.reason}", refusal.message)
             pod.changed(urgent=True)
 
-    # --- what runs gets them ---
+    # --- applying ---
 
     def follow(self) -> None:
         """Go on, now that something of the pod changed."""
@@ -128,7 +128,7 @@ class Resize:
         )
 
     def _behind(self) -> list[tuple[Container, ContainerLocal]]:
-        """The containers that run with other amounts than the pod was given."""
+        """The containers whose resources differ from the pod's allocation."""
         spec, found = self._pod.pod.spec, []
         for container in (*spec.init_containers, *spec.containers):
             local = self._pod.local.find(container.name)
@@ -142,7 +142,7 @@ class Resize:
             while self._due:
                 try:
                     if not await pod.unless_stopping(self._apply()):
-                        return  # whoever it waits for calls `follow`
+                        return  # `follow` is called when what it waits for happens
                 except Stopping:
                     raise
                 except Exception as error:
@@ -157,7 +157,7 @@ class Resize:
                     self._applied()
 
     async def _apply(self) -> bool:
-        """Bind what runs to the amounts that the pod was given. False: containers must end first."""
+        """Apply the pod's allocation to its running containers. False: containers must end first."""
         pod, runtime = self._pod, self._pod.host.runtime
         uid, whole = pod.pod.uid, True
         await runtime.update_sandbox(uid, bounds(pod.pod, pod.local))  # never less than one of its containers has
@@ -180,22 +180,22 @@ class Resize:
     def _applied(self) -> None:
         pod = self._pod
         if self._behind():
-            return  # it was given others meanwhile
+            return  # its allocation changed meanwhile
         if pod.local.resizes.pop(RESIZE_IN_PROGRESS, None) is not None:
             self._record_event("ResizeCompleted", "Pod resize completed")
         pod.changed(urgent=True)
 
-    # --- what is told ---
+    # --- reporting ---
 
     def _note(self, kind: str, reason: str, message: str) -> bool:
-        """Set a condition; answers whether it says something new."""
+        """Set a condition; return whether it changed."""
         known, generation = self._pod.local.resizes.get(kind), self._pod.desired.metadata.generation
         since = known.since if known is not None else rfc3339(self._pod.host.clock.now())
         new = self._pod.local.resizes[kind] = ResizeLocal(reason, message, generation, since)
         return new != known
 
     def _record_event(self, reason: str, what: str, error: str = "") -> None:
-        """An event with the amounts that are meant, as the kubelet words it."""
+        """An event with the resources concerned, as the kubelet words it."""
         pod = self._pod.desired
         summary: dict[str, Any] = {
             key: [{"name": one.name, "resources": one.resources.to_dict()} for one in containers]
@@ -210,7 +210,7 @@ class Resize:
 
 
 def _needs_restart(container: Container, before: ResourceRequirements | None) -> bool:
-    """Whether a container wants to be restarted for what changes of its amounts."""
+    """Whether a container's resize policy requires a restart for this change."""
     if before is None:
         return False
     now = container.resources

@@ -64,7 +64,7 @@ def container_spec(
 
 
 def _own_files(host: PodHost, container: Container, key: rt.ContainerKey) -> list[rt.Mount]:
-    """/etc/hosts and its like, and the file for the termination message; what the pod mounts itself goes first."""
+    """/etc/hosts and similar files, and the file for the termination message; what the pod mounts itself goes first."""
     directory = host.checkpoint.directory(key.pod_uid)
     taken = {mount.mount_path.rstrip("/") for mount in container.volume_mounts}
     files = [("hosts", "/etc/hosts"), ("resolv.conf", "/etc/resolv.conf"), ("hostname", "/etc/hostname")]

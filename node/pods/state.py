@@ -55,7 +55,7 @@ class ContainerLocal(Struct):
     started: bool | None = None
     done: bool = False  # ended for good: no further instance will be started
     renewing: bool = False  # the instance is stopped for another, whatever the restart policy says
-    applied: ResourceRequirements | None = None  # what the instance was last bound to; None: nobody noted it
+    applied: ResourceRequirements | None = None  # the limits last applied to the instance; None: not recorded
 
     @property
     def succeeded(self) -> bool:

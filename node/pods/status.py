@@ -1,7 +1,7 @@
 """A pod's status document as the kubelet writes it, from what the agent knows of the pod. Pure.
 
-The agent owns the whole status but for the conditions that others write (PodScheduled, DisruptionTarget, readiness
-gates): those are carried over from the pod object as the agent last saw it, and the gateway puts them right once more
+The agent owns the whole status except for the conditions that others write (PodScheduled, DisruptionTarget, readiness
+gates): those are carried over from the pod object as the agent last saw it, and the gateway corrects them again
 against the newest one. Sources: k8s.io/kubernetes/pkg/kubelet/kubelet_pods.go (phase) and status/generate.go
 (conditions).
 """
@@ -185,9 +185,7 @@ def _resize_condition(kind: str, resize: ResizeLocal) -> Document:
 
 
 def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document:
-    """The PodStatus document of a pod with the amounts that its node gave it. Remembers in `local.conditions` since
-    when each condition has been what it is.
-    """
+    """The PodStatus of a pod with its allocated resources. Keeps conditions' transition times in `local.conditions`."""
     now_phase = phase(pod, local)
     conditions: list[Document] = []
     for kind, (holds, reason, message) in _verdicts(pod, local, now_phase).items():

@@ -1,8 +1,8 @@
 """What a pod may write to its node's disk: limits of `ephemeral-storage`, and of emptyDirs.
 
-Who is over a limit is evicted, in the kubelet's order and words (pkg/kubelet/eviction): an emptyDir over its `sizeLimit`, the
-pod over the sum of its containers' limits, a container over its own. A container's usage is its writable layer and its logs;
-a pod's, also its volumes on the disk.
+A pod over a limit is evicted, in the kubelet's order and words (pkg/kubelet/eviction): an emptyDir over its
+`sizeLimit`, the pod over the sum of its containers' limits, a container over its own. A container's usage is its
+writable layer and its logs; a pod's, also its volumes on the disk.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ RESOURCE = "ephemeral-storage"
 
 
 def limited(pod: Pod) -> bool:
-    """Whether somebody has to watch how much a pod writes."""
+    """Whether a pod's disk usage has to be monitored."""
     return any(map(_limit, pod.spec.volumes)) or any(effective_limit(one, RESOURCE) for one in pod.spec.containers)
 
 
@@ -48,7 +48,7 @@ def exceeded(pod: Pod, containers: Mapping[str, int], volumes: Mapping[str, int]
 
 
 async def excess(host: PodHost, pod: Pod) -> str:
-    """Measure a pod, and say which limit it is over. What cannot be measured at the moment counts nothing."""
+    """Measure a pod, and say which limit it is over. What cannot be measured at the moment counts as zero."""
     layers = {}
     if any(effective_limit(one, RESOURCE) for one in pod.spec.containers):
         for container in await host.runtime.containers():

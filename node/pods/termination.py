@@ -42,7 +42,7 @@ def _log_tail(path: Path) -> bytes:
         with path.open("rb") as file:
             file.seek(0, 2)
             file.seek(max(0, file.tell() - 4 * MAX_LOG_MESSAGE))
-            lines = file.read().removesuffix(b"\n").split(b"\n")[-MAX_LOG_LINES:]  # a program's own \r ends none
+            lines = file.read().removesuffix(b"\n").split(b"\n")[-MAX_LOG_LINES:]  # a program's own \r ends no line
     except OSError:
         return b""
     texts = [

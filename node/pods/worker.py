@@ -44,12 +44,12 @@ from steersman.types.core import Pod
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-VOLUME_PATIENCE_S = 20.0  # until a pod's events say that others have not brought its volume yet
+VOLUME_PATIENCE_S = 20.0  # until an event reports that a pod is still waiting for its volume
 TEARDOWN_RETRY_S = 1.0  # between tries to give back what a runtime or kernel that is away still holds
 
 
 class PodWorker:
-    """One pod. `run` is its task; the other methods tell it what changed."""
+    """One pod. `run` is its task; the other methods notify it of changes."""
 
     def __init__(self, host: PodHost, pod: Pod, document: bytes, local: PodLocal | None = None) -> None:
         self.host = host
@@ -69,7 +69,7 @@ class PodWorker:
         self._stop_until = 0.0  # monotonic; when the grace of a stopping pod is over
         self._stopping_task: asyncio.Task[None] | None = None
         self._running: list[asyncio.Task[None]] = []  # the containers' workers
-        self._begun = False  # all containers were told to start: others may join them
+        self._begun = False  # all containers are being started: ephemeral ones may join them
         self._failures = 0
         self._tasks: set[asyncio.Task[None]] = set()
         self._refresh = Refresh(self, self._spawn)
@@ -128,7 +128,7 @@ class PodWorker:
         self._kick.set()
 
     def stop(self, grace: float) -> None:
-        """Stop the pod within `grace` seconds; called again, it may only become sooner."""
+        """Stop the pod within `grace` seconds; another call can only shorten the grace."""
         until = self.host.clock.monotonic() + grace
         if self.stopping and until >= self._stop_until:
             return
@@ -159,7 +159,7 @@ class PodWorker:
         return task
 
     def abandon(self) -> None:
-        """Leave the pod as it is to another worker, which takes it up as after a restart of the agent."""
+        """Leave the pod as it is to another worker, which adopts it as after a restart of the agent."""
         for task in self._tasks:
             task.cancel()
 
@@ -362,7 +362,7 @@ class PodWorker:
     # --- stopping ---
 
     async def _stop_for_sure(self) -> None:
-        """Stop the containers; tried again until it is done, for `run` waits for their ends."""
+        """Stop the containers; tried again until it is done, because `run` waits for their ends."""
         while True:
             try:
                 await self._stop_containers(self.grace)
@@ -375,8 +375,8 @@ class PodWorker:
     async def _stop_containers(self, grace: float) -> None:
         """The containers first, then the sidecars in the reverse of their order.
 
-        Clients are led elsewhere before: a node that was cut off learns at once that a pod is to end and what took its
-        place long ago.
+        Clients are redirected first: a node that was cut off learns at the same time that a pod is to end and which pod
+        replaced it long ago.
         """
         await self.host.network.in_line()
         init = {spec.name for spec in self.pod.spec.init_containers}

@@ -61,10 +61,10 @@ class Reconciler:
         self._containers.exited(container_id, code, at)
 
     async def reconcile(self) -> None:
-        """Find exits that nobody told us of, and what is left of starts that failed. Raises AioRpcError.
+        """Find exits that we missed, and what is left of starts that failed. Raises AioRpcError.
 
-        Only the first time are there containers to adopt. One that turns up later is of a start that was given up, and tried
-        again since.
+        Only the first time are there containers to adopt. One that turns up later comes from a start that was given up,
+        and tried again since.
         """
         self._starter.missed_events += 1
         entries = self._containers.entries.values()
@@ -113,5 +113,5 @@ class Reconciler:
         else:
             self._containers.check(entry, task)
             if entry.finishing is not None:
-                await entry.finishing  # so that whoever asks for containers is told the whole truth from the first time
+                await entry.finishing  # so that the list of containers is complete from the first call
         log.info("container adopted %s", fields(id=record.id, container=container.key.container, running=running))

@@ -1,8 +1,8 @@
 """Attaching to a container: a copy of its output, and its standard input.
 
 A container with `stdin` has a third FIFO, which its shim reads and itself holds open for writing: so the process sees no end
-of its input when a client goes, nor when the agent does. Only with `stdin_once` is the shim told to let go (CloseIO) when the
-first client's input ends.
+of its input when a client goes, nor when the agent does. Only with `stdin_once` is the shim asked to close it (CloseIO)
+when the first client's input ends.
 
 Output is tapped where it is read for the log (`logs`), so every client sees all of it from its arrival on, and the first
 client of a container with `stdin_once` also what came before.

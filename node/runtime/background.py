@@ -1,4 +1,4 @@
-"""Work that goes on when whoever began it has returned, and ends with the runtime."""
+"""Work that continues after its caller has returned, and ends with the runtime."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ from steersman.clock import Clock
 ROOT = Path("/sys/fs/cgroup")
 CPU_PERIOD_US = 100_000  # of the quota: the kernel's default; shorter throttles more evenly and costs more
 CONTROLLERS = ("cpu", "memory", "pids")  # that a pod's containers are bounded by
-POLL_S = 0.01  # between looks at a cgroup that is to be empty
+POLL_S = 0.01  # between checks of a cgroup that is to be empty
 MIN_SHARES, MAX_SHARES = 2, 262_144  # the kernel's bounds
 MIN_QUOTA_US = 1_000  # likewise
 
@@ -54,9 +54,9 @@ def quota(resources: Resources) -> int:
 
 
 def oci_resources(resources: Resources, version: int = 1, *, swap: bool = False) -> dict[str, Any]:
-    """As the OCI spec says them; runc converts to version 2's weights.
+    """The resources in the OCI spec's form; runc converts to version 2's weights.
 
-    Containers do not swap, as on a node of Kubernetes that was not told otherwise; `swap` says whether the host could. One that
+    Containers do not swap, as on a default Kubernetes node; `swap` says whether the host could. One that
     reaches its memory limit is ended whole, where the kernel can do that (version 2): half a container is of no use.
     """
     cpu = {"shares": shares(resources)}
@@ -84,7 +84,7 @@ class Cgroups:
             else sorted({path.resolve() for path in root.iterdir() if path.is_dir()} if root.is_dir() else set())
         )
         self._root = root
-        self._processes = root if self.version == 2 else root / "pids"  # a tree that knows them all
+        self._processes = root if self.version == 2 else root / "pids"  # a tree that has them all
 
     @property
     def swap(self) -> bool:

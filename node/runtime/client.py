@@ -1,4 +1,4 @@
-"""The connection to containerd: its services, one namespace, and errors in our own words."""
+"""The connection to containerd: its services, one namespace, and its errors translated to ours."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from node.runtime.containerd import (
 )
 from node.runtime.interface import RUNTIME_UNAVAILABLE, RuntimeFailure
 
-NAMESPACE = "steersman"  # containerd's own kind: whose containers and images these are
+NAMESPACE = "steersman"  # a containerd namespace: the owner of these containers and images
 SNAPSHOTTER = "overlayfs"
 RUNTIME = "io.containerd.runc.v2"
 CALL_S = 30.0  # deadline of one call; starting a container on a busy host can take seconds, more means a hang
@@ -122,7 +122,7 @@ async def both(first: Coroutine[Any, Any, T], second: Coroutine[Any, Any, U]) ->
 
 
 async def ignoring(call: Awaitable[T], *codes: grpc.StatusCode) -> T | None:
-    """Await a call to which some answers are as good as yes."""
+    """Await a call, treating some error codes as success."""
     try:
         return await call
     except grpc.aio.AioRpcError as error:

@@ -1,7 +1,7 @@
 """The cluster's own registry: what `steer image` puts there, served by every member of the control plane.
 
 It is asked before any other, so an image that was built here runs under the name that it was given, and shadows one of that
-name elsewhere. When no member answers, other registries and what is on the node do.
+name elsewhere. When no member answers, other registries and the node's own images are used.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from steersman.types import EndpointSlice
 
 log = logging.getLogger("node.runtime.pull")
 
-ASK_S = 3.0  # a member that has not told by then what a name stands for
+ASK_S = 3.0  # for a member to resolve a name
 SERVED_NAME = "kubernetes"  # in every member's certificate
 
 
@@ -37,7 +37,7 @@ def member_addresses(slices: Iterable[EndpointSlice]) -> list[str]:
 
 
 def client_tls(ca: bytes, certificate: bytes, key: bytes) -> ssl.SSLContext:
-    """TLS with a member, shown a node's certificate. The key stays in memory: Python reads it from a file that is none."""
+    """TLS with a member, presenting a node's certificate. Python reads the key from an in-memory file."""
     context = ssl.create_default_context(cadata=ca.decode())
     file = os.memfd_create("identity", os.MFD_CLOEXEC)
     try:
@@ -51,7 +51,7 @@ def client_tls(ca: bytes, certificate: bytes, key: bytes) -> ssl.SSLContext:
 class ClusterImages:
     """Args:
     members: where the control plane's members answer now.
-    tls: how they are spoken to; asked for each time, because certificates are renewed.
+    tls: the TLS context for them; fetched each time, because certificates are renewed.
     """
 
     def __init__(
@@ -87,9 +87,7 @@ class ClusterImages:
         return None
 
     async def is_outdated(self, reference: Reference, digest: str) -> bool:
-        """Whether the cluster has other contents by now under a name that had `digest`. Many pods that start together
-        ask once.
-        """
+        """Whether a name that had `digest` has other contents in the cluster now. Concurrent starts share a lookup."""
         name, came = str(reference), self._clock.monotonic()
         async with self._asking.setdefault(name, asyncio.Lock()):
             if self._resolved.get(name, (-1.0, ""))[0] < came:

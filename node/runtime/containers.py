@@ -1,6 +1,6 @@
 """The containers that were started, and their ends.
 
-What an exit was is kept in a file beside the container's pipes before its task is deleted, so that the agent, at any later
+Each exit is recorded in a file beside the container's pipes before its task is deleted, so that the agent, at any later
 time, can say how the container ended.
 
     <state>/containers/<id>/stdout, stderr   FIFOs between the shim and the log writer
@@ -114,7 +114,7 @@ class Containers:
             self._subscribers.discard(queue)
 
     def publish(self, event: RuntimeEvent | None) -> None:
-        """Tell everybody who follows the events; nothing: it was the last."""
+        """Send an event to all subscribers; None ends the stream."""
         for queue in self._subscribers:
             queue.put_nowait(event)
 
@@ -129,7 +129,7 @@ class Containers:
             self.under_way[container_id] = (code, at)
 
     def check(self, entry: Entry, task: task_pb2.Process | None) -> None:
-        """Whether a container that we take for running has ended, by what containerd says of its task."""
+        """Whether a container that we believe to be running has ended, by what containerd says of its task."""
         if task is None:
             self.finish(
                 entry, UNKNOWN_EXIT_CODE, self._clock.now(), "containerd no longer knows this container's process"
@@ -138,7 +138,7 @@ class Containers:
             self.finish(entry, task.exit_status, records.to_datetime(task.exited_at, self._clock))
 
     async def recheck(self, entry: Entry) -> None:
-        """Its exit may have been told when nobody listened: ask containerd."""
+        """Its exit may have been published while we were not subscribed: ask containerd."""
         request = tasks_pb2.GetRequest(container_id=entry.container.id)
         try:
             answer = await self._client.tasks.Get(request, metadata=self._client.metadata, timeout=CALL_S)
@@ -167,7 +167,7 @@ class Containers:
         home = self.homes / container.id
         try:
             records.write(home / "exit", {"code": code, "reason": reason, "at": at, "message": unknown})
-        except OSError as error:  # it can then be told only as long as we live
+        except OSError as error:  # it can then be reported only as long as this agent runs
             log.warning("exit not kept %s", fields(container=container.id, why=str(error)))
         try:
             await removal.delete_task(self._client, container.id)
@@ -221,7 +221,7 @@ class Containers:
             )
 
     async def remove(self, container_id: str) -> None:
-        """Stop it, if it runs, and leave nothing of it; also to its end when the caller is cancelled."""
+        """Stop it, if it runs, and leave nothing of it; completes even if the caller is cancelled."""
         task = self._removing.get(container_id)
         if task is None:
             task = self._tasks.spawn(self._remove(container_id), f"remove {container_id[:12]}")
@@ -258,7 +258,7 @@ class Containers:
             await removal.delete_record(self._client, container_id)
             await removal.remove_snapshot(self._client, container_id)
         except grpc.aio.AioRpcError as error:
-            # What there is of it is found again when containerd is, by `garbage`.
+            # Its remains are found again by `garbage` when containerd is back.
             log.warning("container left behind %s", fields(container=container_id, why=error.details()))
             self._logs.close(container_id)
         else:

@@ -2,14 +2,14 @@
 
 The first two go side by side. The snapshot needs no lease: it is labelled as a root of garbage collection and removed by hand.
 
-Beside them lies, below `<state>/containers/<id>`, what only this container has:
+The container's own files are below `<state>/containers/<id>`:
 
     stdout, stderr, stdin    FIFOs between the shim and the agent
     log                      a link to the file that its output goes to
     volumes/<number>         the VOLUMEs of its image that the pod mounts nothing on, with what the image has there
 
-A pod with users of its own sees files by mounts that translate their owners. They are needed while the container is created,
-and lie below `<state>/idmapped/<id>`, apart from all that is ever deleted with its content.
+A pod with its own user namespace sees files through mounts that translate their owners. They are needed while the
+container is created, and lie below `<state>/idmapped/<id>`, apart from all that is ever deleted with its content.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ _OWN = frozenset(("console", "fd", "mqueue", "ptmx", "pts", "shm", ".lxc", ".lxd
 
 
 def host_devices(root: str = "/dev") -> list[dict[str, Any]]:
-    """Every device below a directory, as an OCI spec says it. One that is gone a moment later is left out."""
+    """Every device below a directory, in the OCI spec's form. One that is gone a moment later is left out."""
     found = []
     with suppress(OSError), os.scandir(root) as entries:
         for entry in entries:
@@ -30,12 +30,12 @@ def host_devices(root: str = "/dev") -> list[dict[str, Any]]:
 
 
 def named_device(device: Device) -> dict[str, Any]:
-    """A device that a pod names, as an OCI spec says it. Raises OSError."""
+    """A device that a pod names, in the OCI spec's form. Raises OSError."""
     return _device(device.destination, os.stat(device.source))  # noqa: PTH116 - as `scandir` has it
 
 
 def access_to(device: Device) -> dict[str, Any]:
-    """What a container may do with it, as its control group is told. Raises OSError."""
+    """The cgroup rule that gives a container access to it. Raises OSError."""
     described = named_device(device)
     numbers = {key: described[key] for key in ("type", "major", "minor")}
     return {"allow": True, **numbers, "access": "rm" if device.read_only else "rwm"}

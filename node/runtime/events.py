@@ -1,8 +1,8 @@
 """containerd's events: which containers end, for as long as the runtime lives.
 
-containerd sends them only to those who are subscribed at the time. So each (re)connection first proves that its
-subscription stands (it publishes a probe and waits to see it), and then has the whole state read: every exit is either in
-that state or in the stream after it.
+containerd sends them only to current subscribers. So each (re)connection first proves that its
+subscription works (it publishes a probe and waits to see it), and then has the whole state read: every exit is either
+in that state or in the stream after it.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ RETRY_S = 0.2  # between attempts to connect
 
 
 class Listener(Protocol):
-    """Who follows the events."""
+    """Receives the events."""
 
     async def reconcile(self) -> None:
-        """The subscription stands: read the whole state."""
+        """The subscription works: read the whole state."""
         ...
 
     def connection_changed(self, *, connected: bool) -> None: ...

@@ -55,7 +55,7 @@ class FakeRuntime:
     def __init__(self, clock: Clock, images: Iterable[str] = ()) -> None:
         self._clock = clock
         self.registry: dict[str, Image] = {}  # what a pull can find
-        self.outdated: set[str] = set()  # images that were built anew
+        self.outdated: set[str] = set()  # images that were rebuilt
         for name in images:
             self.add_image(name)
         self.obeys_signals = True
@@ -102,7 +102,7 @@ class FakeRuntime:
         self._grow()
 
     def write(self, container_id: str, text: str, stream: Stream = "stdout") -> None:
-        """Let a container print; a text without a newline at its end is part of a line."""
+        """Let a container print; text without a newline at its end is part of a line."""
         log = self._lines[self._containers[container_id].log_path]
         log += [LogLine(timestamp(self._clock.now()), stream, part.encode()) for part in text.splitlines(keepends=True)]
         self._grow()

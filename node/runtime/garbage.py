@@ -24,7 +24,7 @@ from steersman.logs import fields
 
 log = logging.getLogger("node.runtime.garbage")
 
-SWEEP_S = 10.0  # between looks; containerd gives up by the deadline that the dead agent gave it, CALL_S
+SWEEP_S = 10.0  # between sweeps; containerd gives up by the deadline that the dead agent gave it, CALL_S
 
 
 class GarbageCollector:
@@ -40,8 +40,8 @@ class GarbageCollector:
     def free_waiting_shims(self) -> None:
         """Open the FIFOs of all containers for reading, for a while.
 
-        A shim that was told to create a container by an agent which then died waits for a reader, and with it waits all
-        that is asked of it, containerd's own undoing of that container included. Nothing is read here.
+        A shim that was asked to create a container by an agent which then died waits for a reader, and so does every
+        other request to it, containerd's own undoing of that container included. Nothing is read here.
         """
         homes = self._state / "containers"
         for fifo in (*homes.glob("*/stdout"), *homes.glob("*/stderr")):

@@ -1,4 +1,4 @@
-"""Shows the files of images, read-only, at places of the host: what pods mount as volumes of kind `image`.
+"""Mounts images' files, read-only, on the host: what pods mount as volumes of kind `image`.
 
 Each has a snapshot of its own, though nobody writes to it: it keeps containerd from deleting the layers below while they are in
 use, also when the image's name moves on. A file in this runtime's directory says which there are, before they are made.
@@ -25,7 +25,7 @@ FLAGS = MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC
 
 
 class ImageVolumes:
-    """Those of all pods of a node; `home` has a directory for each pod."""
+    """The image volumes of a node's pods; `home` has a directory for each pod."""
 
     def __init__(self, client: Containerd, home: Path) -> None:
         self._client = client
@@ -42,7 +42,7 @@ class ImageVolumes:
                 marker = self._home / pod_uid / key
                 marker.parent.mkdir(parents=True, exist_ok=True)
                 marker.touch()
-                await removal.remove_snapshot(self._client, key)  # of a try that was cut off
+                await removal.remove_snapshot(self._client, key)  # left by an interrupted attempt
                 request = snapshots_pb2.PrepareSnapshotRequest(
                     snapshotter=self._client.snapshotter, key=key, parent=image.chain_id, labels={GC_ROOT: "true"}
                 )
@@ -55,7 +55,7 @@ class ImageVolumes:
                 ) from error
 
     async def forget(self, pod_uid: str) -> None:
-        """Let containerd have the layers of a pod's volumes back. Raises AioRpcError."""
+        """Release the layers of a pod's volumes to containerd. Raises AioRpcError."""
         home = self._home / pod_uid
         for marker in list(home.iterdir()) if home.is_dir() else ():
             await removal.remove_snapshot(self._client, marker.name)

@@ -29,7 +29,7 @@ class Stdin:
 
     def open(self, fifo: Path) -> None:
         """Raises OSError."""
-        # Open for both: so that opening does not wait for the shim, and writing is no error before it has come.
+        # Open for both: so that opening does not wait for the shim, and writing is not an error before it has come.
         self._fd = os.open(fifo, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
 
     async def write(self, data: bytes) -> None:
@@ -44,7 +44,7 @@ class Stdin:
                 return
 
     async def _writable(self) -> None:
-        """Wait for room in the pipe, or for the process to end. Who waits in vain without a `reader` is cancelled."""
+        """Wait for room in the pipe, or for the process to end. Without a `reader`, an endless wait is cancelled."""
         loop = asyncio.get_running_loop()
         ready: asyncio.Future[None] = loop.create_future()
         fd = self._fd
@@ -59,22 +59,22 @@ class Stdin:
             loop.remove_writer(fd)
 
     def close(self) -> bool:
-        """Write no more; the process sees no end of its input. Answers whether there was something to close."""
+        """Stop writing; the process does not see EOF. Returns whether there was something to close."""
         fd, self._fd = self._fd, -1
         if fd >= 0:
             os.close(fd)
         return fd >= 0
 
     async def end(self) -> None:
-        """Write no more, and let the process see the end of its input."""
-        # The shim copies until its end closes, and tells the process then. It is asked to close only when all is copied.
+        """Stop writing, and let the process see EOF."""
+        # The shim copies until its end closes, and then sends EOF. It is asked to close only when all is copied.
         if self.close():
             request = tasks_pb2.CloseIORequest(**self._process, stdin=True)
             with contextlib.suppress(grpc.aio.AioRpcError):
                 await self._client.tasks.CloseIO(request, metadata=self._client.metadata, timeout=CALL_S)
 
     async def resize(self, width: int, height: int) -> None:
-        """Tell a process with a terminal how large that is, in characters."""
+        """Set the size of a process's terminal, in characters."""
         request = tasks_pb2.ResizePtyRequest(**self._process, width=width, height=height)
         with contextlib.suppress(grpc.aio.AioRpcError):  # it may have ended: a terminal's size is then of no concern
             await self._client.tasks.ResizePty(request, metadata=self._client.metadata, timeout=CALL_S)

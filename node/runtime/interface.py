@@ -15,7 +15,7 @@ Promises
   others until `remove`: also one that happened while nobody watched.
 - When an exit is reported the container's output is complete in its log file, and its processes are gone.
 - Every failure is a `RuntimeFailure` whose `reason` is the one that Kubernetes shows ("ErrImagePull", …) and whose
-  message holds the words of whoever refused (the registry's, runc's).
+  message holds the original error (the registry's, runc's).
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ class SandboxSpec:
     host_ipc: bool = False
     host_pid: bool = False
     share_pid: bool = False  # its containers see each other's processes
-    user_namespace: bool = False  # a user namespace: who is root in the pod is nobody on the host
+    user_namespace: bool = False  # a user namespace: root in the pod is unprivileged on the host
     runtime: str = ""  # the handler of its RuntimeClass; "": the node's default
     shm_bytes: int = 64 << 20  # size of /dev/shm, Docker's default
     sysctls: tuple[tuple[str, str], ...] = ()  # parameters of these namespaces: names with dots, and values
@@ -165,7 +165,7 @@ class Mount:
     propagation: str = "None"
     flags: tuple[
         str, ...
-    ] = ()  # of its file system, which a pod with users of its own cannot take away: nosuid, nodev, …
+    ] = ()  # of its file system, which a pod with its own user namespace cannot remove: nosuid, nodev, …
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,7 +223,7 @@ class ContainerSpec:
     resources: Resources = Resources()
     security: Security = Security()
     stdin: bool = False
-    stdin_once: bool = False  # the first client that attached its input and left has ended it
+    stdin_once: bool = False  # its input is closed when the first attached client leaves
     tty: bool = False
     stop_signal: str = ""  # instead of the image's
     rootfs: str = ""  # a directory of the host with its files, instead of the image's
@@ -251,7 +251,7 @@ class Exit:
 class Container:
     """A container that was started and not yet removed."""
 
-    id: str  # the runtime's: 64 hexadecimal digits, the key's stem and what no other start ever had
+    id: str  # the runtime's: 64 hexadecimal digits, the key's stem and a unique suffix
     key: ContainerKey
     image: str  # Image.name
     image_id: str  # Image.repo_digest
@@ -319,7 +319,7 @@ class Attachment(Protocol):
         ...
 
     async def close_stdin(self) -> None:
-        """No more input. A container's own process is told so only when it takes input once (`stdin_once`)."""
+        """No more input. A container's own process sees EOF only when it takes input once (`stdin_once`)."""
         ...
 
     async def resize(self, width: int, height: int) -> None: ...
@@ -369,7 +369,7 @@ class Runtime(Protocol):
         ...
 
     async def close(self) -> None:
-        """Let go. Containers go on, their output waits in pipes for the next agent."""
+        """Disconnect. Containers keep running; their output waits in pipes for the next agent."""
         ...
 
     async def version(self) -> str:
@@ -380,7 +380,7 @@ class Runtime(Protocol):
         """Fetch and unpack an image; several callers for one reference share one pull. Each credential is tried, then none.
 
         Raises:
-            RuntimeFailure: ErrImagePull with the registry's words, or InvalidImageName.
+            RuntimeFailure: ErrImagePull with the registry's message, or InvalidImageName.
         """
         ...
 
@@ -389,7 +389,7 @@ class Runtime(Protocol):
         ...
 
     async def is_outdated(self, reference: str) -> bool:
-        """Whether an image that is here was built anew, and the cluster's own registry has that."""
+        """Whether an image that is here was rebuilt, and the cluster's own registry has that."""
         ...
 
     async def images(self) -> list[Image]: ...
@@ -401,7 +401,7 @@ class Runtime(Protocol):
         ...
 
     async def show_image(self, pod_uid: str, image: Image, place: Path) -> None:
-        """Mount an image's files at a directory of the host, read-only. Whoever made the directory unmounts it; idempotent.
+        """Mount an image's files at a directory of the host, read-only. Its creator unmounts it; idempotent.
 
         The image's layers stay until `remove_sandbox`. Raises RuntimeFailure: CreateContainerError.
         """
@@ -416,7 +416,7 @@ class Runtime(Protocol):
         ...
 
     async def remove_sandbox(self, pod_uid: str) -> None:
-        """Let the namespaces and the pod's cgroup go. Its containers must be removed before, but for cancelled starts."""
+        """Remove the namespaces and the pod's cgroup. Remove its containers first, except for cancelled starts."""
         ...
 
     async def sandboxes(self) -> list[str]:
@@ -447,7 +447,7 @@ class Runtime(Protocol):
         ...
 
     async def containers(self) -> list[Container]:
-        """Every container of this node, running or exited, from memory that the runtime's events keep true."""
+        """Every container of this node, running or exited, from memory that the runtime's events keep current."""
         ...
 
     def events(self) -> AsyncIterator[RuntimeEvent]:
@@ -470,7 +470,7 @@ class Runtime(Protocol):
         ...
 
     async def attach(self, container_id: str, *, stdin: bool = False) -> Attachment:
-        """The streams of a running container, from now on; `stdin` is passed over when it has none. Raises NotFound."""
+        """The streams of a running container, from now on; `stdin` is ignored when it has none. Raises NotFound."""
         ...
 
     def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncIterator[LogLine]:

@@ -2,7 +2,7 @@
 
 Files are read from the oldest on. A reader that follows keeps its file open: when the path leads to another file, the
 one it holds was renamed, so it reads that to its end, then those between, found by their place in the rotation, and
-goes on with the new one. It waits for the log writer's word and never polls.
+goes on with the new one. It waits for the log writer's notification and never polls.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Joiner:
         self._parts: dict[Stream, list[LogLine]] = {}
 
     def feed(self, part: LogLine) -> LogLine | None:
-        """The line that a part completes, if it does. A very long one is given away unfinished."""
+        """The line that a part completes, if it does. A very long one is returned unfinished."""
         waiting = self._parts.get(part.stream)
         if waiting is None:
             if part.text.endswith(b"\n"):
@@ -54,7 +54,7 @@ class Joiner:
         return len(self._parts)
 
     def flush(self) -> list[LogLine]:
-        """What the output ended in the middle of."""
+        """The unfinished lines at the end of the output."""
         return [self._join(stream) for stream in list(self._parts)]
 
     def _join(self, stream: Stream) -> LogLine:

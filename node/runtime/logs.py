@@ -7,18 +7,18 @@ The way of a line
 
 One thread waits on the FIFOs of all containers. The shim holds each FIFO open in both directions, so when the agent
 ends, output waits in the FIFO (1 MiB) and the next agent reads on where this one stopped: nothing is lost. When there is
-no next one soon, another process reads (`standby`), because a container whose FIFO is full stops at its next word.
+no next one soon, another process reads (`standby`), because a container whose FIFO is full stops at its next write.
 
 Nothing is kept back either: what a read ends in the middle of a line is written at once as a part (tag P instead of F),
 and readers join parts. Only a kill between the read and the write just after it can lose what that one read took.
 
-Who is attached to a container gets a copy of what is read (`Tap`). A tap that is not emptied holds the container's output back,
-as a slow terminal does: nobody buffers without end and nothing is left out. When the container has ended nothing is held back
-any more, because what is left fits into its pipe.
+A client attached to a container gets a copy of what is read (`Tap`). A tap that is not emptied holds the container's
+output back, as a slow terminal does: nobody buffers without end and nothing is left out. When the container has ended
+nothing is held back any more, because what is left fits into its pipe.
 
-A container whose input is for one client (`stdin_once`) is talked to by whoever started it, as with `kubectl run -i`: that
-client attaches when the container runs already, and must not miss its first words. So the first tap of such a container
-begins with what it has written until then, if that is little (`EARLY_OUTPUT_BYTES`).
+A container whose input is for one client (`stdin_once`) is used interactively by the client that started it, as with
+`kubectl run -i`: that client attaches when the container runs already, and must not miss its first output. So the first
+tap of such a container begins with what it has written until then, if that is little (`EARLY_OUTPUT_BYTES`).
 
 A file that would grow past 10 MiB is renamed to `<log path>.1`, that one to `.2`, and so on to `.4`. When the disk is
 full, output is counted and thrown away: containers must not stop because their log cannot be kept.
@@ -53,7 +53,7 @@ MAX_PART_BYTES = 16 << 10  # of text in one line of the file, as other writers o
 PIPE_BYTES = 1 << 20  # what may wait while no agent runs; the kernel's default pipe-max-size
 READ_BYTES = 64 << 10  # at once from one FIFO, then it is the next one's turn
 TAP_BYTES = 1 << 20  # that one attached client may leave untaken before the container waits for it
-EARLY_OUTPUT_BYTES = 64 << 10  # kept for the first client; a container that wrote more was not started to be talked to
+EARLY_OUTPUT_BYTES = 64 << 10  # kept for the first client; a container that wrote more is not interactive
 
 
 def timestamp(when: dt.datetime) -> str:
@@ -84,7 +84,7 @@ def rotated(path: Path, number: int) -> Path:
 
 
 def _private(path: str, flags: int) -> int:
-    """What a program says is for those who may ask for it, not for every user of the host."""
+    """A container's output is only for authorized clients, not for every user of the host."""
     return os.open(path, flags, 0o640)
 
 
@@ -132,7 +132,7 @@ class LogFile:
 
 
 class Tap:
-    """A copy of a container's output from now on, for one who is attached. Iterate over it in the event loop that made it."""
+    """A copy of a container's output from now on, for an attached client. Iterate in the event loop that made it."""
 
     def __init__(self, writer: LogWriter, output: _Output) -> None:
         self._writer = writer
@@ -153,7 +153,7 @@ class Tap:
             yield chunk
 
     def close(self) -> None:
-        """Take no more. Idempotent."""
+        """Stop receiving output. Idempotent."""
         self._writer.untap(self._output, self)
 
 
@@ -173,8 +173,8 @@ class _Output:
     early_output: list[tuple[Stream, bytes]] | None = None  # kept for the first tap; None: it only gets what comes
 
 
-def _pass_by(fd: int) -> None:
-    """Come and go as a writer of a FIFO: one that had none since it was opened tells of no hang-up."""
+def _open_and_close_writer(fd: int) -> None:
+    """Open and close a FIFO as a writer: one that has had no writer since it was opened reports no hang-up."""
     with contextlib.suppress(OSError):
         os.close(os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC))
 
@@ -237,7 +237,7 @@ class LogWriter:
             output.ending = True
             self._release(output)
             for fd in output.open:
-                _pass_by(fd)
+                _open_and_close_writer(fd)
             event = asyncio.Event()
             output.waiters.append((asyncio.get_running_loop(), event))
         try:
@@ -358,7 +358,7 @@ class LogWriter:
                 log.warning("log output thrown away %s", fields(path=output.file.path, error=str(error)))
 
     def _feed(self, output: _Output, fd: int, data: bytes) -> None:
-        """Copy to who is attached, or keep it for the first who will be; hold the rest back while one of them is behind."""
+        """Copy to attached clients, or keep it for the first to attach; hold the rest back while one is behind."""
         if output.early_output is not None:
             output.early_output.append((output.open[fd], data))
             if sum(len(chunk) for _, chunk in output.early_output) > EARLY_OUTPUT_BYTES:

@@ -9,8 +9,8 @@ and ends. (With a user namespace, `userns` makes them.) Nothing runs in a pod th
 namespaces outlive the agent. They do not outlive the host, and not the mount namespace they were mounted in: the agent and
 containerd must share one.
 
-A file that is there but nothing mounted on it (a host that was restarted, a crash half-way) is no namespace: `create`
-makes the missing ones anew. Making one takes about a millisecond.
+A file that is there but nothing mounted on it (a host that was restarted, a crash half-way) is not a namespace:
+`create` recreates the missing ones. Making one takes about a millisecond.
 """
 
 from __future__ import annotations
@@ -135,7 +135,7 @@ class Namespaces:
             return int(kept.read_text())
 
     def remove(self, pod_uid: str) -> None:
-        """Let a pod's namespaces go, with whatever an agent of another version kept beside them. Raises OSError."""
+        """Remove a pod's namespaces, with whatever an agent of another version kept beside them. Raises OSError."""
         home = self._directory / pod_uid
         with contextlib.suppress(FileNotFoundError):
             for entry in list(home.iterdir()):

@@ -1,9 +1,9 @@
 """The process that keeps the PID namespace of a pod whose containers see each other's processes (shareProcessNamespace).
 
-Such a namespace ends with its first process. So that is none of the pod's own, but one that does nothing but wait, and
-collects children that were left behind: Debian's `catatonit`, a static program, alone in a file system with nothing else in
-it. It is a container of the runtime like any other, which only the runtime knows; it is started with the first container that
-needs it, and goes with the sandbox.
+Such a namespace ends with its first process. So that process is not one of the pod's own, but one that only waits and
+reaps orphans: Debian's `catatonit`, a static program, alone in a file system with nothing else in it. It is a container
+of the runtime like any other, which only the runtime knows; it is started with the first container that needs it, and
+goes with the sandbox.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ def _is_loopback(host: str) -> bool:
 
 
 def _covers(entry: str, host: str, port: int) -> bool:
-    """Whether an entry of NO_PROXY means a host."""
+    """Whether an entry of NO_PROXY matches a host."""
     if not entry:
         return False
     if entry == "*":

@@ -11,7 +11,7 @@ A pull
 4. Labels tie index → manifest → configuration, layers and snapshot together, and the image's name is written: only
    from here on does the image exist. The lease ends.
 
-A pull that is cut off leaves nothing but what the next one finds and uses, or what the lease's expiry gives free.
+A pull that is cut off leaves nothing but what the next one finds and uses, or what the lease's expiry frees.
 """
 
 from __future__ import annotations
@@ -129,7 +129,7 @@ class Images:
     # --- what is here ---------------------------------------------------------------------------------------------
 
     async def load(self) -> None:
-        """Read containerd's images. Those that are not whole, or not unpacked, are left out: a pull mends them."""
+        """Read containerd's images. Those that are not whole, or not unpacked, are left out: a pull repairs them."""
         answer = await self._client.images.List(
             images_pb2.ListImagesRequest(), metadata=self._client.metadata, timeout=30
         )
@@ -168,7 +168,7 @@ class Images:
 
     async def is_outdated(self, name: str) -> bool:
         """Whether an image that is here came from the cluster's own registry, which has other contents for it by now.
-        Who builds under one name again and again means the newest.
+        A user who rebuilds under one name wants the newest.
         """
         ref = reference.parse(name)
         known = self._known.get(str(ref))
@@ -180,11 +180,11 @@ class Images:
         return list(self._known.values())
 
     def forget(self, name: str) -> None:
-        """Trust no longer that an image is here."""
+        """Stop assuming that an image is here."""
         self._known.pop(name, None)
 
     async def remove(self, name: str) -> None:
-        """Remove an image's name; containerd gives its content free unless another image uses it."""
+        """Remove an image's name; containerd frees its content unless another image uses it."""
         name = str(reference.parse(name))
         self._known.pop(name, None)
         request = images_pb2.DeleteImageRequest(name=name, sync=True)

@@ -38,7 +38,7 @@ def labels(spec: ContainerSpec) -> dict[str, str]:
 
 
 def container(record: containers_pb2.Container, started: dict[str, Any] | None, pid: int, clock: Clock) -> Container:
-    """A container as its record and its `started` file tell of it; `pid` is 0 when it does not run."""
+    """A container as its record and its `started` file describe it; `pid` is 0 when it does not run."""
     held = record.labels
     return Container(
         id=record.id,
@@ -65,7 +65,7 @@ def to_datetime(stamp: Timestamp, clock: Clock) -> dt.datetime:
 
 
 def write(path: Path, document: dict[str, Any]) -> None:
-    """Whole or not at all."""
+    """Write a file atomically."""
     new = path.with_name(path.name + ".new")
     new.write_bytes(msgspec.json.encode(document))
     new.rename(path)

@@ -1,4 +1,4 @@
-"""Image references as the runtime reads them: what names no image is the pod's failure."""
+"""Image references as the runtime reads them: an invalid one fails the pod."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """A client of the distribution API (version 2): manifests and blobs, with whatever authentication a registry asks for.
 
-A request goes out bare; a 401 says what is wanted: Basic, or a token from a service that the challenge names. The token
-is kept for the rest of the pull. A registry's refusal is passed on in its own words.
+A request is first sent without credentials; a 401 says what is required: Basic, or a token from a service that the
+challenge names. The token is kept for the rest of the pull. A registry's refusal is passed on in its own words.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ MAX_MANIFEST_BYTES = 4 << 20  # what registries themselves accept
 CHUNK_BYTES = 256 << 10
 CONNECT_S = 5.0
 READ_S = 30.0  # without a single byte; a slow blob may take as long as it likes
-ATTEMPTS = 3  # of one request that failed for a reason that may pass
+ATTEMPTS = 3  # of one request that failed for a transient reason
 BACKOFF_S = (0.2, 0.8)  # between them
 
-# A scheme's parameters: words, or quoted texts (RFC 9110, 11.6.1).
+# A scheme's parameters: words, or quoted strings (RFC 9110, 11.6.1).
 _PARAMETER = re.compile(r'([\w-]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s,"]+))')
 _SCHEME = re.compile(r"(?:^|,)\s*(Basic|Bearer|Digest|Negotiate)(?=\s|,|$)", re.IGNORECASE)
 
@@ -60,7 +60,7 @@ class Manifest:
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """Where a repository is: `base` with `path` below it, and how TLS is spoken there if not as everywhere."""
+    """Where a repository is: `base` with `path` below it, and its TLS settings if they are not the default."""
 
     base: str
     path: str
@@ -82,7 +82,7 @@ class Registries:
     def session(self) -> aiohttp.ClientSession:
         if self._session is None:
             timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=READ_S)
-            # Layers are compressed already; what a server packs all the same is unpacked on the way, as its headers say.
+            # Layers are compressed already; what a server compresses anyway is decompressed, as its headers say.
             self._session = aiohttp.ClientSession(timeout=timeout, headers={"Accept-Encoding": "identity"})
         return self._session
 
@@ -115,7 +115,7 @@ class Repository:
         self._base = at.base
         self._path = at.path
         self._tls: dict[str, Any] = {"ssl": at.tls, "server_hostname": at.server_hostname} if at.tls else {}
-        # A mirror that stands for several registries is told which one is meant, as containerd does.
+        # A mirror that serves several registries is sent the registry's name, as containerd does.
         self._query = {"ns": reference.domain} if urlsplit(at.base).netloc != reference.domain else {}
         self._auth = auth
         self._authorization = ""
@@ -260,7 +260,7 @@ def _words(error: Exception) -> str:
 
 
 class _Attempt:
-    """Swallows a failure that may pass, unless it is the last attempt's."""
+    """Swallows a transient failure, unless it is the last attempt's."""
 
     def __init__(self, *, last: bool) -> None:
         self._last = last

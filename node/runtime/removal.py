@@ -25,7 +25,7 @@ async def delete_task(client: Containerd, container_id: str) -> None:
             return
         if error.code() not in (grpc.StatusCode.FAILED_PRECONDITION, grpc.StatusCode.UNKNOWN):
             raise
-        # It still runs (a start that was cut off), which the shim's answer says in words only: end it first.
+        # It still runs (a start that was cut off), which only the shim's error message shows: end it first.
         kill = tasks_pb2.KillRequest(container_id=container_id, signal=int(signal.SIGKILL), all=True)
         wait = tasks_pb2.WaitRequest(container_id=container_id)
         await ignoring(
@@ -55,12 +55,12 @@ async def remove_snapshot(client: Containerd, container_id: str) -> None:
 
 
 async def leftovers(client: Containerd) -> set[str]:
-    """The ids of all of which anything is there: a container, a task, a snapshot. Raises AioRpcError."""
+    """The ids for which anything exists: a container, a task, a snapshot. Raises AioRpcError."""
     metadata = client.metadata
     tasks = await client.tasks.List(tasks_pb2.ListTasksRequest(), metadata=metadata, timeout=CALL_S)
     records = await client.containers.List(containers_pb2.ListContainersRequest(), metadata=metadata, timeout=CALL_S)
     found = {record.id for record in records.containers} | {task.container_id or task.id for task in tasks.tasks}
-    # Those that somebody runs by hand, with `ctr`, are his.
+    # Containers started by hand with `ctr` are left alone.
     found -= {record.id for record in records.containers if LABEL + "pod-uid" not in record.labels}
     request = snapshots_pb2.ListSnapshotsRequest(snapshotter=client.snapshotter)
     async for answer in client.snapshots.List(request, metadata=metadata, timeout=CALL_S):

@@ -29,7 +29,7 @@ from steersman.clock import Clock
 
 
 class Sandboxes:
-    """Those of one node, by the uids of pods."""
+    """The sandboxes of one node, by pod uid."""
 
     def __init__(
         self,
@@ -52,7 +52,7 @@ class Sandboxes:
 
     async def create(self, spec: SandboxSpec) -> Sandbox:
         with metrics.OPERATION_SECONDS.labels("create_sandbox").time():
-            self._handlers.get(spec.runtime)  # a runtime that is not there is told before anything is made
+            self._handlers.get(spec.runtime)  # a missing runtime is reported before anything is made
             sandbox = await self._namespaces.create(spec)
             if spec.resources is not None:
                 try:

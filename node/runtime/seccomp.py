@@ -96,7 +96,7 @@ class SeccompProfiles:
 
 
 def ctr_defaults() -> frozenset[str]:
-    """The capabilities that `ctr` gives a container when it is not told others: containerd's default ones."""
+    """The capabilities that `ctr` gives a container by default, which are containerd's defaults."""
     from node.runtime.spec import DEFAULT_CAPABILITIES  # noqa: PLC0415 - which asks this module for nothing
 
     return frozenset(DEFAULT_CAPABILITIES)

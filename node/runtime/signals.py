@@ -24,7 +24,7 @@ def number_of(name: str) -> int:
 
 
 def send(pid: int, container_id: str, number: int) -> bool:
-    """Send a signal to a process if it is surely still the container's, as its cgroup tells; whether it was."""
+    """Send a signal to a process if it is surely still the container's, going by its cgroup; return whether it was."""
     try:
         handle = os.pidfd_open(pid)
     except OSError:

@@ -4,7 +4,7 @@ Defaults are containerd's for Linux (mounts, masked and read-only paths, the fou
 behaves as it does elsewhere. Two things differ from a container under Kubernetes' own node agent:
 
 - a pod that names no seccomp profile has none: `Unconfined`, Kubernetes' own default where `SeccompDefault` is off;
-- `oom_score_adj` is raised to what containerd itself may set, because runc dies of a value it may not.
+- `oom_score_adj` is raised to what containerd itself may set, because runc fails on a value that it may not set.
 """
 
 from __future__ import annotations
@@ -81,8 +81,8 @@ class HostLimits:
 def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostLimits:
     """Look at the process that starts containers, or at this one while that is not known.
 
-    What it may not do, runc, which is its child, dies of: to grant a capability that it lacks, or an oom_score_adj below its own
-    without CAP_SYS_RESOURCE.
+    runc, its child, fails on what this process may not do: granting a capability that it lacks, or an oom_score_adj
+    below its own without CAP_SYS_RESOURCE.
     """
     process = Path("/proc") / str(containerd or "self")
     status = (process / "status").read_text(encoding="utf-8")
@@ -122,17 +122,17 @@ def build(
     """The OCI runtime spec of a container, ready to be written as JSON.
 
     Args:
-        spec: what is wanted.
+        spec: the container to run.
         container_id: the runtime's name for it.
-        user: who its process is.
-        host: what can be had here.
+        user: the user that its process runs as.
+        host: what this host allows.
         pid_namespace_of: a process whose PID namespace it joins; 0: it has its own.
         seccomp: the filter of its system calls.
         devices: the host's, for a privileged one, and those that the pod names.
         allowed: what it may do with the latter.
 
     Raises:
-        RuntimeFailure: CreateContainerConfigError: the pod asks for something that cannot be.
+        RuntimeFailure: CreateContainerConfigError: the pod asks for something impossible.
     """
     security = spec.security
     linux = _linux(spec, container_id, host, pid_namespace_of)
@@ -184,7 +184,7 @@ def _environment(spec: ContainerSpec, user: User) -> Mapping[str, str]:
 
 
 def capabilities(security: Security, host: HostLimits) -> frozenset[str]:
-    """What a container may have. Raises RuntimeFailure: it names one that there is not."""
+    """What a container may have. Raises RuntimeFailure: it names an unknown one."""
     if security.privileged:
         return host.capabilities
     add, drop = _named(security.add_capabilities), _named(security.drop_capabilities)

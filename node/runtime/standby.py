@@ -4,7 +4,7 @@ agent again.
 Each agent starts such a process beside itself. It waits for the agent's end, which closes its standard input, and costs
 a few megabytes meanwhile. Most agents are back within `PAUSE_S`, and it just ends. Otherwise it takes the lock that an
 agent holds as long as it lives, writes its process id into it, and does what the agent's `LogWriter` did. The next
-agent sends it away before it reads itself.
+agent stops it before it reads itself.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 PAUSE_S: Final = 3.0  # after the agent's end; a container's pipe holds 1 MiB
-LOOK_S: Final = 1.0  # between looks whether it is still wanted
+LOOK_S: Final = 1.0  # between checks of whether it is still needed
 HOLDER_BYTES: Final = 20  # of the lock's file
 AGENT: Final = 0  # in the place of a process id there
 LOG: Final = "log"  # beside a container's pipes: a link to its log file
 
 
 def start(data_dir: Path) -> None:
-    """Have somebody stand by while this process lives. Without anybody the agent runs all the same."""
+    """Start a standby process for as long as this one lives. The agent runs even without one."""
     waiting, _living = os.pipe()  # the second end stays open as long as this process, and nobody else has it
-    # `setsid --fork`: it is nobody's child, and so nobody's to wait for.
+    # `setsid --fork`: it is not our child, so we need not reap it.
     argv = ["setsid", "--fork", *steersman_servers.command("steer-standby", str(data_dir.absolute()))]
     try:
         subprocess.run(argv, stdin=waiting, cwd="/", check=True)
@@ -68,7 +68,7 @@ def lock(data_dir: Path) -> int:
 
 
 def _sign(held: int, holder: int) -> None:
-    """Say who has the lock: the process id of who stands by. It is always as long, so that a full disk has room for it."""
+    """Write the standby's pid into the lock file. The length is fixed, so that this works on a full disk."""
     with suppress(OSError):
         os.pwrite(held, f"{holder:<{HOLDER_BYTES}}".encode(), 0)
 
@@ -87,7 +87,7 @@ def main() -> None:
 
 
 def _read(data_dir: Path) -> None:
-    """Write containers' output to their log files, if there are any, until told to stop, or the node has left the
+    """Write containers' output to their log files, if there are any, until asked to stop, or the node has left the
     cluster and its data is gone.
     """
     from node.runtime.logs import LogWriter  # noqa: PLC0415 - most who stand by never need it
@@ -112,5 +112,5 @@ def _read(data_dir: Path) -> None:
 
 
 def _is_wanted(lock: Path) -> bool:
-    """Whether nobody wants to be here instead: agents of version 0.1 do not ask, but empty the lock's file when they try it."""
+    """Whether no agent wants to take over: agents of version 0.1 do not ask, but empty the lock's file on each try."""
     return lock.exists() and lock.stat().st_size > 0

@@ -45,7 +45,7 @@ class ContainerStarter:
         entropy: Entropy,
         at_once: int | None = None,
     ) -> None:
-        self.missed_events = 0  # how often exits may have been missed; whoever starts meanwhile looks again
+        self.missed_events = 0  # how often exits may have been missed; a start in progress checks again
         self._creator = creator
         self._containers = containers
         self._pause_rootfs = pause_rootfs
@@ -83,7 +83,7 @@ class ContainerStarter:
         async with self._slots:
             missed = self.missed_events
             with metrics.OPERATION_SECONDS.labels("start_container").time():
-                container_id, pid = await self._create_anew(spec, pid_namespace_of)
+                container_id, pid = await self._create_with_new_id(spec, pid_namespace_of)
         early = self._containers.under_way.pop(container_id)
         started_at = self._clock.now()
         try:
@@ -108,8 +108,8 @@ class ContainerStarter:
             self._tasks.spawn(self._containers.recheck(entry), f"recheck {container_id[:12]}")
         return container
 
-    async def _create_anew(self, spec: ContainerSpec, pid_namespace_of: int) -> tuple[str, int]:
-        """Create and start a container under an id of its own; returns that and the process id.
+    async def _create_with_new_id(self, spec: ContainerSpec, pid_namespace_of: int) -> tuple[str, int]:
+        """Create and start a container under an id of its own; returns the id and the process id.
 
         A pod's containers share a shim, which ends with the last of them: a container that comes at that moment is tried again.
         """

@@ -103,7 +103,7 @@ class IdMappedMounts:
 
 
 def _flags(source: str) -> tuple[str, ...]:
-    """What the file system of a file is mounted with: a remount from within a user namespace must not leave it out."""
+    """The mount flags of a file's file system: a remount from within a user namespace must not leave them out."""
     place = Path(source)
     while not place.exists():  # a volume of the image, which is still to be made
         place = place.parent

@@ -1,4 +1,4 @@
-"""Who a container's process is: names looked up in the image's own /etc/passwd and /etc/group.
+"""The user that a container's process runs as: names looked up in the image's own /etc/passwd and /etc/group.
 
 The rule is the OCI image specification's (config.User: `user`, `uid`, `user:group`, …), then Kubernetes' securityContext
 over it. A number needs no entry; a name needs one. A user that has an entry gets its primary group, its home and the

@@ -38,7 +38,7 @@ def _inline(volume: Volume) -> str:
 
 
 def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tuple[VolumePlugin, Use]:
-    """Who serves a volume, and what the pod wants of it.
+    """The plug-in that serves a volume, and what the pod wants of it.
 
     Raises:
         ConfigError: its source is not served, or its claim is not ready.
@@ -77,9 +77,7 @@ def volume_of(pod: Pod, volume: Volume, around: Surroundings) -> PersistentVolum
 
 
 def _places(volume: PersistentVolume) -> set[str] | None:
-    """The nodes that a volume is tied to by name; None: it is not. A pod that names its node itself never met the
-    scheduler, who knows all rules.
-    """
+    """The nodes that a volume is tied to by name, or None. A pod that names its node bypasses the scheduler."""
     required = (volume.spec.get("nodeAffinity") or {}).get("required") or {}
     found: set[str] = set()
     for term in required.get("nodeSelectorTerms") or ():

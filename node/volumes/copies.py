@@ -1,9 +1,9 @@
 """Volumes that begin as copies of others on this host (a claim's `dataSource`).
 
-A copy holds what the original held at one moment: the file system of an image is frozen while it is copied, so its
-pods' writes wait until then. On disks that share blocks between files (XFS, Btrfs) that is no time at all. What has no
-file system of its own can't be frozen: directories are copied file by file, and devices as they are. So whoever copies
-these stops their writers first.
+A copy holds what the original held at one point in time: the file system of an image is frozen while it is copied, so
+its pods' writes wait until then. On disks that share blocks between files (XFS, Btrfs) that is no time at all. What has
+no file system of its own can't be frozen: directories are copied file by file, and devices as they are. So stop their
+writers before copying these.
 
 A copy appears when it is whole. An agent that is killed meanwhile leaves a frozen file system behind; the next one
 thaws it before anything else.
@@ -38,7 +38,7 @@ def copy_image(original: Path, place: Path, image: Path, notes: Path, *, formatt
 
 
 def copy_directory(original: Path, fresh: Path) -> None:
-    """Copy all that a directory holds, and whom it belongs to, into a new one. Raises OSError."""
+    """Copy a directory's contents, with their owners, into a new one. Raises OSError."""
     try:
         run(*COPY, f"{original}/.", str(fresh))
     except OSError:
@@ -48,7 +48,7 @@ def copy_directory(original: Path, fresh: Path) -> None:
 
 @contextmanager
 def _frozen(place: Path, notes: Path) -> Iterator[None]:
-    """Have nothing change a file system, and all that was written be on its disk."""
+    """Freeze a file system, with everything written to it flushed to disk."""
     notes.mkdir(parents=True, exist_ok=True)
     note = notes / f"{FROZEN}{place.name}"
     note.write_text(str(place))
@@ -61,7 +61,7 @@ def _frozen(place: Path, notes: Path) -> Iterator[None]:
 
 
 def thaw(notes: Path) -> None:
-    """Let the file systems go on that an earlier agent froze. `notes` is the folder of notes."""
+    """Thaw the file systems that an earlier agent froze. `notes` is the folder of notes."""
     for note in notes.glob(f"{FROZEN}*"):
         with suppress(OSError):  # it was not frozen yet, or no longer
             _control(Path(note.read_text()), FITHAW)

@@ -2,7 +2,7 @@
 
 An image takes of the disk below it what is written to it, and gives back what is deleted. The kernel shows it as a loop
 device. That of a mounted image goes with its last mount; the one of a block volume stays until it is detached. An image
-that has a device already, from an agent before this one or because a container still holds a mount, gets no second one:
+that has a device already, from a previous agent or because a container still holds a mount, gets no second one:
 two would not know of each other's writes.
 """
 
@@ -34,11 +34,11 @@ AUTOCLEAR, DIRECT_IO = 4, 16  # such flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
 CLEAN, RECOVER = 1, 4  # of ext4's superblock: it was unmounted, and without errors; its journal has to be replayed
 CAP_SYS_RESOURCE: Final = 24
-LOST: Final = "lost+found"  # databases take a directory that holds anything for one in use
+LOST: Final = "lost+found"  # databases treat a non-empty directory as in use
 
 
 def missing() -> str:
-    """Why this host can have no images; "" when it can."""
+    """Why this host cannot use images; "" when it can."""
     try:
         os.close(os.open(CONTROL, os.O_RDWR | os.O_CLOEXEC))
     except OSError as error:
@@ -73,14 +73,14 @@ def _with_overhead(size: int) -> int:
 
 
 def mount(image: Path, place: Path, size: int) -> None:
-    """Show an image's files at a place, to everybody who may go there, and let it hold `size` bytes. Raises OSError."""
+    """Mount an image, open to everybody who can reach the place, and grow it to `size` bytes. Raises OSError."""
     if place.is_mount():
         disk = os.statvfs(place)
         if not disk.f_flag & os.ST_RDONLY and (_holds(disk, size) or _may_grow_mounted()):
             return
         kernel.unmount(
             place
-        )  # an error made it read only, or it can't grow: once nobody has it mounted, both can be mended
+        )  # an error made it read only, or it can't grow: once nobody has it mounted, both can be fixed
     place.mkdir(exist_ok=True)
     if _device(image):  # it may go at any moment, and be another image's then: `mount` knows how to take it
         run("mount", "-t", "ext4", "-o", "loop,discard", str(image), str(place))
@@ -94,7 +94,7 @@ def mount(image: Path, place: Path, size: int) -> None:
 
 
 def _check_and_grow(image: Path, size: int) -> None:
-    """Of an image that nobody uses."""
+    """Check and grow an image that is not in use."""
     held, clean = _formatted(image)
     grows = held < _with_overhead(size)
     if grows or not clean:
@@ -106,9 +106,7 @@ def _check_and_grow(image: Path, size: int) -> None:
 
 @contextmanager
 def _new_device(image: Path) -> Iterator[str]:
-    """A loop device that goes when nobody has it any more. It writes through from the start: to tell it later takes
-    longer than all else.
-    """
+    """A loop device that is freed with its last user. It writes through from the start: switching later is slowest."""
     with image.open("r+b", buffering=0) as file, CONTROL.open("r+b", buffering=0) as control:
         config = LOOP_CONFIG.pack(file.fileno(), AUTOCLEAR | DIRECT_IO)
         while True:
@@ -129,9 +127,7 @@ def _holds(disk: os.statvfs_result, size: int) -> bool:
 
 
 def _may_grow_mounted() -> bool:
-    """Whether the kernel lets us: it asks for CAP_SYS_RESOURCE, which root has unless this machine is itself somebody's
-    container.
-    """
+    """Whether the kernel allows it: it takes CAP_SYS_RESOURCE, which root has unless this machine is a container."""
     status = Path("/proc/self/status").read_text(encoding="utf-8")
     held = next(line.split()[1] for line in status.splitlines() if line.startswith("CapEff:"))
     return bool(int(held, 16) >> CAP_SYS_RESOURCE & 1)
@@ -147,7 +143,7 @@ def _formatted(image: Path) -> tuple[int, bool]:
 
 
 def attach(image: Path) -> Path:
-    """The device that an image is. Raises OSError."""
+    """The loop device of an image. Raises OSError."""
     device = _device(image)
     if not device:
         device = run("losetup", "--find", "--show", str(image)).strip()
@@ -195,7 +191,7 @@ def grow(image: Path, size: int, place: Path | None) -> None:
 
 
 def remove(image: Path, place: Path) -> None:
-    """Delete an image and the directory where it was shown. Raises OSError."""
+    """Delete an image and the directory where it was mounted. Raises OSError."""
     kernel.unmount(place)
     if device := _device(image):
         with suppress(OSError):  # a mounted one is gone by now

@@ -13,7 +13,7 @@ from steersman.types.core import HostPathVolumeSource
 
 
 def check(source: HostPathVolumeSource) -> None:
-    """Hold a hostPath to its type, making what may be made (Kubernetes' HostPathType)."""
+    """Check a hostPath against its type, creating it if the type says so (Kubernetes' HostPathType)."""
     path = Path(source.path)
     checks = {
         "Directory": (path.is_dir, "directory"),

@@ -16,7 +16,7 @@ class VolumeError(Exception):
 
 
 class VolumeWaits(VolumeError):  # noqa: N818 - nothing is wrong yet
-    """A volume is not there yet: others are at work on it."""
+    """A volume is not there yet: other components are still preparing it."""
 
 
 def mounted(pod: Pod) -> frozenset[str]:

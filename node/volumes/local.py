@@ -57,7 +57,7 @@ class LocalPlugin(VolumePlugin):
 
 
 def _file_system(device: Path, wanted: str) -> str:
-    """The file system that a device has; one that holds nothing gets the one that is wanted. Raises ConfigError, OSError."""
+    """A device's file system; an empty device is formatted with the requested one. Raises ConfigError, OSError."""
     tags = ("--match-tag", "TYPE", "--match-tag", "PTTYPE")
     output = run("blkid", "--probe", "--output", "export", *tags, str(device), ends=(0, 2))
     found = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)

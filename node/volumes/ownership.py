@@ -22,13 +22,13 @@ def give_to_pod(top: Path, pod: Pod) -> None:
 def give_to_group(top: Path, group: int, *, always: bool) -> None:
     """Let a group read and write everything in a volume, and own what comes (fsGroup), as the kubelet does it. Raises OSError.
 
-    Pods may write there meanwhile: no link is followed, but that to the volume itself.
+    Pods may write there meanwhile: no link is followed, except the one to the volume itself.
     """
     top = top.resolve()
     found = top.stat()
     if not always and found.st_gid == group and found.st_mode & 0o2770 == 0o2770:
         return
-    for _, _, files, directory in os.fwalk(top, topdown=False):  # the top comes last: it tells that all is done
+    for _, _, files, directory in os.fwalk(top, topdown=False):  # the top comes last: it marks the work as done
         for name in files:
             with suppress(FileNotFoundError):
                 handle = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)

@@ -3,7 +3,7 @@ name it in `claims.sources`.
 
     set_up ─► (refresh, measure)* ─► tear_down
 
-All of it runs in threads (`node.isolation`) and may wait as long as its storage does: the pod waits, nobody else. Any
+All of it runs in threads (`node.isolation`) and may wait as long as its storage does: only that pod waits. Any
 step may be the last one of an agent that is killed. So `set_up` begins where an earlier one stopped, and `tear_down`
 goes by what is on the disk and in the kernel.
 """
@@ -23,7 +23,7 @@ from steersman.types.core import Pod
 
 
 class NotReadyYetError(Exception):
-    """Others are at work on a volume, as those who attach it. Told in the pod's events only if it takes long."""
+    """A volume is still being prepared, for example attached. Reported in the pod's events only if it takes long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +34,7 @@ class Use:
         name: the volume's, as the pod calls it.
         source: what the volume says of its source, as {"server": …, "path": …} of nfs.
         volume: the PersistentVolume; None: the pod names the source itself.
-        read_only: whether the pod asks for no more.
+        read_only: whether the pod asks for read-only access.
     """
 
     pod: Pod
@@ -78,7 +78,7 @@ class VolumePlugin(ABC):
 
     @abstractmethod
     def set_up(self, use: Use) -> Path:
-        """Attach, stage and mount a volume for a pod; answers where it lies: a directory, or the device if it is a
+        """Attach, stage and mount a volume for a pod; return its path: a directory, or the device if it is a
         block volume.
         """
 
@@ -89,7 +89,7 @@ class VolumePlugin(ABC):
         """Take away what was made for a pod, whichever agent made it. The data stays."""
 
     def measure(self, use: Use, place: Path) -> VolumeUsage | None:
-        """How full a volume is; `place` is what `set_up` answered. None: it can't be told."""
+        """How full a volume is; `place` is what `set_up` returned. None: it can't be measured."""
         return None if use.is_block else of_file_system(place)
 
 

@@ -1,6 +1,6 @@
 """Mounts that are made for one pod each, below a folder of their own: FOLDER/POD'S UID/VOLUME.
 
-The file system behind them may be the same: the kernel knows. So whoever ends a pod need not ask who else uses it.
+The file system behind them may be the same: the kernel knows. So tearing down a pod need not check who else uses it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class PodMounts:
         return place
 
     def release(self, pod_uid: str) -> None:
-        """Unmount a pod's. Data lies behind them: nothing is removed but empty directories. Raises OSError."""
+        """Unmount a pod's volumes. They hold data, so nothing is removed but empty directories. Raises OSError."""
         folder = self._folder / pod_uid
         if folder.exists():
             for place in folder.iterdir():

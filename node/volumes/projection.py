@@ -1,7 +1,7 @@
 """Files of ConfigMaps, Secrets and the like on the disk, replaced all at once, as the kubelet's atomic writer does.
 
 A new directory is made beside the old, then the symbolic link `..data` is renamed over, so a reader sees one whole
-version. The umask of the agent counts for nothing: who may read a file is said when it is made.
+version. The umask of the agent has no effect: each file's mode is set explicitly.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def write_payload(directory: Path, files: Payload, version: str, group: int | No
     for name in top:
         link = directory / name
         if not link.is_symlink():
-            if link.is_dir():  # made for a subPath when there was no such key; whoever mounted it keeps it
+            if link.is_dir():  # made for a subPath when there was no such key; the container that mounted it keeps it
                 shutil.rmtree(link)
             link.symlink_to(f"{DATA}/{name}")
     for entry in directory.iterdir():

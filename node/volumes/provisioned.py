@@ -4,13 +4,13 @@
     PARENT/pvc-….img    the sparse image that is mounted there, or that is the device of a block volume
 
 A directory is held to its size by the disk's project quotas; where there are none, by being a file system of its own,
-in an image. Where that can't be either, and for directories that were made before images, the size is only watched
-(`VolumeUsage.enforced`).
+in an image. Where that is not possible either, and for directories that were made before images, the size is only
+watched (`VolumeUsage.enforced`).
 
 A volume begins with the first pod that uses it, a copy of another one (`copies`) as soon as the node learns of it, and ends
 when the control plane says that it goes. Nothing else deletes one: not a pod's end, not the agent's, and not that the
 control plane no longer sends the volume. The agent notes beside its own records what it made: when that is missing, it lies
-on a disk that is not mounted, and no pod may begin anew in an empty one.
+on a disk that is not mounted, and no pod may start over with an empty one.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
     """Where a volume lies, a directory or a device; made if it is not there yet. `notes` is the folder of notes.
 
     Raises:
-        ConfigError: its data is not where it was, or it can't be had on this host.
+        ConfigError: its data is not where it was, or it can't be provided on this host.
         OSError
     """
     with _turns[volume.name]:
@@ -211,7 +211,7 @@ def _delete(volume: PersistentVolume, notes: Path) -> None:
 
 
 class ProvisionedVolumes:
-    """The volumes of this node that were made for claims. `failed` is told of one that can't be copied yet, and why."""
+    """The node's volumes that were made for claims. `failed` is called with one that can't be copied yet, and why."""
 
     def __init__(
         self,
@@ -243,7 +243,7 @@ class ProvisionedVolumes:
         return volume.uid not in self._gone and (not to_copy(volume) or volume.uid in self._copied)
 
     def look(self) -> None:
-        """Volumes changed. A new one is told of at once, however long deletions take: else it might go before its data."""
+        """Volumes changed. Report new ones at once, even during deletions, or they might go before their data."""
         self._changed()
         self._requested.set()
         self._copy_requested.set()

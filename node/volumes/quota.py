@@ -1,7 +1,7 @@
 """Project quotas: the kernel holds all that lies below a directory to a size (ext4 and xfs, mounted with `prjquota`).
 
 A project is a number that a directory gives to whatever is made in it; its limit is the file system's. `statvfs` of
-such a directory tells the limit and what is left of it. See quotactl(2) and ioctl_xfs_fsgetxattr(2).
+such a directory returns the limit and what is left of it. See quotactl(2) and ioctl_xfs_fsgetxattr(2).
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def limit(directory: Path, size: int) -> None:
 
 
 def release(directory: Path, project: int) -> None:
-    """Let a project be another directory's, when all that it held is deleted. `directory`: any on its file system.
+    """Free a project for reuse, once all that it held is deleted. `directory`: any on its file system.
     Raises OSError.
     """
     with _opened(directory) as handle:

@@ -1,4 +1,4 @@
-"""The volumes of running pods that plug-ins serve: which there are, where each lies, who may still be at work on them.
+"""The volumes of running pods that plug-ins serve: which exist, where, and which threads may still work on them.
 
 A pod that stops does not wait for what was begun for it; the thread goes on. So a pod's end waits for such a thread,
 and what comes later still is refused: nothing is mounted for a pod that is gone.
@@ -82,7 +82,7 @@ class ServedVolumes:
         return found.plugin.measure(found.use, found.place) if found is not None else None
 
     def tear_down(self, pod_uid: str) -> None:
-        """Take away all of a pod's, whichever agent set them up. Raises the first error when all were tried."""
+        """Tear down all of a pod's volumes, whichever agent set them up. Raises the first error when all were tried."""
         held = self._pods[pod_uid]
         with held.working:
             held.gone = True

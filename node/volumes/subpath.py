@@ -1,6 +1,6 @@
 """Parts of volumes (subPath): found without following links, and held by a mount where a pod could swap them.
 
-What a container sees of a part is held by a mount of its own: another container of the pod could put a link to the
+The subPath that a container sees is held by a mount of its own: another container of the pod could put a link to the
 host's files in its place just before it is mounted.
 """
 

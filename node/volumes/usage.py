@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def tree_size(directory: Path) -> tuple[int, int]:
-    """Bytes of disk and inodes that a tree takes; what vanishes meanwhile counts no more. Hard links count once."""
+    """Bytes of disk and inodes that a tree takes; what vanishes meanwhile is not counted. Hard links count once."""
     total, inodes, seen, waiting = 0, 1, set(), [directory]
     while waiting:
         with suppress(FileNotFoundError, NotADirectoryError), os.scandir(waiting.pop()) as entries:

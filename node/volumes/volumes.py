@@ -1,8 +1,8 @@
 """The volumes of all pods: made before their containers, kept up to date while they run, gone after them.
 
-Every volume lies below the pod's own directory but hostPath and what plug-ins serve (`served`), so that cleaning up
-after a crash is unmounting and deleting that directory. Secrets lie in a memory file system and leave no trace on the
-disk. What outlives its pod is never mounted anywhere below a directory that is deleted with all it holds: parts of
+Except for hostPath and what plug-ins serve (`served`), every volume is below the pod's own directory, so that cleaning
+up after a crash is unmounting and deleting that directory. Secrets lie in a memory file system and leave no trace on
+the disk. What outlives its pod is never mounted anywhere below a directory that is deleted with all it holds: parts of
 claims (subPath) have a place of their own, from which only empty directories are removed.
 
 Everything here waits for disks, and what a hostPath leads to may never answer: it is called in threads (`node.isolation`).
@@ -106,10 +106,11 @@ class Volumes:
         return write_payload(directory, files, f"data-{version}", group_of(pod))
 
     def refresh(self, pod: Pod, around: Surroundings) -> list[str]:
-        """Bring the files of a running pod up to date; answers the volumes that changed.
+        """Bring the files of a running pod up to date; return the volumes that changed.
 
         Raises:
-            VolumeError: the first that cannot be, after all others. Its files are as they were: also when what it shows is gone.
+            VolumeError: the first that failed, after all others were tried. Its files stay as they were, even if its
+                source is gone.
         """
         changed = []
         problem: VolumeError | None = None
@@ -132,7 +133,7 @@ class Volumes:
         """What a container with these environment variables sees of its pod's volumes.
 
         Raises:
-            VolumeError: it mounts a volume that the pod has not, or a sub-path that leads out of it.
+            VolumeError: it mounts a volume that the pod does not have, or a sub-path that leads out of it.
             ConfigError: a sub-path names variables that are not there.
         """
         volumes = {volume.name: volume for volume in pod.spec.volumes}
@@ -225,7 +226,7 @@ def _mismatch(volume: Volume, mode: str, field: str) -> str:
 
 
 def _release_parts(directory: Path) -> None:
-    """Take away mounts of claims' parts. Data lies behind them: nothing is removed here but what is empty."""
+    """Unmount claims' subPaths. They hold data, so only what is empty is removed."""
     if not directory.exists():
         return
     for place in directory.iterdir():

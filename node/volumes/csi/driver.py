@@ -46,7 +46,7 @@ class DriverError(ConfigError):
 
     @property
     def is_final(self) -> bool:
-        """Whether the driver did nothing, and does nothing any more."""
+        """Whether the driver did nothing, and is no longer working on the call."""
         return self.code not in _UNDECIDED
 
 
@@ -86,7 +86,7 @@ def call(endpoint: Path, stub: Any, method: str, request: Any, timeout: float) -
 
 
 def introduced(name: str, endpoint: Path) -> Driver:
-    """Ask a driver who it is and what it can, in the order of the specification. Raises DriverError, ConfigError."""
+    """Ask a driver for its identity and capabilities, in the specified order. Raises DriverError, ConfigError."""
     identity, node = csi_pb2_grpc.IdentityStub, csi_pb2_grpc.NodeStub
     info = call(endpoint, identity, "GetPluginInfo", csi.GetPluginInfoRequest(), STATS_S)
     if info.name != name:
@@ -116,7 +116,7 @@ def recounted(driver: Driver) -> Driver:
 
 
 class Drivers:
-    """Those that are registered at the moment, by the sockets that told of them."""
+    """The registered drivers, by their registration sockets."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -128,12 +128,12 @@ class Drivers:
             self._by_socket[socket] = driver
 
     def remove(self, socket: str) -> bool:
-        """Answers whether there was one."""
+        """Returns whether there was one."""
         with self._lock:
             return self._by_socket.pop(socket, None) is not None
 
     def update(self, driver: Driver) -> bool:
-        """Keep what changed of a driver that is there still; answers whether anything did."""
+        """Update a driver that is still registered; return whether anything changed."""
         with self._lock:
             for socket, held in self._by_socket.items():
                 if held.endpoint == driver.endpoint and held != driver:

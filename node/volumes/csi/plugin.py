@@ -41,9 +41,9 @@ class AgentAccess:
     """What the plug-in needs of its agent; all of it is called in threads.
 
     Attributes:
-        token: a pod's token for an audience and so many seconds, and when it ends. Raises ConfigError.
+        token: a pod's token for an audience and so many seconds, and when it expires. Raises ConfigError.
         announce: returns when the control plane knows that a volume is in use here. Raises NotReadyYetError.
-        grown: is told of a claim whose volume has another size now.
+        grown: called with a claim whose volume was resized.
     """
 
     node: str
@@ -187,7 +187,7 @@ class CSIPlugin(VolumePlugin):
     # --- while the pod runs ---
 
     def refresh(self, use: Use) -> None:
-        """Let a volume grow; a driver that wants it (requiresRepublish) is asked for it again, for what it shows may
+        """Let a volume grow; a driver that wants it (requiresRepublish) is asked for it again, since its content may
         have changed.
         """
         wanted = request.wanted(use, self._kubelet)
@@ -202,7 +202,7 @@ class CSIPlugin(VolumePlugin):
             self._expand(wanted, record, None)
 
     def _expand(self, wanted: Wanted, record: VolumeRecord, driver: Driver | None) -> None:
-        """Let a volume that was made larger be so here, too, and tell of it."""
+        """Expand a resized volume on this node too, and report it."""
         volume = wanted.use.volume
         if volume is None:
             return
@@ -212,7 +212,7 @@ class CSIPlugin(VolumePlugin):
         if claim is None or not claim.status.grows_on_node:
             return
         if quantity.parse(size) <= quantity.parse(str(claim.status.capacity.get("storage", "0"))):
-            return  # the volume is not told of yet, or was brought up to date before
+            return  # the volume has not been received yet, or is already up to date
         driver = driver or self._drivers.get(wanted.driver)
         if driver.can(Capability.EXPAND_VOLUME):
             call = csi.NodeExpandVolumeRequest(

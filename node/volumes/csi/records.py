@@ -1,6 +1,6 @@
 """What drivers were asked for on this node: one small file for each volume, written before the call that it is about.
 
-So whatever an agent left half done is known to the next one: it asks again for what may not have come about, and has the
+So whatever an agent left half done is known to the next one: it asks again for what may not have completed, and has the
 driver undo what nobody needs. After a boot nothing is mounted any more, though drivers may still hold something, so steps
 recorded as done count as only begun.
 """
@@ -53,7 +53,7 @@ class VolumeRecord(Struct):
 
 
 class Records:
-    """All volumes of drivers on this node. A volume's record is changed by who has its turn alone."""
+    """All volumes of drivers on this node. A volume's record is changed only by the holder of its `turn`."""
 
     def __init__(self, directory: Path, boot: str) -> None:
         self._directory = directory
@@ -63,7 +63,7 @@ class Records:
         self._load()
 
     def turn(self, driver: str, handle: str) -> threading.Lock:
-        """Who holds it may have the driver do something to the volume: it is never asked for two things at once."""
+        """The lock for driver calls about a volume: the driver is never asked for two things at once."""
         return self._turns[driver, handle]
 
     def get(self, driver: str, handle: str) -> VolumeRecord | None:

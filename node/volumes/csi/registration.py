@@ -1,8 +1,8 @@
 """Finds drivers by the sockets that they, or their registrars, open below the kubelet's `plugins_registry`
 (pluginregistration v1).
 
-A driver that restarts opens its socket anew. One that fails to introduce itself is told why, and asked again later;
-each has a task of its own, so one that hangs keeps no other from being found.
+A driver that restarts recreates its socket. One that fails to introduce itself is sent the reason, and asked again
+later; each has a task of its own, so one that hangs keeps no other from being found.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from node.volumes.csi.driver import Driver, DriverError, Drivers, call, introduc
 
 log = logging.getLogger(__name__)
 
-LOOK_S: Final = 1.0  # between looks for sockets; a look is one list of a small directory
+LOOK_S: Final = 1.0  # between scans for sockets; a scan lists one small directory
 FIRST_ROUND_S: Final = (
-    10.0  # how long the drivers that are there already have until the control plane is told which there are
+    10.0  # how long existing drivers have to register before the list is reported to the control plane
 )
 RETRY_S, LONGEST_RETRY_S = 1.0, 60.0
 ANSWER_S: Final = 10.0
@@ -35,7 +35,7 @@ Seen = tuple[int, int]  # inode and time of change: another socket of the same n
 
 
 class Registration:
-    """Keeps `drivers` true. `changed` is told when it differs; first when all that were there have answered."""
+    """Keeps `drivers` current. `changed` is called on each change, first when all the initial drivers have answered."""
 
     def __init__(
         self, directory: Path, drivers: Drivers, changed: Callable[[], None], in_thread: InThread, sleep: Sleep
@@ -109,7 +109,7 @@ def sockets(directory: Path) -> dict[str, Seen]:
 
 
 def register(socket: Path) -> Driver:
-    """Learn who is behind a socket, and tell it what came of it. Raises ConfigError."""
+    """Identify the driver behind a socket, and notify it of the registration's result. Raises ConfigError."""
     stub = registration_pb2_grpc.RegistrationStub
     info = call(socket, stub, "GetInfo", registration.InfoRequest(), ANSWER_S)
     try:

@@ -29,7 +29,7 @@ _MODES: Final = {
     "ReadOnlyMany": _Mode.MULTI_NODE_READER_ONLY,
     "ReadWriteMany": _Mode.MULTI_NODE_MULTI_WRITER,
 }
-_FINER_MODES: Final = {  # of drivers that tell one writer from several on one node
+_FINER_MODES: Final = {  # of drivers that distinguish one writer from several on one node
     **_MODES,
     "ReadWriteOnce": _Mode.SINGLE_NODE_MULTI_WRITER,
     "ReadWriteOncePod": _Mode.SINGLE_NODE_SINGLE_WRITER,
@@ -38,7 +38,7 @@ _FINER_MODES: Final = {  # of drivers that tell one writer from several on one n
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """A volume, and where a pod shall have it.
+    """A volume, and where a pod is to get it.
 
     Attributes:
         name: as its folders are called: the PersistentVolume's, or the pod's own name for it.
@@ -123,7 +123,7 @@ def secrets(of: Wanted, field: str) -> dict[str, str]:
 
 
 def refusal(of: Wanted, csi_driver: CSIDriver | None) -> str:
-    """Why a driver has no volumes of this life; "" when it has. Without a CSIDriver it has those of claims."""
+    """Why a driver does not support this lifecycle mode; "" if it does. Without a CSIDriver it supports only claims."""
     mode = "Ephemeral" if of.is_ephemeral else "Persistent"
     if csi_driver is None:
         return (

@@ -5,7 +5,7 @@ from net.announcements import REPLY, REQUEST, holder, message
 MAC = bytes.fromhex("021d00000001")
 
 
-def test_an_announcement_tells_whose_the_address_is() -> None:
+def test_an_announcement_names_the_owner_of_the_address() -> None:
     frame = message(REPLY, MAC, "192.0.2.7", "192.0.2.7")
     assert frame.hex() == (
         "ffffffffffff" "021d00000001" "0806" "0001" "0800" "06" "04" "0002"

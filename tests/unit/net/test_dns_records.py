@@ -162,7 +162,7 @@ def test_the_soa_stands_at_the_top(zone):
     assert zone.answer("away.default.svc.cluster.local", AAAA).records[0].type == CNAME
 
 
-def test_each_endpoint_is_told_with_its_own_ports(zone):
+def test_each_endpoint_is_listed_with_its_own_ports(zone):
     service = Service.from_dict({"metadata": {"name": "mix", "namespace": "default"}, "spec": {"clusterIP": "None"}})
     pieces = [
         EndpointSlice.from_dict(

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from net.ipvs import Endpoints, Held, VirtualServer, commands, next_state, parse, parted, servers_of
+from net.ipvs import Endpoints, Held, VirtualServer, commands, next_state, parse, servers_of, split_rules
 from tests.unit.net.test_service import make_service, make_slice, rules
 
 WEB = VirtualServer(6, "10.96.0.7", 80)
@@ -19,7 +19,7 @@ def test_a_services_addresses_are_virtual_servers():
 
 def test_the_table_lets_them_in_and_keeps_the_rest():
     service = make_service(type="NodePort", ports=[{"name": "http", "port": 80, "nodePort": 30080}])
-    found = parted(rules(service, make_slice(["10.244.1.5"])), [WEB])
+    found = split_rules(rules(service, make_slice(["10.244.1.5"])), [WEB])
     assert ("virtual", "10.96.0.7 . 6 . 80") in found.elements
     assert [container for container, _ in found.elements if container == "services"] == []
     ((_, chain),) = [item for item in found.elements.items() if item[0][0] == "nodeports"]

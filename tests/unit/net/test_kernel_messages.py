@@ -23,10 +23,10 @@ def link(index, flags):
 
 def test_removals_and_own_links_that_go_down_are_hints_and_pods_that_start_are_not():
     new_pod = message(watch.RTM_NEWLINK, link(9, 0)) + message(watch.RTM_NEWLINK, link(9, watch.IFF_UP))
-    assert not watch.links_suffered(new_pod, {3, 4})
-    assert watch.links_suffered(new_pod + message(watch.RTM_NEWLINK, link(3, 0)), {3, 4})
-    assert not watch.links_suffered(message(watch.RTM_NEWLINK, link(3, watch.IFF_UP)), {3, 4})
-    assert watch.links_suffered(new_pod + message(watch.RTM_DELROUTE, bytes(12)), {3, 4})
+    assert not watch.links_disturbed(new_pod, {3, 4})
+    assert watch.links_disturbed(new_pod + message(watch.RTM_NEWLINK, link(3, 0)), {3, 4})
+    assert not watch.links_disturbed(message(watch.RTM_NEWLINK, link(3, watch.IFF_UP)), {3, 4})
+    assert watch.links_disturbed(new_pod + message(watch.RTM_DELROUTE, bytes(12)), {3, 4})
 
 
 def test_a_committed_transaction_is_a_hint():
@@ -36,7 +36,7 @@ def test_a_committed_transaction_is_a_hint():
 
 @given(st.binary(max_size=300))
 def test_garbage_from_a_socket_raises_nothing(data):
-    watch.links_suffered(data, {1})
+    watch.links_disturbed(data, {1})
     watch.rules_changed(data)
     nft.parse_generation(data)
 

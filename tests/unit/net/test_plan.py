@@ -20,7 +20,7 @@ def wanted(peers=PEERS, pods=None):
 
 
 def after(actual, change):
-    """What a kernel holds that did what it was told; removing a link removes what hangs on it."""
+    """A kernel's state after it applied a difference; removing a link removes what depends on it."""
     held = dict(actual)
     for item in change.remove:
         held.pop(item.key, None)
@@ -42,7 +42,7 @@ def test_a_frame_fits_the_underlay():
     assert all(item.mtu == 1450 for item in wanted().values() if isinstance(item, Link))
 
 
-def test_a_peer_learns_this_hosts_tunnel_address_without_being_told():
+def test_a_peer_derives_this_hosts_tunnel_address():
     mine = wanted()["link", TUNNEL]
     theirs = desired(
         HostNetwork("node-2", "172.29.0.102"),

@@ -278,7 +278,7 @@ def test_a_change_of_endpoints_writes_only_its_own_chain():
     assert table.apply({"default/s3": NO_RULES}).dropped == {(6, "10.244.2.5", 8080)}
 
 
-def test_where_clients_may_send_to_from_now_on_is_told():
+def test_newly_opened_addresses_are_reported():
     table = RuleTable()
     ports = [{"name": "http", "protocol": "UDP", "port": 53, "nodePort": 30053}]
     found = rules(make_service(type="NodePort", ports=ports), make_slice(["10.244.1.5"], protocol="UDP"))

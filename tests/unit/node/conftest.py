@@ -57,7 +57,7 @@ class ManualTime:
         await waiter
 
     async def advance(self, seconds: float) -> None:
-        """Let time pass, waking each sleeper at its moment."""
+        """Let time pass, waking each sleeper on time."""
         end = self.clock.monotonic() + seconds
         await settle()
         while self._sleeping and self._sleeping[0][0] <= end + 1e-9:
@@ -75,7 +75,7 @@ class FakeNetwork:
     def __init__(self) -> None:
         self.attached: dict[str, str] = {}
         self.problem: Exception | None = None
-        self.leads = asyncio.Event()  # clients to where they were told
+        self.leads = asyncio.Event()  # clients to their current endpoints
         self.leads.set()
 
     async def attach(self, pod_uid: str, netns_path: str, ip: str, _ports: Any) -> None:

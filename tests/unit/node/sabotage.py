@@ -151,7 +151,7 @@ class Trapped:
 
 
 class Node:
-    """One node: `assign` is the control plane's word."""
+    """One node: `assign` stands in for the control plane."""
 
     def __init__(self, root: Path, trap: Trap) -> None:
         self.clock = FastClock()

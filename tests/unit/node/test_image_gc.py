@@ -29,7 +29,7 @@ def test_an_image_that_just_came_or_was_just_used_stays() -> None:
     assert use.removable(500.0 + MIN_AGE_S) == ["old", "new"]
 
 
-def test_an_image_that_went_is_forgotten_and_begins_anew() -> None:
+def test_an_image_that_went_is_forgotten_and_starts_over() -> None:
     use = ImageUse()
     use.observe(["a"], (), 0.0)
     use.observe([], (), 300.0)

@@ -128,7 +128,7 @@ async def test_a_loop_that_something_else_gives_up_is_started_again() -> None:
         await task
 
 
-async def test_a_loop_ends_when_told_to_even_if_it_fails_just_then():
+async def test_a_loop_ends_when_cancelled_even_if_it_fails_just_then():
     begun = asyncio.Event()
 
     async def work():

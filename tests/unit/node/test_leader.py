@@ -64,7 +64,7 @@ async def test_a_host_that_is_off_costs_a_moment():
     assert network.clock.monotonic() - began <= NEXT_S + 0.1
 
 
-async def test_a_host_that_refuses_is_told_at_once_and_the_next_is_dialled():
+async def test_a_host_that_refuses_is_noticed_at_once_and_the_next_is_dialled():
     network = Network(a=(0.0, FAILED), b=(0.0, READY), c=(0.0, READY))
     began = network.clock.monotonic()
     assert await network.next() == "a"

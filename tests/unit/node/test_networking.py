@@ -36,7 +36,7 @@ async def test_a_network_that_could_not_be_set_up_is_tried_again(tmp_path: Path)
     mending.cancel()
 
 
-async def test_who_asks_hears_when_clients_are_led_by_what_was_told_before(tmp_path: Path) -> None:
+async def test_a_caller_waits_until_earlier_changes_are_applied(tmp_path: Path) -> None:
     time, network, done = ManualTime(), AsyncMock(), asyncio.Event()
 
     async def sync(_view: Any) -> None:
@@ -45,7 +45,7 @@ async def test_who_asks_hears_when_clients_are_led_by_what_was_told_before(tmp_p
     network.sync.side_effect = sync
     here = networking(tmp_path, network, time)
     await here.set_ranges(FACTS)
-    await here.in_line()  # nothing was told yet
+    await here.in_line()  # no change has arrived yet
     running = asyncio.create_task(here.run())
     here.outdated()
     waiting = asyncio.create_task(here.in_line())

@@ -32,7 +32,7 @@ def known(root: Path) -> set[tuple[str, str, bytes]]:
     return set(ObjectFiles(root).load())
 
 
-async def test_the_next_agent_knows_what_this_one_was_told(tmp_path: Path) -> None:
+async def test_the_next_agent_knows_what_this_one_received(tmp_path: Path) -> None:
     try:
         await keep(tmp_path, ("Service", "default/web", b"1"), ("Node", "node-1", b"2"), whole=False)
         assert known(tmp_path) == set(), "half a state would take away what is there"

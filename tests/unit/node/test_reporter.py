@@ -76,7 +76,7 @@ async def test_one_report_is_under_way_at_a_time_and_the_next_holds_the_newest(d
     assert [p.status_json for p in desk.link.sent[1].pods] == [b"3"]
 
 
-async def test_what_was_acknowledged_is_not_told_again_until_a_new_session(desk: Desk) -> None:
+async def test_what_was_acknowledged_is_not_sent_again_until_a_new_session(desk: Desk) -> None:
     desk.set("p", b"1")
     await desk.time.advance(0.02)
     desk.ack()

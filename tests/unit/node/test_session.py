@@ -36,7 +36,7 @@ class Call:
 
     async def read(self) -> node_pb2.GatewayMessage:
         if self._welcomed:
-            await asyncio.Event().wait()  # whoever writes notices the end first
+            await asyncio.Event().wait()  # the writer notices the end first
         self._welcomed = True
         return node_pb2.GatewayMessage(welcome=node_pb2.Welcome(lease_seconds=8.0, heartbeat_seconds=0.001))
 
@@ -74,7 +74,7 @@ async def test_a_session_that_ends_between_two_writes_is_followed_by_another() -
         await running
 
 
-def test_the_members_that_are_told_are_dialled_first_and_kept_for_the_next_start(tmp_path: Path) -> None:
+def test_the_members_received_are_dialled_first_and_kept_for_the_next_start(tmp_path: Path) -> None:
     clock, entropy, nobody = ManualClock(), SeededEntropy(1), Any
     enrolment = Enrolment(IdentityFile(tmp_path), clock, entropy)
     enrolment.identity = Identity(b"c", b"k", b"a", ("old:1",))

@@ -8,7 +8,7 @@ from node.streams import QUEUED, Frame, _Peer
 
 
 class Call:
-    """A client that still sends input, and takes the last output when it is told to."""
+    """A client that still sends input, and takes the last output when the test says so."""
 
     def __init__(self) -> None:
         self.input = 3 * QUEUED

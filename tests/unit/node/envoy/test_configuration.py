@@ -95,7 +95,7 @@ def test_a_certificate_that_is_missing_or_wrong_is_replaced(configuration):
         assert shown(secrets) == OWN.chain
 
 
-def test_a_change_makes_anew_only_what_it_is_about(configuration):
+def test_a_change_rebuilds_only_what_it_affects(configuration):
     before = inputs()
     first, second = configuration.snapshot(before), configuration.snapshot(before)
     assert all(second[kind][name] is first[kind][name] for kind in first for name in first[kind])

@@ -18,7 +18,7 @@ FOLLOWING = {CLUSTERS: ENDPOINTS, LISTENERS: ROUTES}
 
 
 class Envoy:
-    """Answers as Envoy does: it asks for the endpoints of the clusters that it is told, and the routes of listeners."""
+    """Answers as Envoy does: it asks for the endpoints of the clusters that it is sent, and the routes of listeners."""
 
     def __init__(self, stream: DeltaStream, held: dict[str, str] | None = None) -> None:
         self.stream = stream
@@ -33,7 +33,7 @@ class Envoy:
                 stream.receive(request)
 
     def listen(self, refuse: str = "") -> list[tuple[str, list[str], list[str]]]:
-        """Everything that it is told, answered."""
+        """Receive and acknowledge everything that is sent."""
         responses = []
         while (response := self.stream.next_response()) is not None:
             names = [one.name for one in response.resources]
@@ -69,7 +69,7 @@ def test_routes_wait_for_endpoints_that_envoy_has_not_asked_for():
     assert stream.next_response(patient=False).type_url == LISTENERS
 
 
-def test_what_differs_is_told_and_clusters_go_last():
+def test_what_differs_is_sent_and_clusters_go_last():
     envoy = Envoy(DeltaStream(snapshot(a="1", b="1")))
     envoy.listen()
     envoy.stream.snapshot = snapshot(b="1", c="1")
@@ -92,7 +92,7 @@ def test_large_tables_go_one_by_one_and_in_turn():
     assert responses == [["a"], ["b"], ["a"], ["b"]]
 
 
-def test_an_envoy_that_has_everything_is_told_nothing():
+def test_an_envoy_that_has_everything_is_sent_nothing():
     assert Envoy(DeltaStream(snapshot(a="1")), {"a": "1"}).listen() == []
 
 
@@ -108,7 +108,7 @@ def test_what_was_refused_is_not_offered_again_until_it_changes():
     assert envoy.listen()
 
 
-def test_who_waits_for_a_certificate_is_not_told_that_there_is_none():
+def test_an_awaited_certificate_is_not_reported_as_missing():
     stream = DeltaStream({})
     stream.receive(pb.DeltaDiscoveryRequest(type_url=SECRETS, resource_names_subscribe=["10.0.0.1"]))
     assert stream.next_response() is None

@@ -1,4 +1,4 @@
-"""What the proxy of a node in the mesh is told besides."""
+"""The extra configuration of the proxy of a node in the mesh."""
 
 from __future__ import annotations
 

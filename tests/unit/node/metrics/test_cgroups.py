@@ -86,7 +86,7 @@ EITHER = {
 
 
 @pytest.mark.parametrize("found", [parse_1(VERSION_1), parse_2(VERSION_2)], ids=["version 1", "version 2"])
-def test_both_versions_tell_the_same_container(found: Cgroup | None) -> None:
+def test_both_versions_describe_the_same_container(found: Cgroup | None) -> None:
     assert found is not None
     assert {name: getattr(found, name) for name in EITHER} == EITHER
     assert found.working_set == 9437184 - 3145728

@@ -1,4 +1,4 @@
-"""How often volumes are measured, and who is told how full they are."""
+"""How often volumes are measured, and where their usage is reported."""
 
 from __future__ import annotations
 

@@ -80,7 +80,7 @@ def test_cadvisors_series_have_its_labels() -> None:
     assert not any(name.startswith("container_network") and ("container", "main") in labels for name, labels in found)
 
 
-def test_the_resource_page_tells_nodes_pods_and_containers() -> None:
+def test_the_resource_page_shows_nodes_pods_and_containers() -> None:
     found = samples(resource.render(readings()))
     where = {("namespace", "shop"), ("pod", "web")}
     assert found["node_cpu_usage_seconds_total", frozenset()] == 9.0
@@ -89,7 +89,7 @@ def test_the_resource_page_tells_nodes_pods_and_containers() -> None:
     assert found["scrape_error", frozenset()] == found["resource_scrape_error", frozenset()] == 0
 
 
-def test_the_summary_tells_rates_from_its_second_reading_on() -> None:
+def test_the_summary_shows_rates_from_its_second_reading_on() -> None:
     rates = summary.Rates()
     first = summary.document(readings(), "node-1", rates)
     assert "usageNanoCores" not in first["pods"][0]["cpu"]

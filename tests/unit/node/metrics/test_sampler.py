@@ -70,7 +70,7 @@ class Bench:
         return await self.sampler.sample()
 
 
-async def test_a_sample_tells_the_cpu_time_of_its_window() -> None:
+async def test_a_sample_has_the_cpu_time_of_its_window() -> None:
     bench = Bench()
     web = bench.run("web", age=100.0)
     bench.use(web, 5.0, 3 << 20)
@@ -94,7 +94,7 @@ async def test_a_sample_tells_the_cpu_time_of_its_window() -> None:
     assert samples.interval_ms == 15_000
 
 
-async def test_a_new_container_is_told_over_its_life_once_that_is_a_second() -> None:
+async def test_a_new_container_is_averaged_over_its_life_once_that_is_a_second() -> None:
     bench = Bench()
     old, young = bench.run("old", age=4.0), bench.run("young", age=0.5)
     bench.use(old, 2.0)
@@ -104,7 +104,7 @@ async def test_a_new_container_is_told_over_its_life_once_that_is_a_second() -> 
     assert samples["young"].window_ms == 0, "no rate of half a second's start"
 
 
-async def test_a_restart_begins_anew_and_an_exited_container_is_not_told() -> None:
+async def test_a_restart_starts_over_and_an_exited_container_is_not_reported() -> None:
     bench = Bench()
     first = bench.run("web", age=60.0)
     bench.use(first, 30.0)
@@ -119,7 +119,7 @@ async def test_a_restart_begins_anew_and_an_exited_container_is_not_told() -> No
     assert (pod.containers[0].usage.window_ms, pod.containers[0].usage.window_cpu_ns) == (2000, S // 2)
 
 
-async def test_a_new_leader_is_told_the_last_samples_with_their_age() -> None:
+async def test_a_new_leader_is_sent_the_last_samples_with_their_age() -> None:
     bench = Bench()
     bench.sampler.session_began()
     assert bench.sent == [], "nothing was measured yet"

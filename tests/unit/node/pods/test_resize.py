@@ -1,4 +1,4 @@
-"""A running pod is given other amounts of cpu and memory, or is told why not."""
+"""A running pod's cpu and memory are resized, or its conditions say why not."""
 
 from __future__ import annotations
 

@@ -143,7 +143,7 @@ async def test_a_sidecar_starts_first_and_stops_last(node: Any, pod: Any) -> Non
     assert worker.status()["phase"] == "Succeeded"
 
 
-async def test_an_image_that_cannot_be_pulled_is_told_in_the_registrys_words_and_retried(node: Any, pod: Any) -> None:
+async def test_a_failed_pull_is_reported_with_the_registrys_message_and_retried(node: Any, pod: Any) -> None:
     worker = await node.start(pod(containers=[{"name": "main", "image": "nosuch:1", "imagePullPolicy": "Always"}]))
     waiting = main(worker.status())["state"]["waiting"]
     assert waiting["reason"] == ERR_IMAGE_PULL
@@ -314,7 +314,7 @@ async def test_a_crash_between_record_and_start_starts_the_same_attempt_once(nod
     assert len(node.runtime.specs) == 1
 
 
-async def test_a_setup_that_fails_is_retried_and_told(node: Any, pod: Any) -> None:
+async def test_a_setup_that_fails_is_retried_and_reported(node: Any, pod: Any) -> None:
     node.network.problem = OSError("no such bridge")
     worker = await node.start(pod())
     assert worker.status()["phase"] == "Pending"

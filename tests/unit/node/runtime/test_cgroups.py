@@ -33,7 +33,7 @@ def v1(tmp_path):
 
 
 @pytest.mark.parametrize("version", ["v1", "v2"])
-def test_both_versions_tell_the_same(version, request):
+def test_both_versions_report_the_same(version, request):
     trees = request.getfixturevalue(version)
     path = cgroups.container_path("/parent/", "uid", "c1")
     assert path == "/parent/poduid/c1"

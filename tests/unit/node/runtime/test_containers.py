@@ -1,4 +1,4 @@
-"""What the runtime takes for its own, with a containerd that is only lists."""
+"""Which containers the runtime adopts, with a containerd that is only lists."""
 
 import datetime as dt
 from types import SimpleNamespace
@@ -68,7 +68,7 @@ async def test_a_container_whose_start_cannot_be_written_down_is_known_all_the_s
         runtime._containers.under_way["c1"] = None
         return "c1", 7  # and no directory to write to
 
-    monkeypatch.setattr(runtime._starter, "_create_anew", created)
+    monkeypatch.setattr(runtime._starter, "_create_with_new_id", created)
     image = SimpleNamespace(name="image", repo_digest="", stop_signal="")
     sandbox = SimpleNamespace(share_pid=False)
     key = ContainerKey("uid", "default", "web", "main")
@@ -100,4 +100,4 @@ async def test_a_start_that_its_shim_ended_under_is_tried_again(runtime, monkeyp
 
     monkeypatch.setattr(runtime._creator, "create", create)
     wanted = SimpleNamespace(key=ContainerKey("uid", "default", "web", "main"))
-    assert await runtime._starter._create_anew(wanted, 0) == (tries[1], 7)
+    assert await runtime._starter._create_with_new_id(wanted, 0) == (tries[1], 7)

@@ -34,7 +34,7 @@ async def started(runtime, attempt=0):
     return await runtime.start_container(ContainerSpec(key, image, sandbox, "pod-1", f"/logs/{attempt}.log"))
 
 
-async def test_an_exit_is_told_once_and_remembered(runtime):
+async def test_an_exit_is_reported_once_and_remembered(runtime):
     container = await started(runtime)
     assert await started(runtime) == container
     events = runtime.events()

@@ -176,7 +176,7 @@ async def test_a_writer_that_had_gone_before_the_reader_came_is_not_waited_for(w
     assert await writer.drained("c1", PATIENCE_S)
 
 
-async def test_a_slow_drain_is_told(writer, pipe):
+async def test_a_slow_drain_is_reported(writer, pipe):
     with pipe.open("wb") as out:
         out.write(b"x")
         out.flush()

@@ -111,7 +111,7 @@ def test_outer_mounts_come_before_inner_ones():
     assert [m["options"][-1] for m in binds] == ["rw", "ro"]
 
 
-def test_a_filter_of_system_calls_and_a_user_namespace_are_what_they_are_told_to_be():
+def test_the_seccomp_filter_and_the_user_namespace_are_as_specified():
     sandbox = replace(SPEC.sandbox, userns="/s/user", host_id=70000)
     linux = oci.build(
         replace(SPEC, sandbox=sandbox), "c1", ROOT, HOST, seccomp={"defaultAction": "x"}, pid_namespace_of=9
@@ -150,12 +150,12 @@ def test_the_cgroup_is_below_the_pods():
     assert build()["linux"]["cgroupsPath"] == "/parent/poduid-1/c1"
 
 
-def test_ids_begin_with_what_tells_their_attempt():
+def test_ids_begin_with_what_identifies_their_attempt():
     assert SPEC.key.stem == replace(SPEC.key, pod="renamed").stem
     assert SPEC.key.stem != replace(SPEC.key, attempt=1).stem
     assert len(SPEC.key.stem) == 40
 
 
-def test_a_repository_is_told_from_a_registrys_port():
+def test_a_repository_is_distinguished_from_a_registrys_port():
     assert replace(IMAGE, name="r:5000/a/b:1").repo_digest == "r:5000/a/b@sha256:2"
     assert replace(IMAGE, name=f"r/a@{'sha256:9'}").repo_digest == "r/a@sha256:2"

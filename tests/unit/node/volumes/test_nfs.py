@@ -26,7 +26,7 @@ from steersman.types import Pod
         ({"server": "files", "path": "/", "readOnly": True}, ["soft"], ["-o", "soft,ro", "files:/"]),
     ],
 )
-def test_the_client_is_told_server_path_and_options(
+def test_the_client_is_given_server_path_and_options(
     source: dict[str, Any],
     options: list[str],
     called: list[str],

@@ -38,7 +38,7 @@ def _only_directories(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quota, "available", lambda _: False)
 
 
-def test_a_pod_does_not_begin_anew_where_a_disk_is_missing(tmp_path: Path) -> None:
+def test_a_pod_does_not_start_empty_where_a_disk_is_missing(tmp_path: Path) -> None:
     volume = made_for_a_claim(tmp_path / "disk" / "pvc-1")
     notes = tmp_path / "notes"
     found = provisioned.prepare(volume, notes)
@@ -61,7 +61,7 @@ def test_the_policy_says_whether_data_goes_with_its_volume(tmp_path: Path, polic
     assert list(notes.iterdir()) == []
 
 
-async def test_a_copy_is_told_of_when_it_is_whole_and_one_that_fails_says_why(tmp_path: Path) -> None:
+async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(tmp_path: Path) -> None:
     original, notes = tmp_path / "pvc-1", tmp_path / "notes"
     good = made_for_a_claim(tmp_path / "pvc-2", **{COPY_OF: str(original)})
     bad = made_for_a_claim(tmp_path / "pvc-3", **{COPY_OF: str(tmp_path / "gone")})
@@ -85,7 +85,7 @@ async def test_a_copy_is_told_of_when_it_is_whole_and_one_that_fails_says_why(tm
     copying.cancel()
 
 
-async def test_a_new_volume_is_told_of_while_another_one_is_deleted(
+async def test_a_new_volume_is_reported_while_another_one_is_deleted(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(provisioned, "to_delete", lambda one: one.name == "pvc-1")
