@@ -1,4 +1,4 @@
-"""Grafana's dashboards as code: run this to write dashboards/*.json anew, which Grafana reads (`provisioning/`).
+"""Grafana's dashboards as code: run this to regenerate dashboards/*.json, which Grafana reads (`provisioning/`).
 
 A dashboard is a list of panels; a panel is a title, queries by the legend of their series, and a unit. How they look is
 decided once, here. Queries use the variables that their dashboard declares, and Grafana's `$__rate_interval`.
@@ -65,7 +65,7 @@ def number(title: str, query: str, unit: str = COUNT, *, bad: float | None = Non
 def graph(
     title: str, queries: Mapping[str, str], unit: str = COUNT, words: str = "", *, stacked: bool = False
 ) -> Panel:
-    """Lines over time; `stacked`, where their sum means something. `words` stand behind the panel's (i)."""
+    """Lines over time; `stacked`, where their sum means something. `words` appear under the panel's (i)."""
     panel = (
         timeseries.Panel()
         .title(title)
@@ -94,18 +94,18 @@ def _query(query: str, legend: str, letter: str) -> prometheus.Dataquery:
 
 
 def p99(histogram: str, *by: str, where: str = "") -> str:
-    """The time that 99 % stay below."""
+    """The 99th percentile of a duration."""
     labels = ", ".join((*by, "le"))
     return f"histogram_quantile(0.99, sum by ({labels}) (rate({histogram}_bucket{{{where}}}[$__rate_interval])))"
 
 
 def rate(counter: str, *by: str, where: str = "") -> str:
-    """How much more each second."""
+    """The increase per second."""
     return f"sum by ({', '.join(by)}) (rate({counter}{{{where}}}[$__rate_interval]))"
 
 
 def unless_none(query: str, there: str) -> str:
-    """A query of what a proxy tells only once it happened: 0 for each series of `there` that lacks it."""
+    """Query a series that a proxy exports only after its first event: 0 for each series of `there` that lacks it."""
     return f"{query} or 0 * {there}"
 
 

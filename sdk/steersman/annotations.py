@@ -7,7 +7,7 @@ from typing import Final
 from steersman.types import KubeObject
 
 # On a pod, "lease": its node stops it when the control plane has not answered for the node's lease. So it never runs
-# twice, and its replacement waits for nobody's word; but it does not outlive an absence of the control plane.
+# twice, and its replacement needs no confirmation; but it does not outlive an absence of the control plane.
 FENCING: Final = "steersman.io/fencing"
 BY_LEASE: Final = "lease"
 

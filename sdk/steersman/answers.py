@@ -7,7 +7,7 @@ from steersman.types.meta import View
 
 
 class Finding(View, frozen=True):
-    """One thing that was found, with what lies behind it.
+    """One thing that was found, with its causes.
 
     Attributes:
         text: as people read it.
@@ -36,8 +36,8 @@ class Answer(View, frozen=True):
     """Why an object is as it is.
 
     Attributes:
-        state: "wrong" (it will not mend itself), "waiting" (something goes on), "fine", "gone", or "unknown": the answer
-            then says what was looked at.
+        state: "wrong" (it will not fix itself), "waiting" (something is in progress), "fine", "gone", or "unknown": the
+            answer then says what was looked at.
         answer: one sentence with the cause and what to do.
         cause, remedy: its parts; empty where there is none.
         findings: what it rests on.

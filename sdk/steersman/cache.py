@@ -1,7 +1,7 @@
 """A watch cache: one kind's objects kept current in memory, with indexes, as client-go's informers.
 
 The cache lists and watches in one stream (a watch from revision 0 begins with what there is), resumes where a stream
-broke, and starts over when the place to resume was compacted: then subscribers are told the difference, never a gap.
+broke, and starts over when the place to resume was compacted: then subscribers are sent the difference, never a gap.
 All reads are from memory and show one revision; `revision` says which. Objects are immutable views and may be kept.
 
 One object that cannot be read as its view, or a subscriber that fails about it, is logged and holds up no other: what
@@ -39,13 +39,14 @@ class Cache(Generic[K]):
     """The objects of one kind that match the selectors.
 
     Args:
-        client: where from.
+        client: the client to read from.
         kind: a view class; with `resource`, the kind that it views (for PartialObject).
         indexes: name -> function from an object to the values that it is found under.
-        skip: whether an object as it came is of no interest: then it is not kept, and subscribers are told only when it
-            goes. For kinds with very many objects of which few matter: what changes is taken in every `GATHER_S` at
-            most.
-        by_pages: show and tell the first state as it comes, before it is whole: a large one then holds up no other task.
+        skip: whether an object as it came is of no interest: then it is not kept, and subscribers are notified only
+            when it goes. For kinds with very many objects of which few matter: what changes is processed every
+            `GATHER_S` at most.
+        by_pages: publish the initial state page by page, before it is complete: a large one then holds up no other
+            task.
 
     `run` must be running for the cache to follow; `synced` waits for the first complete state.
     """
@@ -148,13 +149,11 @@ class Cache(Generic[K]):
             subscriber(None, obj)
 
     def on_gap(self, teller: Callable[[], None]) -> None:
-        """Call `teller` when skipped objects may have gone without anybody being told: the place to resume was
-        compacted.
-        """
+        """Call `teller` when skipped objects may have been deleted unnoticed: the resume revision was compacted."""
         self._gap_callbacks.append(teller)
 
     async def run(self) -> None:
-        """Follow until cancelled. Raises ApiError only for what no retry can mend (Forbidden, NotFound kind)."""
+        """Follow until cancelled. Raises ApiError only for what no retry can fix (Forbidden, NotFound kind)."""
         failures = 0
         while True:
             fresh: dict[str, K] | None = {} if self.revision == 0 else None
@@ -185,13 +184,13 @@ class Cache(Generic[K]):
             await asyncio.sleep(pause * (0.5 + self._entropy.jitter() / 2))
 
     def _page(self, response: pb.WatchResponse) -> dict[str, K]:
-        """Of the state with which a watch begins."""
+        """Process one page of a watch's initial state."""
         objects = (event.object for event in response.events if event.kind != pb.WatchEvent.BOOKMARK)
         decoded = (self._decode(one) for one in objects if not (self.skip and self.skip(one)))
         return {obj.key: obj for obj in decoded if obj is not None}
 
     def _put_all(self, objects: dict[str, K]) -> builtins.list[tuple[K | None, K | None]]:
-        """Keep those that are news; answers the changes."""
+        """Store the objects that changed; return the changes."""
         changes: builtins.list[tuple[K | None, K | None]] = []
         for key, obj in objects.items():
             old = self._objects.get(key)

@@ -7,7 +7,7 @@ from typing import Any
 
 
 def is_cancelled() -> bool:
-    """Whether somebody ends the present task; outside of tasks nothing speaks against it."""
+    """Whether the current task is being cancelled; true outside of tasks."""
     task = asyncio.current_task()
     return task is None or task.cancelling() > 0
 

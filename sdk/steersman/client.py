@@ -96,7 +96,7 @@ class WriteResult:
 
 
 def type_of(kind: type[KubeObject] | str) -> pb.Type:
-    """The wire's name of a kind. A string may be kind, plural, singular, short name, each with `.group` or as
+    """A kind's name on the wire. A string may be kind, plural, singular, short name, each with `.group` or as
     `group/version/kind`.
     """
     if not isinstance(kind, str):
@@ -177,7 +177,7 @@ class AsyncClient:
         return "" if not isinstance(kind, str) and not kind.NAMESPACED else self.namespace
 
     def options(self, cause: int = 0, *, dry_run: bool = False, validation: str = "") -> pb.WriteOptions:
-        """What this client says with every write."""
+        """The options that this client sends with every write."""
         return pb.WriteOptions(
             dry_run=dry_run,
             field_manager=self._field_manager,
@@ -223,7 +223,7 @@ class AsyncClient:
         at: str = "",
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Any:
-        """Read one object, now, or as it was at a revision or a moment (`at`: "10m" ago, an RFC 3339 time, a revision).
+        """Read one object, now, or as it was at a revision or a time (`at`: "10m" ago, an RFC 3339 time, a revision).
 
         With `subresource="scale"` it is the object's Scale.
 
@@ -283,7 +283,7 @@ class AsyncClient:
         stale_ok: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> ObjectList[Any]:
-        """Read objects of one kind, of one namespace or ("") of all, now or at a revision or a moment (`at`, see
+        """Read objects of one kind, of one namespace or ("") of all, now or at a revision or a time (`at`, see
         `get`).
         """
         request = pb.ListRequest(
@@ -375,7 +375,7 @@ class AsyncClient:
         return await self._objects("History", request, timeout)
 
     async def moment(self, at: str = "", *, timeout: float = DEFAULT_TIMEOUT_S) -> pb.MomentResponse:
-        """Which revision was the newest at a moment (`at`, see `get`; empty: now), and how far back the past can be
+        """Which revision was the newest at a given time (`at`, see `get`; empty: now), and how far back the past can be
         read.
         """
         return await self._objects("Moment", pb.MomentRequest(at=at), timeout)
@@ -395,9 +395,9 @@ class AsyncClient:
     ) -> Answer:
         """Why an object is as it is, or is not there.
 
-        `at`: as of a moment (see `get`); `since`: also what changed since then; `client`: of a Service, whether this pod
-        ("NAME" or "NAMESPACE/NAME") reaches it. Instead: whether the caller may do something with it (`verb`), or what is
-        behind the message of a `refusal`.
+        `at`: as of a point in time (see `get`); `since`: also what changed since then; `client`: of a Service, whether
+        this pod ("NAME" or "NAMESPACE/NAME") reaches it. Instead: whether the caller may do something with it (`verb`),
+        or what is behind the message of a `refusal`.
         """
         request = pb.WhyRequest(
             type=type_of(kind),
@@ -445,7 +445,7 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Any:
-        """Create an object; answers it as stored, as the same view or document. AlreadyExists when the name is
+        """Create an object; return it as stored, as the same view or document. AlreadyExists when the name is
         taken.
         """
         request = pb.CreateRequest(
@@ -490,8 +490,8 @@ class AsyncClient:
     ) -> builtins.list[WriteResult]:
         """Make objects as a manifest says, creating or changing what is needed, in the manifest's order.
 
-        Answers one result per document, errors among them; raises only when the manifest itself cannot be read, or, with
-        `check`, the first refusal: what stood before it is made then, and what stands behind it is not.
+        Returns one result per document, errors among them; raises only when the manifest itself cannot be read, or,
+        with `check`, the first refusal: the documents before it have then been applied, and those after it have not.
         `server_side`: by ownership of fields (KEP-555) instead of what was applied last; then a field that another
         manager owns and the manifest changes is a Conflict, unless `force` takes it over. `field_manager`: who owns
         what is applied; empty: this client's.
@@ -557,7 +557,7 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Any:
-        """Change parts of an object; answers it as stored."""
+        """Change parts of an object; return it as stored."""
         request = self.patch_request(
             kind, name, patch, namespace, format=format, subresource=subresource, cause=cause, dry_run=dry_run
         )
@@ -678,14 +678,14 @@ class AsyncClient:
         return duplex
 
     async def offers(self, scheduler: str, *, wait_s: int = 20) -> scheduling_pb2.OffersResponse:
-        """For a scheduler of one's own: the pods that name it, and the room that there is. Waits for pods to come."""
+        """For a custom scheduler: the pods that name it, and the room that there is. Waits for pods to come."""
         request = scheduling_pb2.OffersRequest(scheduler_name=scheduler, wait_seconds=wait_s)
         return await self.transport.unary("Scheduling", "Offers", request, timeout=wait_s + DEFAULT_TIMEOUT_S)
 
     async def bind(
         self, places: Iterable[tuple[pb.Object, str]], *, together: bool = False, timeout: float = DEFAULT_TIMEOUT_S
     ) -> Sequence[str]:
-        """Put pods on nodes; answers for each why not, "" where it was done. `together`: all of them or none."""
+        """Put pods on nodes; return for each the reason for failure, or "". `together`: all of them or none."""
         request = scheduling_pb2.BindRequest(together=together)
         for pod, node in places:
             request.placements.add(namespace=pod.namespace, name=pod.name, uid=pod.uid, node=node)
@@ -716,9 +716,9 @@ class AsyncClient:
         return answer
 
     async def sync_members(self, *, timeout: float = DEFAULT_TIMEOUT_S) -> builtins.list[str]:
-        """Ask the present members from now on instead of those that were configured; answers their addresses.
+        """Use the current members from now on instead of the configured ones; return their addresses.
 
-        For programs that outlive the members they began with. Not done by itself: behind a balancer, members' own
+        For programs that outlive the members they began with. Not automatic: behind a balancer, members' own
         addresses may be out of reach. A transport without addresses (in a member's own process) is left as it is.
         """
         status = await self.cluster_status(timeout=timeout)
@@ -728,15 +728,13 @@ class AsyncClient:
         return addresses
 
     async def members(self, *, timeout: float = DEFAULT_TIMEOUT_S) -> cluster_pb2.MembersResponse:
-        """The members as the leader knows them: how far each is, and how many are well."""
+        """The members as the leader knows them: how far each is, and how many are healthy."""
         return await self.transport.unary("Cluster", "Members", cluster_pb2.MembersRequest(), timeout=timeout)
 
     async def add_member(
         self, name: str, raft_address: str, *, timeout: float = DEFAULT_TIMEOUT_S
     ) -> cluster_pb2.MembersResponse:
-        """Let a new member, at host:port, receive the log; it votes once it is promoted. Adding it twice is adding
-        it once.
-        """
+        """Let a new member, at host:port, receive the log; it votes once it is promoted. Idempotent."""
         request = cluster_pb2.AddMemberRequest(name=name, raft_address=raft_address)
         return await self.transport.unary("Cluster", "AddMember", request, timeout=timeout)
 

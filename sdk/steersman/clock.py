@@ -1,6 +1,6 @@
 """Time and randomness, injected.
 
-Decisions are pure functions of the log; whoever decides is handed the time and never reads it. This module is the
+Decisions are pure functions of the log; code that decides is handed the time and never reads it. This module is the
 only place that touches the machine's clocks and entropy (a lint rule holds everyone else to that), so that tests and
 the simulator can put their own in its place.
 """
@@ -23,7 +23,7 @@ class Clock(Protocol):
         ...
 
     def monotonic(self) -> float:
-        """Seconds since some moment; never goes back."""
+        """Seconds since an arbitrary point; never goes back."""
         ...
 
 
@@ -56,13 +56,13 @@ TOKEN_ALPHABET = "abcdefghijklmnopqrstuvwxyz0123456789"  # noqa: S105 - an alpha
 class SystemClock:
     """The machine's clocks."""
 
-    monotonic = staticmethod(time.monotonic)  # itself: it is asked a dozen times for each write
+    monotonic = staticmethod(time.monotonic)  # no wrapper: it is called a dozen times for each write
 
     def now(self) -> dt.datetime:
         return dt.datetime.now(dt.UTC)
 
     def uptime(self) -> float:
-        """As `monotonic`, and the time that the machine slept counts."""
+        """Like `monotonic`, but including the time that the machine was suspended."""
         return time.clock_gettime(_UPTIME)
 
 
@@ -86,7 +86,7 @@ class SystemEntropy:
 
 
 class ManualClock:
-    """A clock that moves only when told to: for tests and the simulator."""
+    """A clock that moves only when advanced: for tests and the simulator."""
 
     def __init__(self, start: dt.datetime | None = None) -> None:
         self._now = start or dt.datetime(2026, 1, 1, tzinfo=dt.UTC)

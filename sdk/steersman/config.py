@@ -1,4 +1,4 @@
-"""Where clusters are and who one is there: the SDK's configuration file.
+"""Clusters' addresses and the user's credentials for them: the SDK's configuration file.
 
 `$STEERSMAN_CONFIG`, else `~/.steersman/config.yaml`:
 
@@ -27,7 +27,7 @@ from steersman.texts import read_text
 
 
 class ConfigError(Exception):
-    """The configuration is missing or wrong; the message says where and how to mend it."""
+    """The configuration is missing or wrong; the message says where and how to fix it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,7 @@ def can_install() -> bool:
 
 
 def install(*packages: str) -> str:
-    """Install packages; answers why that failed, "" when it did not."""
+    """Install packages; return why that failed, "" when it did not."""
     environment = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
     command = (*INSTALL, *packages)
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)

@@ -1,4 +1,4 @@
-"""Old names that work on, with a DeprecationWarning that names the new one.
+"""Old names that keep working, with a DeprecationWarning that names the new one.
 
 What a released version offers stays. When something gets a better name, the old one is kept beside it:
 
@@ -83,5 +83,5 @@ class _RenamedNames:
 
 
 def renamed_names(module: str, **names: str) -> Callable[[str], Any]:
-    """The `__getattr__` of a module whose names were others: Old="New"."""
+    """The `__getattr__` of a module with renamed members: Old="New"."""
     return _RenamedNames(module, names)

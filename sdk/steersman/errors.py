@@ -37,7 +37,7 @@ REASONS: dict[str, tuple[int, grpc.StatusCode]] = {
     "TooManyRequests": (429, grpc.StatusCode.RESOURCE_EXHAUSTED),
     "InternalError": (500, grpc.StatusCode.INTERNAL),
     "ServiceUnavailable": (503, grpc.StatusCode.UNAVAILABLE),
-    "InsufficientStorage": (507, grpc.StatusCode.RESOURCE_EXHAUSTED),  # trying again helps nobody: delete, or make room
+    "InsufficientStorage": (507, grpc.StatusCode.RESOURCE_EXHAUSTED),  # retrying does not help: delete, or make room
     "Timeout": (504, grpc.StatusCode.DEADLINE_EXCEEDED),
 }
 _REASON_OF_GRPC = {
@@ -51,7 +51,7 @@ _REASON_OF_GRPC = {
     grpc.StatusCode.OUT_OF_RANGE: "Expired",
     grpc.StatusCode.RESOURCE_EXHAUSTED: "TooManyRequests",
     grpc.StatusCode.UNAVAILABLE: "ServiceUnavailable",
-    grpc.StatusCode.CANCELLED: "ServiceUnavailable",  # not by the caller, who gets CancelledError: the member stopped
+    grpc.StatusCode.CANCELLED: "ServiceUnavailable",  # not by the caller, which gets CancelledError: the member stopped
     grpc.StatusCode.DEADLINE_EXCEEDED: "Timeout",
 }
 
@@ -71,7 +71,7 @@ class ApiError(Exception):
     Attributes:
         code: HTTP status code.
         reason: Kubernetes' machine-readable reason, "NotFound", "Invalid", ….
-        message: what was wrong, where, and how to mend it.
+        message: what was wrong, where, and how to fix it.
         group, kind, name: the object concerned; `kind` may be the resource ("pods") as Kubernetes writes it.
         causes: one per invalid field.
         retry_after: seconds after which the same request may succeed; 0: it won't by itself.
@@ -106,7 +106,7 @@ class ApiError(Exception):
         return self.message
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """So that it can be raised in another process: an exception is made anew from its `args` otherwise."""
+        """So that it can be raised in another process: by default an exception is rebuilt from its `args`."""
         return type(self).__new__, (type(self), self.message), self.__dict__
 
     @property
@@ -129,7 +129,7 @@ class ApiError(Exception):
 
     @classmethod
     def from_proto(cls, status: pb.Status) -> ApiError:
-        """The error that a Status message tells of."""
+        """The error that a Status message describes."""
         return cls(
             status.reason or "InternalError",
             status.message,
@@ -176,7 +176,7 @@ class ApiError(Exception):
 
     @classmethod
     def from_rpc(cls, error: grpc.aio.AioRpcError | grpc.RpcError) -> ApiError:
-        """The error that a failed call tells of, also when the server's answer has no Status (it never got there)."""
+        """The error of a failed call, even if the response has no Status (the call never reached the server)."""
         for key, value in error.trailing_metadata() or ():
             if key == DETAILS_KEY:
                 rich = status_pb2.Status.FromString(value)

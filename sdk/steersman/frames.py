@@ -1,6 +1,4 @@
-"""Frames, as this library and the servers exchange them with processes of their own: a length of four bytes, and so
-many bytes.
-"""
+"""Frames that this library and the servers exchange with their own processes: a four-byte length, then the bytes."""
 
 from __future__ import annotations
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any, Final
 
-_ESCAPED: Final = {ord(sign): f"\\u{ord(sign):04x}" for sign in "<>&\u2028\u2029"}  # they stand in texts only
+_ESCAPED: Final = {ord(sign): f"\\u{ord(sign):04x}" for sign in "<>&\u2028\u2029"}  # they occur only in strings
 
 
 def go_json(value: Any) -> str:
-    """The value with sorted keys and no spaces, and the signs escaped that HTML or JavaScript would take for theirs."""
+    """The value with sorted keys and no spaces, and characters that are special in HTML or JavaScript escaped."""
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False).translate(_ESCAPED)

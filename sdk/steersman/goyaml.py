@@ -1,7 +1,7 @@
 """YAML as Kubernetes reads it: with the values that Go's library (sigs.k8s.io/yaml) makes of what is not quoted.
 
 It is neither YAML 1.1 nor 1.2: `yes`, `on` and `y` are true, `0400` and `0o400` are octal, `1_000` is a number, and
-`12:30`, dates, `=` and MAC addresses are texts. A number without a fraction is an integer, however it is written.
+`12:30`, dates, `=` and MAC addresses are strings. A number without a fraction is an integer, however it is written.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import yaml
 from steersman.yamlfaults import BLANKS, CURLY_QUOTES, YamlTextError, explained
 
 _DEPTH_LIMIT: Final = 100  # levels of nesting, as many as the server accepts
-_ALIAS_LIMIT: Final = 3 << 20  # letters that aliases may add to a document: what one request may hold
+_ALIAS_LIMIT: Final = 3 << 20  # characters that aliases may add to a document: what one request may hold
 _TAG: Final = "tag:yaml.org,2002:"
 _PLAIN: Final = ""  # the tag of what is not quoted: its value depends on the text
 MERGE: Final = f"{_TAG}merge"
@@ -34,7 +34,7 @@ _WORDS: Final[dict[str, Any]] = {
 _INTEGER: Final = re.compile(r"([-+]?)(?:0[xX]([0-9a-fA-F]+)|0[bB]([01]+)|0[oO]?([0-7]+)|(0|[1-9][0-9]*))")
 _BASES: Final = (16, 2, 8, 10)
 _FLOAT: Final = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
-_LONGEST: Final = 70  # signs of an integer of 64 bits, in any base
+_LONGEST: Final = 70  # characters in a 64-bit integer, in any base
 
 
 class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
@@ -55,7 +55,7 @@ def documents(text: str, repeated: list[str] | None = None) -> Iterator[Any]:
             without it such a key is an error.
 
     Raises:
-        ValueError: it is not YAML, or holds what JSON cannot tell; the message names line, column and the mend.
+        ValueError: it is not YAML, or holds what JSON cannot represent; the message names line, column and the fix.
     """
     loader = Loader(text)
     try:
@@ -92,7 +92,7 @@ def _kept(value: float) -> int | float:
 
 
 def plain(text: str) -> Any:
-    """The value of a text that is not quoted."""
+    """The value of an unquoted scalar."""
     value = _resolved(text)
     return _kept(value) if isinstance(value, float) and math.isfinite(value) else value
 
@@ -151,7 +151,7 @@ _WANTED: Final[dict[str, Any]] = {
 
 
 def key(node: Any) -> str:
-    """The key that a node stands for: a text, as in JSON. Raises YamlTextError."""
+    """The key that a node stands for: a string, as in JSON. Raises YamlTextError."""
     if not isinstance(node, yaml.ScalarNode):
         raise _fault(
             node, "a key must be a text. Is this a template, with {{ }}? Render it first, as by `helm template`"
@@ -187,7 +187,8 @@ def _fault(node: Any, why: str) -> YamlTextError:
 class _Values:
     """The values of one document's nodes.
 
-    What aliases mean is made once and shared. It counts with its size and depth wherever it stands, for so it is sent.
+    What aliases mean is made once and shared. It counts with its size and depth wherever it appears, because it is sent
+    expanded.
     """
 
     def __init__(self, room: int, repeated: list[str] | None) -> None:
@@ -197,7 +198,7 @@ class _Values:
         self._open: set[int] = set()
 
     def of(self, node: Any, depth: int = 0) -> tuple[Any, int, int]:
-        """The value of a node, with its size in letters and its levels of nesting. Raises YamlTextError."""
+        """The value of a node, with its size in characters and its levels of nesting. Raises YamlTextError."""
         if isinstance(node, yaml.ScalarNode):
             return scalar(node), len(node.value) + 3, 0
         if id(node) in self._open:

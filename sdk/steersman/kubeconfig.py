@@ -92,7 +92,7 @@ def merged(present: Mapping[str, Any], added: Mapping[str, Any]) -> Document:
 def without(present: Mapping[str, Any], name: str, successor: str = "") -> Document:
     """`present` without the cluster `name`, its contexts and their users.
 
-    Was its context the current one, then that of `successor` is next, or none where there is no such context.
+    If its context was the current one, that of `successor` is next, or none where there is no such context.
     """
     gone = [entry for entry in present.get("contexts") or () if (entry.get("context") or {}).get("cluster") == name]
     kept = [entry for entry in present.get("contexts") or () if entry not in gone]

@@ -4,6 +4,6 @@ import resource
 
 
 def allow_all_open_files() -> None:
-    """Raise the limit on open files as far as it goes: the usual 1,024 are too few for a connection or pipe of everybody."""
+    """Raise the limit on open files as far as it goes: the usual 1,024 are too few for all connections and pipes."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))

@@ -63,14 +63,14 @@ def flattened(loaded: Iterable[Any]) -> list[Document]:
 
 
 def _typed(item: Any, kind: str, version: Any) -> Any:
-    """An item of a list with the kind that the list tells: ConfigMapList holds ConfigMaps."""
+    """An item of a list with the kind that the list implies: ConfigMapList holds ConfigMaps."""
     if kind == "List" or not isinstance(item, dict) or item.get("kind") or item.get("apiVersion"):
         return item
     return {**item, "apiVersion": version, "kind": kind.removesuffix("List")}
 
 
 def _json_documents(text: str, repeated: list[str] | None) -> list[Any] | None:
-    """The JSON objects that follow one another; None: it is no JSON, and may be YAML. Raises YamlTextError."""
+    """The JSON objects that follow one another; None: it is not JSON, and may be YAML. Raises YamlTextError."""
     twice: list[str] = []
 
     def unique(pairs: list[tuple[str, Any]]) -> Document:
@@ -99,7 +99,7 @@ def _json_documents(text: str, repeated: list[str] | None) -> list[Any] | None:
         raise YamlTextError(f"key {twice[0]!r} stands twice")
     if repeated is not None:
         repeated.extend(f"key {name!r} stands twice, the last one counts" for name in twice)
-    if _SURROGATE.search(text):  # a half of a pair becomes the sign for what cannot be read, as in Go
+    if _SURROGATE.search(text):  # a lone surrogate becomes the replacement character, as in Go
         whole = json.dumps(found, ensure_ascii=False).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
         return list(json.loads(whole))
     return found

@@ -20,7 +20,7 @@ ENABLED, STRICT = "enabled", "strict"
 MODES: Final = {mode: mode for mode in (ENABLED, STRICT)}
 API: Final = "default/kubernetes"  # pods must reach it whatever becomes of proxies
 
-# Annotations of a Service: how many requests may be under way to its pods, from each node; and after how many errors in
+# Annotations of a Service: how many requests may be in flight to its pods, from each node; and after how many errors in
 # a row a pod is left out for a while ("0": never).
 MAX_REQUESTS: Final = "steersman.io/max-requests"
 EJECT_AFTER: Final = "steersman.io/eject-after"
@@ -29,7 +29,7 @@ USUAL_EJECT_AFTER: Final = 5
 # What a port says that it speaks, by its appProtocol or by how its name begins.
 HTTP: Final = frozenset(("http", "http2", "h2c", "grpc", "ws", "kubernetes.io/h2c", "kubernetes.io/ws"))
 OTHERS: Final = frozenset(("https", "tcp", "tls"))
-HTTP_PORTS: Final = frozenset((80, 8000, 8008, 8080))  # of those that say nothing
+HTTP_PORTS: Final = frozenset((80, 8000, 8008, 8080))  # for ports that declare nothing
 
 
 def mode(service: Service, labels: Mapping[str, str]) -> str:
@@ -55,7 +55,7 @@ def table(service: str, port: int) -> str:
 
 
 def count(service: Service, annotation: str, default: int) -> int:
-    """What an annotation says; the default, if that is no number."""
+    """What an annotation says; the default, if that is not a number."""
     text = service.metadata.annotations.get(annotation, "")
     return int(text) if text.isascii() and text.isdigit() else default
 

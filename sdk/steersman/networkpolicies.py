@@ -5,7 +5,7 @@ only those go through that a rule of any of them allows. A connection between tw
 ingress of the other.
 
 The control plane asks this model what nodes must know, nodes make their rules of it, and people may ask it why.
-Source: the NetworkPolicy API's own words (networking.k8s.io/v1).
+Source: the NetworkPolicy API's own documentation (networking.k8s.io/v1).
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """A NetworkPolicy. `rules` has an entry for each direction that it is about."""
+    """A NetworkPolicy. `rules` has an entry for each direction that it covers."""
 
     key: str
     subjects: Group
@@ -146,7 +146,7 @@ def _ports(port: NetworkPolicyPort) -> Ports:
 
 @dataclass(frozen=True, slots=True)
 class Party:
-    """One end of a connection. What is no pod has an address alone. `ports` are named ones: (protocol, name) -> numbers."""
+    """One end of a connection. A non-pod has only an address. `ports` are named ones: (protocol, name) -> numbers."""
 
     address: str
     pod: str = ""
@@ -158,9 +158,9 @@ class Party:
 @dataclass(frozen=True, slots=True)
 class Decision:
     """Attributes:
-    allowed: whether the connection comes about.
-    direction: in which it was decided; "" when no policy is about it.
-    policy: the one whose rule lets it through, or one that selects the pod and lets it not; "namespace/name".
+    allowed: whether the connection is allowed.
+    direction: in which it was decided; "" when no policy applies.
+    policy: the one whose rule lets it through, or one that selects the pod and does not allow it; "namespace/name".
     rule: the number of that rule, counted from 0.
     """
 
@@ -185,7 +185,7 @@ def decide(
     port: int,
     labels_of: NamespaceLabels,
 ) -> Decision:
-    """Whether a connection comes about, and which policy says so: the one that forbids it, else the last that allows it."""
+    """Whether a connection is allowed, and by which policy: the one that forbids it, else the last that allows it."""
     decision = Decision(True)
     for direction in DIRECTIONS:
         subject, other = (source, destination) if direction == EGRESS else (destination, source)
@@ -232,7 +232,7 @@ def _names(rule: Rule, other: Party, labels_of: NamespaceLabels) -> bool:
 
 
 def opens(rule: Rule, protocol: str, port: int, destination: Party) -> bool:
-    """Whether a rule is about a port."""
+    """Whether a rule covers a port."""
     if rule.ports is None:
         return True
     return any(

@@ -10,7 +10,7 @@ from steersman.traces import Span, Trace
 
 
 def export(found: Trace, now: dt.datetime) -> int:
-    """Send a trace; answers the number of its spans. What has not ended ends `now`.
+    """Send a trace; return the number of its spans. What has not ended ends `now`.
 
     Raises:
         ValueError: the library is not installed.

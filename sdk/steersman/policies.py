@@ -85,24 +85,24 @@ def _add(role: str, function: F, resources: Sequence[str] = (), operations: Sequ
 
 
 def validate(*resources: str, operations: Sequence[str] = WRITES) -> Callable[[F], F]:
-    """Refuse a write by answering why, in a sentence; answer nothing to let it pass."""
+    """Refuse a write by returning why, in a sentence; return nothing to let it pass."""
     return lambda function: _add("validate", function, resources, operations)
 
 
 def mutate(*resources: str, operations: Sequence[str] = WRITES) -> Callable[[F], F]:
-    """Change an object before it is stored: in place, or by answering another."""
+    """Change an object before it is stored: in place, or by returning another."""
     return lambda function: _add("mutate", function, resources, operations)
 
 
 def controller(resource: str) -> Callable[[F], F]:
-    """For each object, answer those that shall exist beside it; they go when it goes, and are made again when they are
+    """For each object, return those that should exist beside it; they go when it goes, and are made again when they are
     missing.
     """
     return lambda function: _add("controller", function, (resource,))
 
 
 def node_filter(function: F) -> F:
-    """Keep a pod off a node by answering why."""
+    """Keep a pod off a node by returning why."""
     return _add("node_filter", function)
 
 

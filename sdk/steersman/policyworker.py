@@ -1,4 +1,4 @@
-"""The process that one file of policies runs in: it reads questions and writes answers, and can do little else.
+"""The process that one file of policies runs in: it reads requests and writes responses, and can do little else.
 
 It has bounds of memory and of open files, writes none, starts no processes, and reaches no network. Started by root it
 becomes nobody, so that it cannot read what a member keeps for itself. What a function prints goes to standard error.
@@ -45,7 +45,7 @@ def main() -> None:
 
 
 def _answered(work: Callable[[], Any]) -> dict[str, Any]:
-    """What it answers, or what it failed with and where in the file."""
+    """The function's result, or its error and the place in the file."""
     try:
         return {"result": work()}
     except MemoryError:
@@ -99,7 +99,7 @@ def _confine(memory: int) -> None:
         (resource.RLIMIT_NOFILE, OPEN_FILES),
         (resource.RLIMIT_DATA, memory),
     ):
-        with suppress(ValueError, OSError):  # it is less already
+        with suppress(ValueError, OSError):  # it is already lower
             resource.setrlimit(limit, (value, value))
     if os.geteuid() == 0:
         libc = ctypes.CDLL(None, use_errno=True)

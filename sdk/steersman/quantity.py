@@ -61,7 +61,7 @@ def canonical(text: str | int) -> str:
             power += 1
         return f"{whole}{('', 'Ki', 'Mi', 'Gi', 'Ti', 'Pi', 'Ei')[power]}"
     nanos = int((value * 10**9).to_integral_value(rounding=ROUND_CEILING))
-    if nanos == 0:  # less than nothing, but not by as much as can be written
+    if nanos == 0:  # negative, but too small to represent
         return "0"
     exponent = -9
     while nanos % 1000 == 0 and exponent < 18:

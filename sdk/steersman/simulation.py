@@ -45,7 +45,7 @@ class Simulation:
         return await self._transport.pause(seconds)
 
     async def foretell(self) -> pb.Forecast:
-        """Let time pass until nothing changes any more; answers what is different from the cluster then."""
+        """Let time pass until nothing changes any more; return how the copy then differs from the cluster."""
         return (await self._transport.ask(pb.SimulationRequest(foretell=pb.SimulationRequest.Foretell()))).forecast
 
 
@@ -60,7 +60,7 @@ async def simulate(client: AsyncClient) -> AsyncIterator[Simulation]:
 
 
 class SimulatedTransport:
-    """`steersman.transport.Transport` to a copy, over the stream that it lives as long as."""
+    """`steersman.transport.Transport` to a copy, over the stream that keeps it alive."""
 
     def __init__(self, stream: Duplex) -> None:
         self._stream = stream
@@ -97,7 +97,7 @@ class SimulatedTransport:
         return GetMessageClass(METHODS[method].output_type).FromString(answer)
 
     async def stream(self, service: str, method: str, request: Any) -> AsyncIterator[Any]:
-        """Each look lets time pass until there is something to tell; it ends with ApiError Expired, when nothing
+        """Each read lets time pass until there is an event; it ends with ApiError Expired when nothing
         changes any more.
         """
         if (service, method) != ("Objects", "Watch"):

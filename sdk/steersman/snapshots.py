@@ -5,9 +5,9 @@ Layout, integers little-endian: magic, then frames of kind (1 byte), length u32,
     "STEERSNAPSHOT" and a newline | H SnapshotHeader | C chunk | C chunk | … | T SnapshotTrailer
 
 Header and trailer are the protobuf messages of `cluster.proto`; the chunks are the store's own: a kind, a checksum and
-records in MessagePack, each record a key's value at a revision. So there are three nets: a checksum per chunk as it was
-made, one per frame, and SHA-256 over all; and the counts of chunks, records, keys and the newest revision must be those
-that were announced.
+records in MessagePack, each record a key's value at a revision. So there are three checks: a checksum per chunk as it
+was made, one per frame, and SHA-256 over all; and the counts of chunks, records, keys and the newest revision must be
+those that were announced.
 
 A file under its own name is whole and durable: it is written as NAME.partial, synced, and renamed.
 """
@@ -62,7 +62,7 @@ class Report:
 async def save(
     parts: AsyncIterable[pb.SnapshotPart], path: Path, progress: Callable[[int], None] = lambda _: None
 ) -> pb.SnapshotHeader:
-    """Write the parts that `SaveSnapshot` gives to a new file; `progress` is told the bytes so far.
+    """Write the parts that `SaveSnapshot` gives to a new file; `progress` is called with the bytes so far.
 
     Raises:
         SnapshotFileError: the stream ended early, or what arrived is not what was sent.
@@ -125,7 +125,7 @@ def _put(file: BinaryIO, kind: bytes, payload: bytes) -> None:
 
 
 def read(path: Path) -> tuple[pb.SnapshotHeader, Iterator[bytes]]:
-    """Read a file's header at once, and its chunks as they are taken: all of them must be, before any is believed.
+    """Read a file's header at once, and its chunks as they are consumed; trust none before all have been read.
 
     Raises:
         SnapshotFileError: now or while the chunks are taken.
@@ -173,7 +173,7 @@ def _chunks(path: Path, file: BinaryIO) -> Iterator[bytes]:
 
 
 def verify(path: Path) -> Report:
-    """Read a file from end to end and compare everything that it says of itself.
+    """Read a file from end to end and verify its checksums and counts.
 
     Raises:
         SnapshotFileError, OSError.

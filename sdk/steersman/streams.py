@@ -30,12 +30,12 @@ if TYPE_CHECKING:
 
 CHUNK = 32 << 10  # bytes of one frame
 
-Told = Callable[[str], None]
+MessageCallback = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
 class Completed:
-    """What a command came to."""
+    """The result of a command."""
 
     code: int
     stdout: bytes
@@ -43,7 +43,7 @@ class Completed:
 
 
 def ended(frame: pb.StreamFrame | None) -> int:
-    """The exit code that a stream's last frame tells. Raises ApiError: the command was not run, or nobody knows how
+    """The exit code in a stream's last frame. Raises ApiError: the command was not run, or nobody knows how
     it ended.
     """
     match frame.WhichOneof("frame") if frame is not None else "":
@@ -116,7 +116,7 @@ class PortForward:
     Args:
         ports: pairs of a local port (0: any free one) and the pod's.
         addresses: where to listen.
-        told: hears of each connection, and of what is wrong with one.
+        told: called with a message for each connection, and for each error.
     """
 
     def __init__(
@@ -127,8 +127,8 @@ class PortForward:
         *,
         namespace: str = "",
         addresses: Sequence[str] = ("127.0.0.1",),
-        told: Told = lambda _: None,
-        failed: Told = lambda _: None,
+        told: MessageCallback = lambda _: None,
+        failed: MessageCallback = lambda _: None,
     ) -> None:
         self._client = client
         self._pod = pod
@@ -182,7 +182,7 @@ class PortForward:
         duplex = await self._client.port_forward(self._pod, remote, self._namespace)
 
         async def up() -> None:
-            with suppress(ConnectionError, ApiError):  # told by the other direction
+            with suppress(ConnectionError, ApiError):  # reported by the other direction
                 while data := await reader.read(CHUNK):
                     await duplex.send(pb.StreamFrame(stdin=data))
                 await duplex.send(pb.StreamFrame(close_stdin=True))
@@ -216,7 +216,7 @@ async def copy_to(
     """Copy a file or a directory into a container; into `target` when that is a directory there, else as `target`.
 
     Raises:
-        ApiError: it failed over there; says what its `tar` said.
+        ApiError: it failed in the container; has the message of its `tar`.
         OSError: the source cannot be read.
     """
     os.stat(source)  # noqa: PTH116 - raises for what is not there
@@ -289,11 +289,11 @@ async def copy_from(
 ) -> list[str]:
     """Copy a file or a directory out of a container; into `target` when that is a directory, else as `target`.
 
-    Nothing is written outside of the target, whatever the archive says. Links and devices are left out; the answer
-    names them.
+    Nothing is written outside of the target, whatever the archive says. Links and devices are left out; their names are
+    returned.
 
     Raises:
-        ApiError: it failed over there; says what its `tar` said.
+        ApiError: it failed in the container; has the message of its `tar`.
         OSError: the target cannot be written.
     """
     inside = PurePosixPath(source)
@@ -341,7 +341,7 @@ def _write_all(fd: int, data: bytes) -> None:
 
 
 def _unpack(fd: int, prefix: str, target: Path) -> list[str]:
-    """Unpack the files and directories that stand below `prefix` in an archive as `target`; answers what was left out.
+    """Unpack the files and directories below `prefix` in an archive as `target`; return what was left out.
 
     Raises OSError, tarfile.TarError.
     """

@@ -6,7 +6,7 @@
 
 Methods, arguments and errors are those of `AsyncClient`.
 
-All clients of a program share the loop, which lasts as long as the program: gRPC goes on telling a loop of calls that
+All clients of a program share the loop, which lasts as long as the program: gRPC keeps notifying a loop of calls that
 have ended, and fails, or crashes, where it was closed.
 """
 
@@ -39,7 +39,7 @@ R = TypeVar("R")
 
 @functools.cache
 def _background() -> asyncio.AbstractEventLoop:
-    """The loop of all clients, which runs."""
+    """The running loop that all clients share."""
     loop = asyncio.new_event_loop()
     threading.Thread(target=loop.run_forever, name="steersman-client", daemon=True).start()
     return loop
@@ -122,9 +122,9 @@ class Client:
         *,
         timeout: float = 60.0,
     ) -> K:
-        """Wait until an object exists and meets `condition`; answers it. TimeoutError after `timeout` seconds.
+        """Wait until an object exists and meets `condition`; return it. TimeoutError after `timeout` seconds.
 
-        `condition` runs in the thread of all clients: it looks at the object, and asks none of them.
+        `condition` runs in the thread of all clients: it may inspect the object, but must not call a client.
         """
         if namespace is None:
             namespace = self._client.namespace if kind.NAMESPACED else ""
@@ -204,7 +204,7 @@ class Client:
 
     @contextmanager
     def port_forward(self, pod: str, port: int, *, local: int = 0, namespace: str = "") -> Iterator[int]:
-        """A local port that leads to a pod's, while the context lasts; answers its number."""
+        """A local port that leads to a pod's, while the context lasts; yields its number."""
         forward = streams.PortForward(self._client, pod, [(local, port)], namespace=namespace)
         self._run(forward.__aenter__())
         try:

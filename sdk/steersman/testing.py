@@ -37,7 +37,7 @@ class SimulatedCluster:
         self.client = Client(lambda: AsyncClient(self._transport))
 
     def settle(self) -> pb.Forecast:
-        """Let time pass until nothing changes any more; answers what is different from the beginning."""
+        """Let time pass until nothing changes any more; return what differs from the initial state."""
         return self._ask(pb.SimulationRequest(foretell=pb.SimulationRequest.Foretell())).forecast
 
     def pause(self, seconds: float) -> None:

@@ -1,7 +1,7 @@
 """Users' files as text: UTF-8, or UTF-16 that says so by its byte order mark, as PowerShell and Notepad write it.
 
-Anything else is refused with the place, the code page that it looks like, and how to mend it: guessing would store
-wrong letters.
+Anything else is refused with the place, the code page that it looks like, and how to fix it: guessing would store
+wrong characters.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ def read_text(path: Path) -> str:
 
     Raises:
         OSError: it cannot be read.
-        ValueError: it is too large, or no text; the message says how to mend it.
+        ValueError: it is too large, or not text; the message says how to fix it.
     """
     with path.open("rb") as file:
         return decoded(file.read(SIZE_LIMIT + 1))
@@ -46,7 +46,7 @@ def decoded(data: bytes) -> str:
 
 
 def _why(data: bytes, at: int) -> str:
-    """What a byte that is no UTF-8 tells of the file."""
+    """What an invalid UTF-8 byte suggests about the file."""
     if _CONTROL.search(data):
         return "it holds binary data"
     start = data.rfind(b"\n", 0, at) + 1
@@ -60,7 +60,7 @@ def _why(data: bytes, at: int) -> str:
 
 
 def _mostly_utf8(data: bytes) -> bool:
-    """Whether more letters beyond ASCII are UTF-8 than are not."""
+    """Whether more characters beyond ASCII are UTF-8 than are not."""
     text = data.decode(errors="replace")
     wrong = text.count("\ufffd")
     return sum(letter > "\x7f" for letter in text) - wrong > wrong

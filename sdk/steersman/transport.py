@@ -3,7 +3,7 @@
 `GrpcTransport` keeps one channel per member and talks to one of them until it fails. A call that a member refused
 without acting on it (`ServiceUnavailable`: no leader yet) or that never reached one is tried again at the next
 member, with back-off, until the caller's deadline. A write whose connection broke under way may have been applied; it
-is repeated only when that does no harm, which is the caller's to say (`idempotent`).
+is repeated only when that does no harm, which the caller declares (`idempotent`).
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ CHANNEL_OPTIONS = (
 FIXED_WINDOW = (("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 4 << 20))
 
 # For agents, whose heartbeats tell a dead leader from a busy one. When all connect at once each connection takes long,
-# and to begin it anew would take longer; other members are dialled beside it.
+# and restarting it would take longer; other members are dialled beside it.
 PATIENT_OPTIONS = tuple(
     {
         **dict(CHANNEL_OPTIONS),
@@ -157,8 +157,8 @@ class GrpcTransport:
     ) -> GrpcTransport:
         """Connect as the configuration says. `metadata` goes with every call.
 
-        `limit_s` bounds the time-out of every unary call, and `patience_s` how long one is tried again while no
-        connection comes about: programs wait for a cluster to come back, people want to be told.
+        `limit_s` bounds the time-out of every unary call, and `patience_s` how long one is tried again while there is
+        no connection: programs wait for a cluster to come back, people want an error.
 
         Raises:
             ConfigError: a certificate file cannot be read.
@@ -290,7 +290,7 @@ def _never_sent(error: grpc.aio.AioRpcError) -> bool:
 
 
 def _unreached(problem: ApiError, member: str, timeout: float) -> ApiError:
-    """A failure that no server worded, with the address and what to look at."""
+    """A failure that did not come from a server, with the address and what to check."""
     if problem.reason == "Timeout" and timeout > 0:
         return ApiError("Timeout", f"{member} did not answer within {timeout:g} s")
     if problem.reason == "ServiceUnavailable":

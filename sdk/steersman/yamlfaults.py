@@ -1,4 +1,4 @@
-"""What is wrong with a text that should be YAML or JSON: the cause, its place, and how to mend it."""
+"""What is wrong with a text that should be YAML or JSON: the cause, its place, and how to fix it."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ BLANKS: Final = {
 }
 _BLANK_FIRST: Final = re.compile(f"[ \t]*([{''.join(BLANKS)}])")
 _BLANK_AFTER: Final = re.compile("[^:]*:([\u00a0\u202f\u2003\u2002\u200b\u3000])")
-CURLY_QUOTES: Final = "\u201c\u201d\u201e\u2018\u2019"  # word processors make them of plain ones
+CURLY_QUOTES: Final = "\u201c\u201d\u201e\u2018\u2019"  # word processors substitute them for plain ones
 _TAB_FIRST: Final = re.compile(r" *\t")
 _FENCE: Final = "a Markdown fence: leave out the lines that begin with ```"
 
 
 class YamlTextError(ValueError):
-    """A text is not the YAML or JSON that is wanted; the message says where and why."""
+    """Text is not valid YAML or JSON of the expected form; the message says where and why."""
 
 
 def explained(text: str, error: yaml.YAMLError) -> str:

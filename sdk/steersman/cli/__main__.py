@@ -1,7 +1,7 @@
 """The program: `steer`, or `python -m steersman.cli`.
 
-Nothing is imported here that takes time, so that an interrupt ends it without a traceback from its first moment on,
-also while the rest is loaded.
+Nothing slow is imported here, so that an interrupt ends it without a traceback from the start, even while the rest is
+loading.
 """
 
 from __future__ import annotations

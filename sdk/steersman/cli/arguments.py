@@ -29,7 +29,7 @@ def reorder_arguments(group: click.Group, context: click.Context, words: Sequenc
 
 
 def _global_options_apart(context: click.Context, words: Sequence[str]) -> tuple[list[str], list[str]]:
-    """Global options, which may stand anywhere before `--`, and the rest."""
+    """Global options, which may appear anywhere before `--`, and the rest."""
     first: list[str] = []
     rest: list[str] = []
     items = iter(words)

@@ -41,7 +41,7 @@ def attach(
 
 
 async def attach_to(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool) -> None:
-    """Carry the streams of a running container until its output ends."""
+    """Relay the streams of a running container until its output ends."""
     everything = (*pod.spec.containers, *pod.spec.init_containers, *pod.spec.ephemeral_containers)
     spec = next((one for one in everything if one.name == container), None)
     if terminal and spec is not None and not spec.tty:
@@ -63,9 +63,7 @@ async def attach_to(client: AsyncClient, pod: Pod, container: str, *, stdin: boo
 
 
 async def follow(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, terminal: bool, quiet: bool) -> None:
-    """Carry the streams of a container that was just started until its output ends; of one that has ended by now,
-    its log.
-    """
+    """Relay the streams of a newly started container until its output ends; if it has already ended, show its log."""
     try:
         await attach_to(client, pod, container, stdin=stdin, terminal=terminal, quiet=quiet)
     except ApiError as error:

@@ -49,7 +49,7 @@ def can_i(
     quiet: bool,
     listing: bool,
 ) -> None:
-    """Tell whether you may do something: VERB on TYPE, perhaps of one NAME, or VERB on a PATH."""
+    """Check whether you may do something: VERB on TYPE, perhaps of one NAME, or VERB on a PATH."""
     if listing:
         if verb or all_namespaces:
             raise click.UsageError("--list shows everything in one namespace: it takes neither a verb nor -A")
@@ -78,7 +78,7 @@ def can_i(
 @output_option()
 @click.pass_obj
 def whoami(session: Session, output: str | None) -> None:
-    """Show the user and the groups that the server takes you for."""
+    """Show the user and the groups that the server identifies you with."""
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     answer = session.run(lambda client: client.create(review, timeout=session.timeout))
     if output:

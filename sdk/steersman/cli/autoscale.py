@@ -95,7 +95,7 @@ def autoscale(
 async def _workloads(
     session: Session, client: AsyncClient, what: tuple[str, ...], files: tuple[str, ...], *, recursive: bool
 ) -> list[tuple[Target, str]]:
-    """What shall be scaled: it must be there, and be of a kind that can be."""
+    """The workload to scale: it must exist, and be of a scalable kind."""
     if files:
         chosen = await targets_of(session, client, read_manifests(files, recursive=recursive))
         found = [(target, target.names[0]) for target, _ in chosen]

@@ -20,7 +20,7 @@ from steersman.v1 import cluster_pb2 as pb
 
 
 class _Cluster(ExtensibleGroup):
-    """Shows apart what is done to whole clusters and what to the control plane of the one in use."""
+    """Lists commands for whole clusters separately from those for the current cluster's control plane."""
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         whole = self.added()
@@ -137,7 +137,7 @@ def create(session: Session, ttl: str, uses: int, description: str, output: str)
 @format_option
 @click.pass_obj
 def list_tokens(session: Session, output: str) -> None:
-    """List the tokens that are still good."""
+    """List the tokens that are still valid."""
 
     async def work(client: AsyncClient) -> Any:
         return await client.transport.unary(
@@ -175,7 +175,7 @@ def list_tokens(session: Session, output: str) -> None:
 @format_option
 @click.pass_obj
 def revoke(session: Session, id_: str, output: str) -> None:
-    """Make a token useless."""
+    """Revoke a token."""
 
     async def work(client: AsyncClient) -> Any:
         request = pb.RevokeJoinTokenRequest(id=id_.partition(".")[0])

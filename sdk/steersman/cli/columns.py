@@ -1,6 +1,4 @@
-"""`-o custom-columns=NAME:.metadata.name,IMAGE:.spec.containers[*].image`, and `--sort-by`: objects by paths of
-one's own.
-"""
+"""`-o custom-columns=NAME:.metadata.name,IMAGE:.spec.containers[*].image`, and `--sort-by`: fields by JSONPath."""
 
 from __future__ import annotations
 
@@ -35,8 +33,7 @@ def table_of(columns: str, documents: Iterable[Document], *, headers: bool = Tru
 
 
 def sorted_by(documents: Sequence[Document], path: str, *, somewhere: bool = True) -> list[Document]:
-    """The documents in the order of what a path leads to: numbers and quantities by size, texts with their numbers by
-    size, nothing first.
+    """The documents sorted by a path: numbers and quantities by size, strings in natural order, missing values first.
 
     Raises:
         click.ClickException: the path cannot be read, or must lead `somewhere` and leads nowhere in any of them.

@@ -64,7 +64,7 @@ class _Invocation:
         return (urlsplit(server_of(self.cluster)).hostname or "").startswith("127.")
 
     def converted(self, built: dict[str, str] | None = None) -> Conversion:
-        """The project's objects; what has no counterpart is told."""
+        """The project's objects; keys without a counterpart are reported."""
         try:
             made = convert(self.project, local=self.is_local, namespace=self.namespace, built=built)
         except OSError as error:
@@ -77,7 +77,7 @@ class _Invocation:
         return made
 
     def checked(self, services: Sequence[str]) -> tuple[str, ...]:
-        """Names of services that there are. Raises click.ClickException."""
+        """Check that the named services exist. Raises click.ClickException."""
         for name in services:
             if name not in self.project.services:
                 raise click.ClickException(f"no such service: {name}; there are {', '.join(self.project.services)}")
@@ -123,7 +123,7 @@ def compose(
 def up(invocation: _Invocation, services: tuple[str, ...], detach: bool, build: bool, wait_timeout: str) -> None:
     """Build what is missing, start the services in their order, and wait until they run."""
     wanted = invocation.checked(services)
-    _build(invocation, wanted, anew=build)
+    _build(invocation, wanted, rebuild=build)
     made = invocation.converted(digests(invocation.project, invocation.cluster))
     limit = seconds_of(wait_timeout)
     try:
@@ -155,10 +155,10 @@ async def _published(invocation: _Invocation, client: AsyncClient) -> list[str]:
     return found
 
 
-def _build(invocation: _Invocation, services: Sequence[str], *, anew: bool) -> list[str]:
+def _build(invocation: _Invocation, services: Sequence[str], *, rebuild: bool) -> list[str]:
     try:
         return build_images(
-            invocation.project, invocation.cluster, services, anew=anew, say=lambda text: click.echo(text, err=True)
+            invocation.project, invocation.cluster, services, anew=rebuild, say=lambda text: click.echo(text, err=True)
         )
     except BuildError as error:
         raise click.ClickException(str(error)) from None
@@ -169,8 +169,8 @@ def _build(invocation: _Invocation, services: Sequence[str], *, anew: bool) -> l
 @format_option
 @click.pass_obj
 def build_(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
-    """Build the images of services that say how."""
-    names = _build(invocation, invocation.checked(services), anew=True)
+    """Build the images of services that have a `build` section."""
+    names = _build(invocation, invocation.checked(services), rebuild=True)
     if output == "json":
         print_json({"images": names})
         return
@@ -260,7 +260,7 @@ def ps(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
 
 
 def _status(pod: Pod) -> str:
-    """In Docker's words, where it has one."""
+    """The status in Docker's terms, where it has one."""
     if pod.deleting:
         return "stopping"
     if pod.status.phase == "Running":

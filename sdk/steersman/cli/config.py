@@ -1,4 +1,4 @@
-"""`config`: which cluster and which namespace are meant when a command names none.
+"""`config`: which cluster and which namespace are used when a command names none.
 
 A context is a cluster of `steer`'s own configuration file (`steersman.config`). kubectl's is written by `steer
 kubeconfig`.
@@ -19,7 +19,7 @@ from steersman.cli.session import Session
 
 @click.group(cls=LazyGroup)
 def config() -> None:
-    """Choose the cluster and the namespace that commands mean when they name none."""
+    """Choose the cluster and the namespace that commands use when they name none."""
 
 
 @config.command()
@@ -32,7 +32,7 @@ def view(session: Session) -> None:
 @config.command()
 @click.pass_obj
 def current_context(session: Session) -> None:
-    """Show which cluster is meant."""
+    """Show the current cluster."""
     click.echo(configuration.load(session.config).name)
 
 
@@ -41,7 +41,7 @@ def current_context(session: Session) -> None:
 @click.option("--no-headers", is_flag=True, help="No line of column names.")
 @click.pass_obj
 def get_contexts(session: Session, output: str | None, no_headers: bool) -> None:
-    """List the clusters that can be meant."""
+    """List the configured clusters."""
     document = configuration.read(session.config or configuration.default_path())
     if output:
         for name in sorted(document["clusters"]):
@@ -59,7 +59,7 @@ def get_contexts(session: Session, output: str | None, no_headers: bool) -> None
 @click.argument("name")
 @click.pass_obj
 def use_context(session: Session, name: str) -> None:
-    """Let commands mean this cluster from now on."""
+    """Use this cluster from now on."""
     if name not in configuration.read(session.config or configuration.default_path())["clusters"]:
         raise click.ClickException(f'no context exists with the name: "{name}"')
     configuration.save(configuration.load(session.config, name), session.config)
@@ -71,7 +71,7 @@ def use_context(session: Session, name: str) -> None:
 @click.option("--current", is_flag=True, help="The cluster that is meant now.")
 @click.pass_obj
 def set_context(session: Session, name: str | None, current: bool) -> None:
-    """Let commands mean another namespace from now on: `steer config set-context --current --namespace shop`."""
+    """Use another namespace from now on: `steer config set-context --current --namespace shop`."""
     if bool(name) == current:
         raise click.UsageError("name a context, or say --current")
     if not session.explicit_namespace:

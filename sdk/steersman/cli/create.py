@@ -56,7 +56,7 @@ ALIASES = {
 def create(
     context: click.Context, files: tuple[str, ...], recursive: bool, how: WriteOptions, validate: str, edit: bool
 ) -> int:
-    """Create objects from manifests with -f, or by a few words: `steer create deployment web --image …`."""
+    """Create objects from manifests with -f, or with a subcommand: `steer create deployment web --image …`."""
     if context.invoked_subcommand:
         return 0
     session: Session = context.obj

@@ -141,9 +141,7 @@ async def _added(client: AsyncClient, pod: Pod, container: Document, options: di
 
 
 def copy_of(pod: Document, name: str, container: Document, *, same_node: bool) -> Document:
-    """A pod like another, with a container more or, where it has one of that name, changed; nobody finds, owns or
-    probes it.
-    """
+    """A copy of a pod with one container added, or changed if the name exists; it has no labels, owners or probes."""
     spec = copy.deepcopy(pod["spec"])
     spec.pop("ephemeralContainers", None)
     if not same_node:

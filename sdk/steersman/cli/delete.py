@@ -45,7 +45,7 @@ grace_option = click.option("--grace-period", type=int, help="Seconds that pods 
 
 @dataclass(frozen=True, slots=True)
 class Deletion:
-    """How objects are deleted, and what is told of it."""
+    """How objects are deleted, and how that is reported."""
 
     cascade: str = "background"
     grace: int | None = None
@@ -58,7 +58,7 @@ class Deletion:
     quiet: bool = False
 
     async def run(self, session: Session, client: AsyncClient, meant: Chosen, sources: tuple[str, ...] = ()) -> int:
-        """Delete what was chosen, each with the source that named it if any; tell the failures last. Answers the
+        """Delete what was chosen, each with the source that named it if any; report the failures last. Returns the
         exit code.
         """
         failures = []
@@ -86,7 +86,7 @@ class Deletion:
         return 1 if failures else 0
 
     async def _delete(self, session: Session, client: AsyncClient, target: Target, name: str, namespace: str) -> str:
-        """Ask for it and tell of it; answers the uid of what takes its time to end, else nothing."""
+        """Request the deletion and report it; return the object's uid if it is still terminating."""
         result = await client.delete(
             target.key,
             name,

@@ -26,7 +26,7 @@ def describe(
     selector: str,
     all_namespaces: bool,
 ) -> None:
-    """Tell everything about objects in a form for people, events included."""
+    """Show the details of objects in readable form, events included."""
 
     async def work(client: AsyncClient) -> None:
         if files:

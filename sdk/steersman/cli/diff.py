@@ -60,9 +60,9 @@ def diff(
     color: str,
     **options: Any,
 ) -> int:
-    """Show what `apply -f` would change, or what changed between two moments: `steer diff --from 10m deploy`.
+    """Show what `apply -f` would change, or what changed between two points in time: `steer diff --from 10m deploy`.
 
-    Without a type, everything but events and leases is compared. Ends with 1 when something differs, like diff, and
+    Without a type, everything but events and leases is compared. Exits with 1 when something differs, like diff, and
     with 2 when it failed.
     """
 
@@ -109,7 +109,7 @@ async def _planned(session: Session, client: AsyncClient, found: list[Manifest],
 async def _past(
     session: Session, client: AsyncClient, what: tuple[str, ...], times: tuple[str, str], options: dict[str, Any]
 ) -> list[Pair]:
-    """The objects meant as they were at two moments."""
+    """The selected objects as they were at two points in time."""
     everywhere = options["all_namespaces"]
     found = await targets(session, client, what) if what else await _everything(session, client)
     if everywhere and any(target.names for target in found):
@@ -137,7 +137,7 @@ async def _everything(session: Session, client: AsyncClient) -> list[Target]:
 async def _state(
     session: Session, client: AsyncClient, target: Target, revision: int, selector: str, *, everywhere: bool
 ) -> dict[Identity, Document]:
-    """The objects meant, as they were at a revision."""
+    """The selected objects, as they were at a revision."""
     namespace = namespace_for(target.info, session, everywhere=everywhere)
     found: list[Document] = []
     for name in target.names:

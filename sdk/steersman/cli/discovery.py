@@ -102,8 +102,8 @@ def api_versions(session: Session) -> None:
 @click.command()
 @click.pass_obj
 def cluster_info(session: Session) -> None:
-    """Show where the control plane answers."""
-    session.run(lambda client: client.cluster_status(timeout=session.timeout))  # it does answer
+    """Show the address of the control plane."""
+    session.run(lambda client: client.cluster_status(timeout=session.timeout))  # checks that it responds
     found = configuration.load(session.config, session.cluster)
     click.echo(f"Kubernetes control plane is running at {server_of(found)}")
     click.echo(f"Steersman's gRPC API is running at {', '.join(found.members)}")

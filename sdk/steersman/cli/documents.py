@@ -1,4 +1,4 @@
-"""Objects as programs want them, by `-o`: JSON, YAML, names, templates, columns of one's own.
+"""Machine-readable output, chosen by `-o`: JSON, YAML, names, templates, custom columns.
 
 What is printed is what kubectl prints, to the letter where scripts read it: the order of fields, what is quoted in
 YAML, a List around several objects, no managedFields in JSON and YAML unless they are asked for.
@@ -27,7 +27,7 @@ TEMPLATES: Final = (
     "go-template",
     "jsonpath",
     "jsonpath-as-json",
-)  # followed by = and what shall be shown
+)  # followed by = and what to show
 _FROM_FILES: Final = {
     "custom-columns-file": "custom-columns",
     "go-template-file": "go-template",
@@ -146,7 +146,7 @@ def _by_template(output: str, template: str, document: Document) -> str:
 
 
 class _Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[misc]
-    """YAML as Go writes it: long texts as blocks, and double quotes around what would be read as something else."""
+    """YAML as Go writes it: long strings as blocks, and double quotes around what would be read as something else."""
 
     def ignore_aliases(self, _data: Any) -> bool:
         return True
@@ -164,7 +164,7 @@ def _text(dumper: Any, value: str) -> Any:
 
 
 _STRING: Final = "tag:yaml.org,2002:str"
-_TEXTS: Final = (_STRING, "tag:yaml.org,2002:yaml")  # the second: signs that mean something only before a text
+_TEXTS: Final = (_STRING, "tag:yaml.org,2002:yaml")  # the second: characters that are special only at a string's start
 _Dumper.add_representer(str, _text)
 
 

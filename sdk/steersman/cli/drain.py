@@ -20,7 +20,7 @@ RETRY_S = 1.0  # between tries to evict a pod that a disruption budget protects
 
 
 def _marked(dry_run: str) -> str:
-    """What stands behind a line that says what would be done."""
+    """The suffix of a line in a dry run."""
     return {"server": " (server dry run)", "client": " (dry run)"}.get(dry_run, "")
 
 
@@ -36,7 +36,7 @@ async def _set_unschedulable(client: AsyncClient, name: str, *, wanted: bool, dr
 
 
 async def _meant(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
-    """The nodes named, or those with some labels. Raises click.ClickException: neither is said, or both."""
+    """The nodes named, or those with some labels. Raises click.ClickException: neither or both are given."""
     if bool(names) == bool(selector):
         raise click.UsageError("name nodes, or give --selector, not both")
     return names or tuple(node.name for node in (await client.list(Node, labels=selector)).items)
@@ -55,7 +55,7 @@ def _schedulable(session: Session, names: tuple[str, ...], selector: str, *, wan
 @selector_option
 @click.pass_obj
 def cordon(session: Session, names: tuple[str, ...], selector: str) -> None:
-    """Let no new pods onto nodes."""
+    """Mark nodes as unschedulable."""
     _schedulable(session, names, selector, wanted=True)
 
 
@@ -64,7 +64,7 @@ def cordon(session: Session, names: tuple[str, ...], selector: str) -> None:
 @selector_option
 @click.pass_obj
 def uncordon(session: Session, names: tuple[str, ...], selector: str) -> None:
-    """Let pods onto nodes again."""
+    """Mark nodes as schedulable again."""
     _schedulable(session, names, selector, wanted=False)
 
 

@@ -14,7 +14,7 @@ def seconds_of(text: str) -> float:
     """How many seconds that is.
 
     Raises:
-        click.UsageError: it is no length of time.
+        click.UsageError: it is not a duration.
     """
     match = _PATTERN.fullmatch(text)
     if not text or match is None:

@@ -59,7 +59,7 @@ CANCELLED: Final = "Edit cancelled, no changes made."
 
 
 def _kept(text: str) -> None:
-    """Keep a text that could not be stored, and say where."""
+    """Save text that could not be stored, and say where."""
     with tempfile.NamedTemporaryFile("w", prefix="steer-edit-", suffix=".yaml", delete=False) as file:
         file.write(text)
     click.echo(f'A copy of your changes has been stored to "{file.name}"', err=True)

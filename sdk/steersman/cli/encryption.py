@@ -34,7 +34,7 @@ def encryption(session: Session, output: str) -> None:
 @format_option
 @click.pass_obj
 def rotate_encryption(session: Session, timeout: str, output: str) -> None:
-    """Have every member write its disk anew with the first key of its file, and say which keys can be dropped then.
+    """Have every member rewrite its disk with the first key of its file, and say which keys can be dropped then.
 
     First put a new key on every member: `steer-control pki encryption-key --rotate --dir P`, and copy
     encryption-keys.json.

@@ -1,7 +1,7 @@
 """How failures are reported: one message on standard error, in kubectl's words, and exit code 1.
 
 Error from server (NotFound): pods "web" not found          what the server refused
-The Pod "web" is invalid: spec.containers: Required value   an object that cannot be, with a line for each of several causes
+The Pod "web" is invalid: spec.containers: Required value   an invalid object, with a line for each of several causes
 error: unknown flag: --nosuch                               anything else, misuse included, which also says where help is
 """
 
@@ -25,7 +25,7 @@ def message_of(error: Exception) -> str:
 
 
 def print_errors(*errors: Exception) -> None:
-    """Say it, and go on. Of several, each is one line, without "error:" before it."""
+    """Print the errors and continue. With several, each is one line, without "error:" before it."""
     if len(errors) == 1:
         click.echo(message_of(errors[0]), err=True)
         return

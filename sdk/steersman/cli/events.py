@@ -1,4 +1,4 @@
-"""`events`: what controllers and agents say of objects."""
+"""`events`: what controllers and agents report about objects."""
 
 from __future__ import annotations
 

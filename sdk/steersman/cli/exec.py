@@ -55,7 +55,7 @@ def exec_(session: Session, stdin: bool, terminal: bool, container: str, both: b
 
 
 def _exec_words(words: tuple[str, ...]) -> tuple[list[str], dict[str, Any], list[str]]:
-    """Split `deploy/web -it -- sh -c …`: what, the options that stand behind it, and the command."""
+    """Split `deploy/web -it -- sh -c …`: the target, the options after it, and the command."""
     options: dict[str, Any] = {"stdin": False, "tty": False, "container": ""}
     what: list[str] = []
     rest = list(words)

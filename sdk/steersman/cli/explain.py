@@ -49,7 +49,7 @@ class Schemas:
     def type_of(self, schema: Schema) -> str:
         """The type as people write it: []Container, map[string]string, Object."""
         if name := self.target(schema):
-            plain = self.named[name].get("type", "object")  # a time is a string, but a number or a text has a name
+            plain = self.named[name].get("type", "object")  # a time is a string, but int-or-string has its own name
             return name.rpartition(".")[2] if plain == "object" else str(plain)
         if "items" in schema:
             return f"[]{self.type_of(schema['items'])}"
@@ -112,9 +112,7 @@ def _values(schemas: Schemas, schema: Schema) -> list[str]:
 
 
 def _listed(schemas: Schemas, place: Schema, indent: str, within: frozenset[str], *, recursive: bool) -> Iterator[str]:
-    """A line for each field; what it means, or, `recursive`, the fields below it, but for those of a kind that it is
-    within.
-    """
+    """A line for each field; what it means, or, `recursive`, the fields below it, not repeating an enclosing type."""
     fields, required = schemas.fields(place)
     for name, field in sorted(fields.items()):
         yield f"{indent}{name}\t<{schemas.type_of(field)}>{' -required-' if name in required else ''}"
@@ -135,7 +133,7 @@ def _listed(schemas: Schemas, place: Schema, indent: str, within: frozenset[str]
 @click.option("--api-version", default="", metavar="GROUP/VERSION", help="Of this version of the kind.")
 @click.pass_obj
 def explain(session: Session, what: tuple[str, ...], recursive: bool, api_version: str) -> None:
-    """Tell what a kind's fields mean: `steer explain pod.spec.containers`, `steer explain deploy --recursive`."""
+    """Show what a kind's fields mean: `steer explain pod.spec.containers`, `steer explain deploy --recursive`."""
     if not what:
         raise click.ClickException(
             f'You must specify the type of resource to explain. Use "{program()} api-resources" for a complete list '

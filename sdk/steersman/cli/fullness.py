@@ -13,7 +13,7 @@ METRICS: Final = "metrics.k8s.io/v1beta1/PersistentVolumeClaimMetrics"
 
 
 async def measured(client: AsyncClient, namespace: str) -> dict[tuple[str, str], Document]:
-    """The claims of a namespace ("": of all) that pods use, by namespace and name; none for those who may not know."""
+    """The claims of a namespace ("": of all) that pods use, by namespace and name; none without permission."""
     try:
         found = await client.list(METRICS, namespace)
     except ApiError as error:
@@ -56,7 +56,7 @@ def _rounded(size: int) -> int:
 
 
 async def add_column(client: AsyncClient, namespace: str, table: Document) -> None:
-    """Let a table of claims say how full each is."""
+    """Add a column to a table of claims that shows how full each is."""
     claims = await measured(client, namespace) if table.get("rows") else {}
     table["columnDefinitions"].append({"name": "Used"})
     for row in table.get("rows") or ():

@@ -1,4 +1,4 @@
-"""`get`: objects as a table, or as programs want them."""
+"""`get`: objects as a table, or in a machine-readable format."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ async def _chosen(session: Session, client: AsyncClient, what: Sequence[str], op
 
 
 async def shown(session: Session, client: AsyncClient, chosen: Chosen, options: dict[str, Any]) -> int:
-    """Show what was chosen, by the options of `get`; answers the exit code."""
+    """Show what was chosen, by the options of `get`; return the exit code."""
     watch = options["watch"] or options["watch_only"]
     if options["output_watch_events"] and not watch:
         raise click.UsageError("--output-watch-events option can only be used with --watch or --watch-only")
@@ -100,7 +100,7 @@ async def shown(session: Session, client: AsyncClient, chosen: Chosen, options: 
 
 
 class _View:
-    """One answer to `get`: what can be shown is shown, what was refused is told after it."""
+    """One answer to `get`: what can be shown is shown, errors are reported after it."""
 
     def __init__(self, session: Session, client: AsyncClient, options: dict[str, Any]) -> None:
         self.errors: list[ApiError] = []
@@ -136,7 +136,7 @@ class _View:
             click.echo(f"No resources found{where}", err=True)
 
     async def documents(self, chosen: Chosen) -> None:
-        """All of them in the form wanted."""
+        """Print all of them in the requested format."""
         options = self._options
         found: list[Document] = []
         for target, namespace in chosen:
@@ -181,7 +181,7 @@ class _View:
         return tables
 
     async def _measure(self, target: Target, namespace: str, tables: list[Document]) -> None:
-        """Have claims say how full they are."""
+        """Add to claims how full they are."""
         if target.key == "v1/PersistentVolumeClaim" and not self._options["at"]:
             from steersman.cli import fullness  # noqa: PLC0415 - seldom needed
 
@@ -261,7 +261,7 @@ async def _follow(
     revision = 0
     if target.names or options["watch_only"]:
         if target.names:
-            await client.get(target.key, target.names[0], namespace, timeout=session.timeout)  # tells if there is none
+            await client.get(target.key, target.names[0], namespace, timeout=session.timeout)  # raises if it is missing
         if options["watch_only"]:
             revision = (await client.list(target.key, namespace, fields=listed.field_selector)).revision
     request = pb.WatchRequest(

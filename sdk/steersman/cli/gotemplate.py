@@ -1,13 +1,13 @@
-r"""Go's text templates, as far as `-o go-template=…` has use for them.
+r"""Go's text templates, as far as `-o go-template=…` needs them.
 
     {{range .items}}{{.metadata.name}}{{"\n"}}{{end}}
     {{if eq .status.phase "Running"}}up{{else}}down{{end}}
     {{index .data "user" | base64decode}}
     {{range $name, $value := .metadata.labels}}{{$name}}={{$value}} {{end}}
 
-Between double braces stand a pipeline, whose value is written, or `if`, `range`, `with`, `else`, `end`, which are about
-what follows. `{{-` and `-}}` take away the blanks beside them. What is not there is written as <no value>. Source of
-the rules: pkg.go.dev/text/template.
+Double braces hold a pipeline, whose value is written, or `if`, `range`, `with`, `else`, `end`, which control what
+follows. `{{-` and `-}}` take away the blanks beside them. What is not there is written as <no value>. Source of the
+rules: pkg.go.dev/text/template.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Action:
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """`if`, `with` or `range`: what stands up to `else`, and from there up to `end`."""
+    """`if`, `with` or `range`: the parts up to `else`, and from there up to `end`."""
 
     word: str
     names: tuple[str, ...]

@@ -124,8 +124,8 @@ def build(
 def load_images(session: Session, source: str, given: str | None, names: tuple[Reference, ...], output: str) -> None:
     """Put images of a file into the cluster: `docker save web | steer image load`.
 
-    SOURCE is an archive as Docker, Podman, Buildah and Skopeo write them, packed or not, an OCI layout's folder, or - for
-    standard input.
+    SOURCE is an archive as Docker, Podman, Buildah and Skopeo write them, compressed or not, an OCI layout's folder, or
+    - for standard input.
     """
     source = given or source
     if source == "-" and sys.stdin.isatty():
@@ -203,7 +203,7 @@ def tag_image(session: Session, source: Reference, name: Reference, output: str)
 @format_option
 @click.pass_obj
 def pull_images(session: Session, names: tuple[Reference, ...], output: str) -> None:
-    """Copy images from the registries that their names tell into the cluster: nodes need no way there then."""
+    """Copy images from the registries in their names into the cluster, so that nodes need no access to those."""
     with _buildah(session) as program:
         for name in names:
             program.pull(name)
@@ -217,7 +217,7 @@ def pull_images(session: Session, names: tuple[Reference, ...], output: str) -> 
 @format_option
 @click.pass_obj
 def push_image(session: Session, name: Reference, to: Reference | None, output: str) -> None:
-    """Copy an image of the cluster to the registry that its name tells, or that of TO.
+    """Copy an image of the cluster to the registry in its name, or in TO.
 
     Credentials are those of `docker login`, `podman login` or `buildah login`.
     """

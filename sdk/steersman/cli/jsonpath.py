@@ -6,9 +6,9 @@ r"""JSONPath as kubectl has it: a template of text and of paths between braces.
     {.metadata.annotations.example\.com/size}                a dot in a name; also ['example.com/size']
     {..image} {.items[0,-1]} {.items[1:3]}                  at any depth; several; a slice
 
-A path leads from one value to any number of them, which are written with blanks between: texts as they are, objects and
-lists as JSON. What is not there is no error and writes nothing; an index beyond a list's end is one. (The dialect:
-kubernetes.io/docs/reference/kubectl/jsonpath.)
+A path leads from one value to any number of them, which are written with blanks between: strings as they are, objects
+and lists as JSON. A missing field writes nothing and is not an error; an index beyond a list's end is an error. (The
+dialect: kubernetes.io/docs/reference/kubectl/jsonpath.)
 """
 
 from __future__ import annotations
@@ -46,14 +46,14 @@ class JsonPathError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """What stands outside braces."""
+    """Literal text outside braces."""
 
     value: str
 
 
 @dataclass(frozen=True, slots=True)
 class Path:
-    """What stands between braces: steps from the document to the values meant."""
+    """An expression in braces: steps from the document to the selected values."""
 
     steps: tuple[Step, ...]
 
@@ -100,7 +100,7 @@ def relaxed(text: str) -> Template:
     """One path as columns and orders are written: `.metadata.name`, also without the dot or with braces around it.
 
     Raises:
-        JsonPathError: it is none.
+        JsonPathError: it is not a valid path.
     """
     bare = text[1:-1] if text.startswith("{") and text.endswith("}") else text
     if not bare or "{" in bare or "}" in bare:
@@ -112,7 +112,7 @@ def relaxed(text: str) -> Template:
 
 
 def text_of(value: Any) -> str:
-    """A value as it is written: JSON, but texts without quotes."""
+    """A value as it is written: JSON, but strings without quotes."""
     return value if isinstance(value, str) else msgspec.json.encode(value, order="sorted").decode()
 
 
@@ -147,7 +147,7 @@ def _block(pieces: Iterator[Text | tuple[str, Path]], *, inside: bool) -> tuple[
 
 
 def _pieces(text: str) -> Iterator[Text | tuple[str, Path]]:
-    """Text, and what stands between braces: its word (range, end or none) and its path."""
+    """Text, and expressions in braces: their keyword (range, end or none) and path."""
     at = 0
     while at < len(text):
         begin = text.find("{", at)
@@ -178,7 +178,7 @@ def _pieces(text: str) -> Iterator[Text | tuple[str, Path]]:
 
 
 def _path(text: str) -> Path:
-    """A path that stands in a filter."""
+    """A path inside a filter."""
     ((word, path),) = _pieces("{" + text.strip() + "}")  # type: ignore[misc]  # no text stands outside of braces
     if word:
         raise JsonPathError(f"unrecognized identifier {word}")
@@ -219,7 +219,7 @@ def _closing(text: str, at: int) -> int:
 
 
 def _bracket(text: str) -> Step:
-    """What stands in brackets: `*`, a filter, a quoted name, a number, a slice, or several of these with commas."""
+    """The content of brackets: `*`, a filter, a quoted name, a number, a slice, or several of these with commas."""
     if text == "*":
         return _everything
     if text.startswith("?(") and text.endswith(")"):

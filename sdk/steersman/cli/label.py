@@ -24,7 +24,7 @@ class MetadataField:
 
     field: str
     noun: str
-    clash: Callable[[list[str]], str]  # how values that are there already are told
+    clash: Callable[[list[str]], str]  # how existing values are reported
     done: Callable[[Mapping[str, str], Mapping[str, str]], str]  # by what was there before and after
 
 
@@ -42,10 +42,10 @@ ANNOTATIONS: Final = MetadataField(
 
 
 def split(words: tuple[str, ...], kind: MetadataField) -> tuple[tuple[str, ...], dict[str, str | None]]:
-    """What is meant, and the changes: None removes.
+    """The selected objects, and the changes: None removes.
 
     Raises:
-        click.ClickException: no change is named, or a value cannot be one.
+        click.ClickException: no change is named, or a value is invalid.
     """
     first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
     changes: dict[str, str | None] = {}

@@ -29,7 +29,7 @@ def _applied(document: Document) -> Document | None:
 async def _note(
     session: Session, client: AsyncClient, how: WriteOptions, target: Target, namespace: str, manifest: Document
 ) -> Document:
-    """Write the annotation; answers the object."""
+    """Write the annotation; return the object."""
     patch = {"metadata": {"annotations": {LAST_APPLIED: noted(manifest, namespace)}}}
     request = client.patch_request(target.key, target.names[0], patch, namespace)
     request.options.CopyFrom(how.options(client))

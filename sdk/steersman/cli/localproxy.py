@@ -1,15 +1,15 @@
-"""A browser's way to a cluster: HTTP on this machine, carried on to a member with the user's own certificate.
+"""A browser's proxy to a cluster: HTTP on this machine, forwarded to a member with the user's own certificate.
 
     browser ── http://127.0.0.1:PORT ──► LocalProxy ── TLS, client certificate ──► a member's REST port
 
 So no browser has to trust the cluster's CA or to hold a certificate. Every program of this machine reaches the port, and
 so does every page that its browsers show; what keeps them out:
 
-- The page signs in with a code that counts once. The code comes behind the `#` of its address, which browsers send to
+- The page signs in with a single-use code. The code comes after the `#` of its address, which browsers send to
   nobody. The page gets a key for it, good until this proxy ends, and keeps that in its tab.
 - The key is sent in a header that the page sets itself. A cookie would go to every port of this host, and along with
   what other pages ask.
-- Who asks under another host name is refused, so a name that somebody makes lead here opens nothing.
+- Requests for another host name are refused, so pointing a DNS name here gains nothing.
 - Only reading goes through: neither the page nor whoever gets hold of its key can change the cluster by it.
 """
 
@@ -28,9 +28,9 @@ from steersman.clock import Entropy
 
 HOSTS: Final = ("127.0.0.1", "localhost", "[::1]")
 PAGE: Final = "/ui/"  # its files say nothing of the cluster: they need no key
-SESSION: Final = "/ui/session"  # POST with the code: answers the key
-READ: Final = ("", "log", "scale", "status")  # subresources that only read by GET; exec and its like act
-SUBPROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # how pages show a token where they cannot set headers
+SESSION: Final = "/ui/session"  # POST with the code: returns the key
+READ: Final = ("", "log", "scale", "status")  # subresources that only read by GET; exec and similar ones act
+SUBPROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # how pages send a token where they cannot set headers
 OWN: Final = (
     "authorization",
     "connection",
@@ -46,7 +46,7 @@ CHUNK: Final = 256 << 10
 
 
 class Head(NamedTuple):
-    """The head of a request; headers with their names in small letters."""
+    """The head of a request; headers with their names in lower case."""
 
     method: str
     target: str
@@ -76,7 +76,7 @@ class Head(NamedTuple):
 
     @property
     def key(self) -> str:
-        """The token that it shows; "": none."""
+        """The token that it carries; "": none."""
         scheme, _, token = self.get("authorization").partition(" ")
         if scheme.lower() == "bearer":
             return token.strip()
@@ -110,7 +110,7 @@ class LocalProxy:
     Args:
         server: URL of the REST interface.
         tls: with the user's certificate.
-        about: what the page is told when it signs in.
+        about: sent to the page when it signs in.
         headers: added to what is passed on.
     """
 
@@ -161,7 +161,7 @@ class LocalProxy:
                 head = Head.parse(await reader.readuntil(b"\r\n\r\n"))
             await self._answer(head, reader, writer)
         except (TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ConnectionError):
-            pass  # it is gone, or no client of ours
+            pass  # it is gone, or not a client of ours
         except ValueError:
             writer.write(_refusal(400, "the request cannot be read"))
         except asyncio.CancelledError:  # asyncio would report it as a failure
@@ -243,5 +243,5 @@ def _response(status: int, document: Mapping[str, object]) -> bytes:
 
 
 def _refusal(status: int, message: str) -> bytes:
-    """As the API's own."""
+    """An error response in the API's own format."""
     return _response(status, {"kind": "Status", "status": "Failure", "code": status, "message": message})

@@ -131,14 +131,12 @@ def _seconds(text: str) -> float:
 
 def main() -> None:
     """Run this process's command line."""
-    name = Path(sys.argv[0]).name  # whoever is used to another command's name may link it to this one
+    name = Path(sys.argv[0]).name  # users may link another command's name to this one
     sys.exit(run(sys.argv[1:], "steer" if name.endswith(".py") else name))
 
 
 def run(words: list[str], name: str = "steer") -> int:
-    """Run a command line; answers its exit code: 1 for a failure, which is told on standard error (`errors`), 130
-    for an interrupt.
-    """
+    """Run a command line; return its exit code: 1 for a failure, printed on stderr (`errors`), 130 for an interrupt."""
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its own log of failed handshakes; the error says the same once
     try:
         code = steer.main(args=words, prog_name=name, standalone_mode=False)

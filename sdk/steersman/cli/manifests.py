@@ -99,7 +99,7 @@ def _fetched(url: str) -> str:
 
 @contextmanager
 def _naming_source(source: str) -> Iterator[None]:
-    """What is wrong with a text is told with its source."""
+    """Add the source's name to errors about its text."""
     try:
         yield
     except OSError as error:
@@ -114,7 +114,7 @@ def _decoded(source: str, data: bytes) -> str:
 
 
 def parsed(source: str, text: str) -> Iterable[Manifest]:
-    """The objects of a text. Raises click.ClickException."""
+    """The objects in a manifest's text. Raises click.ClickException."""
     repeated: list[str] = []
     with _naming_source(source):
         found = flattened(parsed_text(text, repeated))
@@ -142,7 +142,7 @@ def _check_metadata(source: str, document: dict[str, Any]) -> None:
 
 
 async def targets_of(session: Session, client: AsyncClient, found: Iterable[Manifest]) -> list[tuple[Target, str]]:
-    """The stored objects that manifests mean, each with its namespace.
+    """The stored objects that manifests refer to, each with its namespace.
 
     Raises:
         click.ClickException: the cluster has no such kind.

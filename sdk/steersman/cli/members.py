@@ -14,7 +14,7 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 
-POLL_S: Final = 0.5  # how often a member that catches up is looked at
+POLL_S: Final = 0.5  # how often a member that is catching up is checked
 
 
 @click.command()
@@ -144,7 +144,7 @@ def add(session: Session, name: str, address: str, output: str) -> None:
 @format_option
 @click.pass_obj
 def promote(session: Session, name: str, wait: bool, timeout: float, output: str) -> None:
-    """Let a member vote that was added, once it has caught up."""
+    """Make an added member a voter, once it has caught up."""
 
     async def work(client: AsyncClient) -> pb.MembersResponse:
         printed = ""

@@ -15,7 +15,7 @@ overrides_option = click.option(
 
 
 def overridden(document: Document, overrides: str) -> Document:
-    """The document with the overrides merged in. Raises click.ClickException when these are no JSON object."""
+    """The document with the overrides merged in. Raises click.ClickException when these are not a JSON object."""
     if not overrides:
         return document
     try:
@@ -42,7 +42,7 @@ def merged_with(document: Any, patch: Any) -> Any:
 
 
 def difference(before: Document, after: Document) -> Document:
-    """The patch that makes `after` of `before`; empty where they are the same."""
+    """The patch that turns `before` into `after`; empty where they are the same."""
     patch: Document = dict.fromkeys(before.keys() - after.keys())
     for key, value in after.items():
         old = before.get(key)

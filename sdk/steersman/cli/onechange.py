@@ -57,7 +57,7 @@ def _options(request: Any) -> Iterator[pb.WriteOptions]:
 
 
 def written(answer: Any) -> int:
-    """The revision of the first write that an answer tells of; 0: nothing was written."""
+    """The revision of the first write in a response; 0: nothing was written."""
     if isinstance(answer, pb.BatchResponse):
         return next((found for one in answer.results if (found := written(one.response))), 0)
     if isinstance(answer, pb.WriteResponse) and answer.outcome in DONE:

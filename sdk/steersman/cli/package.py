@@ -1,4 +1,4 @@
-"""`package`: Helm charts as versioned units: installed, upgraded, taken back, removed."""
+"""`package`: Helm charts as versioned units: installed, upgraded, rolled back, removed."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def _helm() -> Any:
 
 @contextmanager
 def _helm_errors() -> Iterator[Any]:
-    """Helm's library; its refusals are this program's."""
+    """Helm's library; its errors become this program's."""
     library = _helm()
     try:
         yield library
@@ -295,7 +295,7 @@ def _print_releases(releases: list[dict[str, Any]], *first: str) -> None:
 @format_option
 @click.pass_obj
 def status(session: Session, name: str, output: str) -> None:
-    """Show how a package is, and its notes."""
+    """Show a package's status and notes."""
     with _opened(session) as opened:
         release = opened.status(name)
     _released(release, release["status"], output)

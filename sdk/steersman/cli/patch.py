@@ -20,7 +20,7 @@ PATCH_TYPES: Final = ("json", "merge", "strategic")
 
 
 def _patch_of(text: str) -> Any:
-    """The patch as it is sent: JSON as it stands, which the server judges; YAML made JSON."""
+    """The patch as it is sent: JSON as it stands, which the server validates; YAML converted to JSON."""
     if text.lstrip().startswith(("{", "[")):
         return text.encode()
     try:

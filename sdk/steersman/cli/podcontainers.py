@@ -36,9 +36,7 @@ async def pod_target(session: Session, client: AsyncClient, words: Sequence[str]
 
 
 def container_of(pod: Pod, wanted: str) -> str:
-    """The container meant; when none is named, the pod's default one or its first, which is told if there are
-    others.
-    """
+    """The named container, else the pod's default or first one, with a notice if there are others."""
     kinds = (
         ("", pod.spec.containers),
         (" (init)", pod.spec.init_containers),

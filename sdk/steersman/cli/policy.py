@@ -1,4 +1,4 @@
-"""`policy`: rules in Python, tried on a copy of the cluster before they count."""
+"""`policy`: rules in Python, tried on a copy of the cluster before they take effect."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def policy() -> None:
 @format_option
 @click.pass_obj
 def apply(session: Session, file: Path, name: str, timeout: float, memory: int, dry_run: bool, output: str) -> None:
-    """Try the functions of FILE on a copy of the cluster, then let them count."""
+    """Try the functions of FILE on a copy of the cluster, then put them into effect."""
     source = read_text(file)
     name = name or file.stem.replace("_", "-").lower()
     document = {
@@ -124,7 +124,7 @@ async def tried(copy: Simulation, document: Document) -> Counter[str]:
 
 
 async def _created(client: AsyncClient, item: dict[str, Any]) -> list[str]:
-    """Ask whether an object like this one could be made; answers the warnings. Raises ApiError."""
+    """Ask whether an object like this one could be made; return the warnings. Raises ApiError."""
     metadata = {key: value for key, value in item["metadata"].items() if key not in (*OWN, "name")}
     metadata["generateName"] = f"{item['metadata']['name'][:50]}-"
     document = {**item, "metadata": metadata}

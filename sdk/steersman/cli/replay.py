@@ -23,5 +23,5 @@ def replay(file: Path, decisions: bool, stop_at: int, output: str) -> None:
         raise click.ClickException("this needs Steersman's servers: pip install steersman") from None
     mode = "decisions" if decisions else output
     command = steersman_servers.command("replay", str(file), mode, str(stop_at))
-    # Sets of texts have another order in each process, unless they are told not to.
+    # Sets of strings have a different order in each process, unless the hash seed is fixed.
     os.execve(command[0], command, {**os.environ, "PYTHONHASHSEED": "0"})  # noqa: S606

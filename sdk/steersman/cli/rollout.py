@@ -32,10 +32,10 @@ def rollout() -> None:
 
 
 def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., Step]], click.Command]:
-    """Make a command of a function that answers what is done with each workload that is meant; `deploy` alone means
+    """Make a command of a function that returns the action for each selected workload; `deploy` alone means
     all.
 
-    `refusal` is said of objects of other kinds, `{kind}` and `{name}` filled in.
+    `refusal` is the error for objects of other kinds, `{kind}` and `{name}` filled in.
     """
 
     def decorate(make: Callable[..., Step]) -> click.Command:

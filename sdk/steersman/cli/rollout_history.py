@@ -64,7 +64,7 @@ def current_revision(workload: Workload, known: dict[int, Revision]) -> int:
 
 
 async def roll_back(client: AsyncClient, workload: Workload, to_revision: int) -> str:
-    """Give a workload an earlier template, 0: the one before; answers what is said of it.
+    """Give a workload an earlier template, 0: the one before; return the message to print.
 
     Raises:
         click.ClickException: there is no such revision, or the Deployment is paused.

@@ -1,4 +1,4 @@
-"""How far a rollout is, in kubectl's sentences: each kind with a pod template tells it by other counts."""
+"""How far a rollout is, in kubectl's sentences: each kind with a pod template uses different counts."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import click
 
 from steersman.types import DaemonSet, Deployment, StatefulSet
 
-State = tuple[str, bool]  # what is said, and whether the rollout is done
+State = tuple[str, bool]  # the message, and whether the rollout is done
 Workload = Deployment | StatefulSet | DaemonSet
 
 ONLY_ROLLING = "rollout status is only available for RollingUpdate strategy type"

@@ -130,7 +130,7 @@ def run(session: Session, /, words: tuple[str, ...], how: WriteOptions, **option
 
 
 async def _followed(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> int:
-    """Carry the pod's streams to its end; answers its exit code where it is not started again."""
+    """Relay the pod's streams until it ends; return its exit code if it is not restarted."""
     try:
         async with asyncio.timeout(options["pod_running_timeout"]):
             pod = await _seen(session, client, name, begun=True)

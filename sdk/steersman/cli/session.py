@@ -18,8 +18,8 @@ from steersman.client import AsyncClient
 from steersman.v1 import objects_pb2 as pb
 
 R = TypeVar("R")
-FIELD_MANAGER = "steer"  # who owns the fields that commands write, unless told otherwise
-# For a first connection: a leader that fails is replaced well within it, and nobody waits longer unasked.
+FIELD_MANAGER = "steer"  # the default field manager of commands
+# For a first connection: a leader that fails is replaced well within it, and users should not wait longer by default.
 PATIENCE_S = 5.0
 
 
@@ -31,7 +31,7 @@ class Session:
     namespace: str = ""
     config: Path | None = None
     timeout: float = 30.0
-    acting: tuple[tuple[str, str], ...] = ()  # metadata that says as whom: impersonation
+    acting: tuple[tuple[str, str], ...] = ()  # metadata for impersonation
     explicit_namespace: bool = field(init=False)  # whether the command line names it
     _kinds: list[pb.KindInfo] = field(default_factory=list)
 

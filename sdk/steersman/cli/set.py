@@ -55,7 +55,7 @@ def containers(document: Document, wanted: str = "*") -> list[Document]:
 
 
 def _split(words: tuple[str, ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """What is meant, and the changes: KEY=VALUE, KEY- or, for standard input, -."""
+    """The selected objects, and the changes: KEY=VALUE, KEY- or, for standard input, -."""
     first = next((i for i, word in enumerate(words) if "=" in word or (i and word.endswith("-"))), len(words))
     return words[:first], words[first:]
 
@@ -68,9 +68,7 @@ def _run(
     change: Change,
     done: str,
 ) -> int:
-    """Change every object that is meant; one that is the same after it is left alone. Without `how` they are only
-    looked at.
-    """
+    """Change every selected object; one that would not change is left alone. Without `how` they are only read."""
 
     async def one(client: AsyncClient, target: Target, namespace: str) -> None:
         while True:
@@ -182,7 +180,7 @@ def resources(
 @writes("steer-set")
 @click.pass_obj
 def serviceaccount(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
-    """Set whose rights a workload's pods have: `steer set serviceaccount deploy/web robot`."""
+    """Set the service account of a workload's pods: `steer set serviceaccount deploy/web robot`."""
     *what, account = words
     if not what and not options["files"]:
         raise click.UsageError("serviceaccount is required: write TYPE NAME SERVICEACCOUNT")

@@ -78,7 +78,7 @@ def save(session: Session, file: Path, output: str) -> None:
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
 @format_option
 def verify(file: Path, output: str) -> None:
-    """Read FILE from end to end and compare everything that it says of itself."""
+    """Read FILE from end to end and verify its checksums and counts."""
     report = _verified(file)
     header = report.header
     document: dict[str, Any] = {
@@ -203,7 +203,7 @@ def recover(session: Session, output: str) -> None:
 
 
 def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> dict[str, Any]:
-    """Who answered what, and whose log seems the most advanced; empty while somebody leads or nobody answers."""
+    """Each member's response, and whose log seems the most advanced; empty while somebody leads or nobody answers."""
     present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     leader = next((a.leader for a in present if a.leader), "")
     best = max(present, key=lambda a: (a.term, _last(a))) if present and not leader else None

@@ -12,7 +12,7 @@ EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
 
 def parse_taint(text: str) -> tuple[dict[str, str], bool]:
-    """`key[=value]:Effect` to add, `key[:Effect]-` to remove; answers the taint and whether it goes.
+    """`key[=value]:Effect` to add, `key[:Effect]-` to remove; return the taint and whether to remove it.
 
     Raises:
         click.UsageError: it is neither.

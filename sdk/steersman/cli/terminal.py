@@ -51,7 +51,7 @@ async def _send_input(duplex: Duplex) -> None:
 
 
 async def run_stream(duplex: Duplex, *, stdin: bool, terminal: bool) -> int:
-    """Carry the streams; answers the command's exit code."""
+    """Relay the streams; return the command's exit code."""
     loop = asyncio.get_running_loop()
     sender: asyncio.Task[None] | None = None
     pending: set[asyncio.Task[None]] = set()

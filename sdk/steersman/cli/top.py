@@ -1,4 +1,4 @@
-"""`top nodes`, `top pods`: what is in use now, as metrics.k8s.io tells it."""
+"""`top nodes`, `top pods`: what is in use now, as metrics.k8s.io reports it."""
 
 from __future__ import annotations
 

@@ -108,7 +108,7 @@ async def _met(
         if gone:
             return
         if must_exist:
-            await client.get(target.key, name, namespace)  # tells that there is none
+            await client.get(target.key, name, namespace)  # raises if it does not exist
     if any(test(document) for document in listed.items):
         return
     async for event in client.watch(target.key, namespace, fields=fields, revision=listed.revision):

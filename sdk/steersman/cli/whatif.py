@@ -43,7 +43,7 @@ COMMANDS: Final = {
     "taint": "taint",
     "uncordon": "drain",
 }
-VALUES_SHOWN: Final = 4  # changed fields of an object that are told in one line
+VALUES_SHOWN: Final = 4  # changed fields of an object that are shown in one line
 LONGEST: Final = 60  # characters of a value
 
 
@@ -65,10 +65,10 @@ class Trial(Session):
 
 
 class _Whatif(LazyGroup):
-    """Runs a command, then tells the forecast."""
+    """Runs a command, then prints the forecast."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """`-o` may stand behind the command, too: what the command itself would print is withheld."""
+        """`-o` may come after the command, too: what the command itself would print is withheld."""
         first: list[str] = []
         rest: list[str] = []
         words = iter(args)
@@ -128,7 +128,7 @@ def whatif(ctx: click.Context, output: str) -> None:  # noqa: ARG001 - read by `
 @click.argument("names", nargs=-1, required=True, metavar="NODE…")
 @click.pass_obj
 def kill_node(session: Trial, names: tuple[str, ...]) -> None:
-    """Let nodes lose their power."""
+    """Simulate a power loss on nodes."""
 
     async def work(_client: AsyncClient) -> None:
         await session.copy.kill_nodes(*names)
@@ -137,7 +137,7 @@ def kill_node(session: Trial, names: tuple[str, ...]) -> None:
 
 
 def lines_of(forecast: pb.Forecast, namespace: str) -> Iterator[str]:
-    """A forecast for people; pods of one workload are told together."""
+    """A forecast for people; pods of one workload are shown together."""
     rows = list(_rows(forecast, namespace))
     yield from aligned(rows)
     if not rows:

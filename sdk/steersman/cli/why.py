@@ -30,8 +30,8 @@ from steersman.v1.streams_pb2 import LogsRequest
 
 COLOURS: Final = {"wrong": "red", "waiting": "yellow", "fine": "green"}
 VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
-LOG_LINES: Final = 5  # of a container that tells the cause itself
-WIDTH: Final = 100  # where no terminal says how wide it is
+LOG_LINES: Final = 5  # of a container that logs the cause itself
+WIDTH: Final = 100  # when the terminal's width is unknown
 
 Found = tuple[Answer, list[str]]  # with the end of the output that it points to
 
@@ -134,7 +134,7 @@ def _print(found: Answer, lines: Sequence[str]) -> None:
 
 
 async def last_lines(api: AsyncClient, namespace: str, log: LogReference) -> list[str]:
-    """The end of a container's output; nothing where it can't be had."""
+    """The end of a container's output; nothing where it can't be read."""
     request = LogsRequest(
         namespace=namespace, pod=log.pod, container=log.container, previous=log.previous, tail_lines=LOG_LINES
     )

@@ -25,7 +25,7 @@ from steersman.v1 import objects_pb2 as pb
 
 @dataclass(frozen=True, slots=True)
 class WriteOptions:
-    """How one command writes and tells of it."""
+    """How one command writes and reports the result."""
 
     dry_run: str = "none"  # "server": all but the write; "client": nothing is even asked
     output: str | None = None
@@ -40,7 +40,7 @@ class WriteOptions:
         return options
 
     def prepared(self, document: Document) -> Document:
-        """The document as it is sent: with itself in an annotation, when a later `apply` shall know what was there."""
+        """The document as it is sent: with itself in an annotation, if a later `apply` needs to know it."""
         if not self.save_config:
             return document
         metadata = document.get("metadata") or {}
@@ -48,7 +48,7 @@ class WriteOptions:
         return {**document, "metadata": {**metadata, "annotations": annotations}}
 
     def print_result(self, document: Document, done: str) -> None:
-        """Show the object in the form wanted, or say what was done to it."""
+        """Show the object in the requested format, or say what was done to it."""
         if self.output:
             print_documents([document], self.output, single=True, managed=self.managed)
             return
@@ -58,7 +58,7 @@ class WriteOptions:
     async def create(
         self, session: Session, client: AsyncClient, document: Document, done: str = "created", validation: str = ""
     ) -> None:
-        """Create one object and tell of it. Raises ApiError."""
+        """Create one object and report it. Raises ApiError."""
         if self.dry_run == "client":
             self.print_result(self.prepared(document), done)
         else:
@@ -67,7 +67,7 @@ class WriteOptions:
     async def request(
         self, session: Session, client: AsyncClient, document: Document, validation: str = ""
     ) -> Document:
-        """Create one object; answers it as it is stored. Raises ApiError."""
+        """Create one object; return it as it is stored. Raises ApiError."""
         if self.save_config:
             document = await _placed(session, client, document)
         request = pb.CreateRequest(
@@ -98,7 +98,7 @@ def noted(manifest: Document, namespace: str = "") -> str:
 
 
 async def written(session: Session, client: AsyncClient, method: str, request: Any) -> Document:
-    """Send one write, show its warnings, answer the object as it is stored. Raises ApiError."""
+    """Send one write, show its warnings, return the object as it is stored. Raises ApiError."""
     answer = await client.transport.unary(
         "Objects", method, request, timeout=session.timeout, idempotent=method != "Create"
     )
@@ -114,9 +114,7 @@ def dry_run_option(*, client: bool = True) -> Callable[[F], F]:
 
 
 def writes(manager: str, *, client: bool = True, save_config: bool = False) -> Callable[[F], F]:
-    """The options of a command that writes, handed to it as one `how`; `manager` owns the fields unless told
-    otherwise.
-    """
+    """The options of a command that writes, handed to it as one `how`; `manager` owns the fields by default."""
 
     def decorate(function: F) -> F:
         @functools.wraps(function)
@@ -149,9 +147,9 @@ def writes(manager: str, *, client: bool = True, save_config: bool = False) -> C
 
 
 async def each(writes: Iterable[tuple[str, Coroutine[Any, Any, None]]]) -> int:
-    """Do several things, whatever becomes of each, and tell the failures last; answers the exit code.
+    """Run several operations, continuing after failures, and report those last; return the exit code.
 
-    Each comes with what is said before its error, as `error when creating "web.yaml"`, or nothing.
+    Each comes with a prefix for its error, such as `error when creating "web.yaml"`, or nothing.
     """
     failures: list[Exception] = []
     for what, write in writes:

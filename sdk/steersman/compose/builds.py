@@ -1,4 +1,4 @@
-"""The images of services that say how they are built."""
+"""The images of services that have a `build` section."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from steersman.images.registry import Registry
 def build_images(
     project: Project, cluster: ClusterConfig, services: Sequence[str], *, anew: bool, say: Callable[[str], None]
 ) -> list[str]:
-    """Build the images of services (none named: of all) that the cluster lacks, or `anew` all; their names. Raises BuildError."""
+    """Build the services' images (default: all) that the cluster lacks, or all if `anew`.
+
+    Returns their names. Raises BuildError.
+    """
     wanted = [
         name
         for name, service in project.services.items()

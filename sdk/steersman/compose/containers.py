@@ -59,7 +59,7 @@ _PULL: Final = {"always": "Always", "never": "Never", "missing": "IfNotPresent",
 
 
 def _literal(text: str) -> str:
-    """A text that Kubernetes leaves as it is: it would put a variable in the place of $(NAME)."""
+    """Escape a string so that Kubernetes does not expand $(NAME) in it."""
     return text.replace("$(", "$$(")
 
 
@@ -73,7 +73,7 @@ def _ports(service: Document) -> list[Document]:
 
 
 def _probe(health: Document) -> Document | None:
-    """A health check tells when a service is ready; an unhealthy one is not restarted, as with Docker."""
+    """A health check determines when a service is ready; an unhealthy one is not restarted, as with Docker."""
     test = health.get("test")
     if health.get("disable") or not test or test[0] == "NONE":
         return None

@@ -245,7 +245,7 @@ def _waited_for_to_end(project: Project) -> set[str]:
 
 
 def _ordered(project: Project) -> tuple[str, ...]:
-    """The services, each after those that it depends on; docker-compose has refused circles."""
+    """The services, each after those that it depends on; docker-compose has refused cycles."""
     found: dict[str, None] = {}
 
     def add(name: str) -> None:

@@ -90,7 +90,7 @@ def policies(project: Document, labelled: Labelled) -> list[Document]:
 
 
 def open_door(name: str, service: Document, selector: Document, labelled: Labelled) -> Document | None:
-    """Lets everybody in at published ports; None: it has none."""
+    """The policy that admits all traffic to published ports; None: it has none."""
     ports = [
         {"port": int(port["target"]), "protocol": port.get("protocol", "tcp").upper()}
         for port in service.get("ports") or ()

@@ -1,4 +1,4 @@
-"""A Compose project, read by docker-compose itself; only where a key stands is looked up in the files."""
+"""A Compose project, read by docker-compose itself; only a key's location is looked up in the files."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class ProjectError(Exception):
 class Project:
     """Attributes:
     document: what `docker-compose config` makes of the files.
-    files: those that were read, for where a key stands.
+    files: those that were read, to locate keys.
     """
 
     name: str
@@ -38,7 +38,7 @@ class Project:
         return self.document.get("services") or {}
 
     def line(self, *path: str) -> str:
-        """Where a key stands, as `compose.yaml:12`; "" where it comes from elsewhere (an include, say)."""
+        """A key's location, as `compose.yaml:12`; "" where it comes from elsewhere (an include, say)."""
         for file in reversed(self.files):
             try:
                 with file.open(encoding="utf-8-sig") as text:
@@ -119,7 +119,7 @@ def _found() -> tuple[Path, ...]:
 
 
 def _unescaped(value: Any) -> Any:
-    """Texts as they are meant: docker-compose writes each $ twice, so that its answer could be read again."""
+    """Undo the escaping of strings: docker-compose doubles each $, so that its output can be read again."""
     match value:
         case str():
             return value.replace("$$", "$")

@@ -37,7 +37,7 @@ class Running:
         self._say = say
 
     async def up(self, conversion: Conversion, project: Project, wanted: Sequence[str], timeout_s: float) -> None:
-        """Make everything, each service when what it depends on is far enough. Raises ApiError, StartError."""
+        """Create everything, each service once its dependencies are met. Raises ApiError, StartError."""
         await self._ensure_namespace()
         await self._apply(conversion.shared)
         for name in conversion.order:
@@ -126,7 +126,7 @@ class Running:
     # --- down ---
 
     async def down(self, *, volumes: bool) -> bool:
-        """Remove the project, with its data if that is said; whether there was anything."""
+        """Remove the project, with its data if requested; return whether there was anything."""
         found = False
         labels = f"{PROJECT}={self._project}"
         for kind in (*KINDS, *((VOLUMES,) if volumes else ())):

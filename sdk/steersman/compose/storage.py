@@ -160,6 +160,6 @@ def _data(kind: str, data: bytes) -> Document:
 
 
 def object_name(text: str) -> str:
-    """A name of Compose's as one of Kubernetes': my_data as my-data."""
+    """A Compose name as a Kubernetes name: my_data becomes my-data."""
     name = "".join(letter if letter.isascii() and letter.isalnum() else "-" for letter in text.lower()).strip("-")
     return name[:63].rstrip("-") or "x"

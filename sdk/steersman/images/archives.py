@@ -3,8 +3,8 @@
     manifest.json            docker-archive: names, configuration and layers of each image
     index.json, blobs/       OCI layout: a folder, or an archive of one
 
-Archives may be packed (gzip, bzip2, xz, zstd) and come from a pipe. Layers stay as they are, packed or not. A written archive
-is both forms in one, which Docker, Podman and containerd read.
+Archives may be compressed (gzip, bzip2, xz, zstd) and come from a pipe. Layers stay as they are, compressed or not. A
+written archive is both forms in one, which Docker, Podman and containerd read.
 """
 
 from __future__ import annotations

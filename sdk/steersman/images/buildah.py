@@ -75,13 +75,13 @@ class Buildah:
         self._run("push", "--quiet", "--cert-dir", str(self._certificates), str(name), there)
 
     def take(self, name: Reference) -> None:
-        """Have an image of the cluster on this machine, under its name. Raises BuildError."""
+        """Pull an image of the cluster to this machine, under its name. Raises BuildError."""
         there = f"docker://{self._server}/{name}"
         self._run("pull", "--quiet", "--cert-dir", str(self._certificates), there)
         self._run("tag", f"{self._server}/{name}", str(name))
 
     def pull(self, name: Reference) -> None:
-        """Fetch an image from the registry that its name tells. Raises BuildError."""
+        """Fetch an image from the registry in its name. Raises BuildError."""
         self._run("pull", "--quiet", "--policy", "always", f"docker://{name}")
 
     def push(self, name: Reference, to: Reference) -> None:

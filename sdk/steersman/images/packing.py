@@ -23,7 +23,7 @@ _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
 
 @contextmanager
 def unpacked(file: IO[bytes]) -> Iterator[IO[bytes]]:
-    """A seekable file with the contents of another, which may be packed. Raises ValueError: it is damaged."""
+    """A seekable file with the contents of another, which may be compressed. Raises ValueError: it is damaged."""
     start = file.read(6)
     file.seek(0)
     opener = next((opener for magic, opener in _OPENERS.items() if start.startswith(magic)), None)

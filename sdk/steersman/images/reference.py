@@ -25,7 +25,7 @@ _MAX_NAME = 255  # of domain and path together
 
 
 class ImageNameError(ValueError):
-    """A text names no image; the message says which part is wrong."""
+    """A string is not a valid image name; the message says which part is wrong."""
 
 
 @dataclass(frozen=True, slots=True)

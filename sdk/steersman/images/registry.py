@@ -41,7 +41,7 @@ class Held(NamedTuple):
 
 
 class Registry:
-    """One connection; made anew when it is lost between two calls."""
+    """One connection; reopened when it is lost between two calls."""
 
     def __init__(self, server: str, tls: ssl.SSLContext) -> None:
         parts = urlsplit(server)
@@ -140,7 +140,7 @@ class Registry:
             self._connection.request(method, path, body, dict(headers))
             return self._connection.getresponse()
         except (http.client.HTTPException, OSError) as error:
-            self._connection.close()  # the next request connects anew
+            self._connection.close()  # the next request reconnects
             why = str(error) or type(error).__name__
             raise ApiError("ServiceUnavailable", f"{self.host}:{self.port} does not answer: {why}") from None
 

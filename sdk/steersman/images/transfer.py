@@ -16,7 +16,7 @@ Progress = Callable[[str], None]
 
 
 def load(archive: Archive, registry: Registry, names: Sequence[Reference], say: Progress) -> list[Reference]:
-    """Put the images of a file into the registry, under `names` if some are given; the names that they have there.
+    """Put the images of a file into the registry, under `names` if some are given; return their names there.
 
     Raises ArchiveError, ApiError.
     """
@@ -59,7 +59,7 @@ def save(registry: Registry, names: Iterable[Reference], out: IO[bytes], say: Pr
 def _save_manifest(
     registry: Registry, name: Reference, writer: ArchiveWriter, media_type: str, digest: str, data: bytes
 ) -> dict[str, Any] | None:
-    """A manifest and what it names; that of one platform, for readers who know no other."""
+    """A manifest and what it names; that of one platform, for readers that know no other."""
     writer.add(digest, len(data), io.BytesIO(data))
     document: dict[str, Any] = json.loads(data)
     if media_type in INDEXES:

@@ -15,7 +15,7 @@ Values = dict[str, Any]
 
 
 class ChartError(Exception):
-    """No chart or no values can be had; the message says why and what to do."""
+    """The chart or its values cannot be loaded; the message says why and what to do."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,7 +45,7 @@ class SuccessPolicyRule(View, frozen=True):
 
 
 class SuccessPolicy(View, frozen=True):
-    """Any of the rules that holds ends the Job well."""
+    """Any of the rules that holds makes the Job succeed."""
 
     rules: tuple[SuccessPolicyRule, ...] = ()
 
@@ -99,7 +99,7 @@ class JobStatus(View, frozen=True):
 
     @property
     def finished(self) -> bool:
-        """Whether the Job ended, well or not."""
+        """Whether the Job ended, successfully or not."""
         return self.holds("Complete") or self.holds("Failed")
 
 

@@ -59,7 +59,7 @@ class NetworkPolicy(KubeObject, frozen=True):
 
 
 class PodPeer(KubeObject, frozen=True):
-    """A pod as others' policies see it. Nodes are told of those that policies of their own pods name; nobody stores it."""
+    """A pod as others' policies see it. Nodes are sent those that policies of their own pods name; nobody stores it."""
 
     API_VERSION: ClassVar[str] = "steersman.io/v1"
     KIND: ClassVar[str] = "PodPeer"

@@ -128,14 +128,14 @@ class Retries(View, frozen=True):
 
 
 class Mirror(View, frozen=True):
-    """A backend that gets a copy of so many of a million requests; its answers are dropped."""
+    """A backend that gets a copy of this many requests per million; its answers are dropped."""
 
     backend: Backend
     per_million: int = 1_000_000
 
 
 class HashBy(View, frozen=True):
-    """What requests with the same value of go to the same endpoint by: a header, query parameter, cookie or the client's address.
+    """The key that pins requests to an endpoint: a header, query parameter, cookie or the client's address.
 
     A cookie with a `ttl` is set by the proxy where a client has none; ttl 0 makes it last for the browser's session.
     """
@@ -148,7 +148,7 @@ class HashBy(View, frozen=True):
 
 
 class CrossOrigin(View, frozen=True):
-    """Which pages of other sites may ask. Origins may have one `*`."""
+    """Which pages of other sites may make requests (CORS). Origins may have one `*`."""
 
     origins: tuple[str, ...] = ("*",)
     methods: tuple[str, ...] = ()
@@ -167,7 +167,7 @@ class RateLimit(View, frozen=True):
 
 
 class ExternalAuth(View, frozen=True):
-    """A server that is asked about each request: 2xx lets it pass, all else is the client's answer.
+    """A server that is asked about each request: 2xx lets it pass, any other response is returned to the client.
 
     `signin` is where a browser is sent instead of a 401. `forward` names headers of the answer that the backend gets.
     """
@@ -213,7 +213,7 @@ class Route(View, frozen=True):
     external_auth: ExternalAuth | None = None
     basic_auth: BasicAuth | None = None
     max_body: int = 0  # bytes
-    max_connections: int = 0  # requests under way at a time, of one client's address
+    max_connections: int = 0  # requests in flight at a time, of one client's address
 
 
 class Chain(View, frozen=True):
@@ -222,7 +222,7 @@ class Chain(View, frozen=True):
     Attributes:
         name: its own within the port.
         server_names: which names clients ask for (TLS); none: all that no other chain names.
-        tls: whether TLS ends here. Without `certificates` the proxy shows one that it signed itself.
+        tls: whether TLS ends here. Without `certificates` the proxy presents a self-signed one.
         certificates: Secrets, "namespace/name".
         table: the table of routes for HTTP; "": connections are passed on to `backends` as they are.
     """

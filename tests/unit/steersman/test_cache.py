@@ -71,7 +71,7 @@ async def test_a_broken_stream_is_resumed_where_it_broke(make: Any, scripted: An
         assert cache.get("default", "a").metadata.revision == 7
 
 
-async def test_after_compaction_subscribers_are_told_the_difference(make: Any, scripted: Any) -> None:
+async def test_after_compaction_subscribers_get_the_difference(make: Any, scripted: Any) -> None:
     transport = scripted(
         [
             make.response(5, make.change("ADDED", make.pod("a", 3)), make.change("ADDED", make.pod("b", 4))),

@@ -1,4 +1,4 @@
-"""Differences are told field by field, and items of lists by their names."""
+"""Differences are reported field by field, and items of lists by their names."""
 
 import pytest
 

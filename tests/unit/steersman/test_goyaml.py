@@ -84,7 +84,7 @@ def test_a_repeated_key_is_noted_where_notes_are_taken():
         ),
     ],
 )
-def test_what_is_wrong_is_told_with_its_place(text, message):
+def test_what_is_wrong_is_reported_with_its_place(text, message):
     with pytest.raises(ValueError) as refused:  # noqa: PT011 - the message is compared below
         load(text)
     assert message in str(refused.value)

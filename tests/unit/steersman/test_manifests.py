@@ -42,6 +42,6 @@ def test_items_of_a_typed_list_have_its_kind() -> None:
     assert found == [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}]
 
 
-def test_a_comment_in_json_is_told_with_its_place() -> None:
+def test_a_comment_in_json_is_reported_with_its_place() -> None:
     with pytest.raises(ValueError, match="line 2, column 15: a comment, which JSON does not have"):
         manifests('{\n "kind": "A", // the kind\n "apiVersion": "v1"}')

@@ -1,4 +1,4 @@
-"""What a caller is told when tries fail in different ways."""
+"""Which error a caller gets when tries fail in different ways."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ UNAVAILABLE, EXCEEDED = grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EX
 
 
 class HandClock:
-    """Moved by whoever sleeps, and by calls."""
+    """Advanced by sleeps and by calls."""
 
     def __init__(self) -> None:
         self.at = 0.0

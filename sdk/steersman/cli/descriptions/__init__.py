@@ -118,7 +118,7 @@ def _tree(page: Page, value: Any, level: int) -> None:
 
 
 def _when(event: Document) -> tuple[str, int]:
-    """The order of events: times have whole seconds, within one the order of writing tells."""
+    """The order of events: times have whole seconds; within a second, the order of writing decides."""
     written = event["metadata"].get("resourceVersion") or "0"
     return event.get("lastTimestamp") or event.get("eventTime") or "", int(written) if written.isdigit() else 0
 

@@ -1,4 +1,4 @@
-"""A page of `Name:  value` lines, and what most pages have: who it is, its labels, its conditions."""
+"""A page of `Name:  value` lines, and what most pages have: the object's identity, its labels, its conditions."""
 
 from __future__ import annotations
 

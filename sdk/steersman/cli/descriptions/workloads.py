@@ -19,7 +19,7 @@ from steersman.manifests import Document
 
 
 def template_text(template: Document, annotations: dict[str, str]) -> str:
-    """A pod template as `describe` tells it, with more annotations."""
+    """A pod template as `describe` shows it, with more annotations."""
     page = Page()
     metadata = template.get("metadata") or {}
     noted = {**(metadata.get("annotations") or {}), **annotations}

@@ -1,8 +1,8 @@
-"""Objects made of a few words: what is under `steer create`.
+"""Objects generated from command-line arguments: the subcommands of `steer create`.
 
-A generator is a function from a name and options to a document, the same that kubectl makes of the same words, down to
-the fields that it leaves empty. `generator` makes a command of it. Where the cluster must be asked first, the function
-returns another one that does (`Ask`).
+A generator is a function from a name and options to a document, the same that kubectl makes of the same arguments, down
+to the fields that it leaves empty. `generator` makes a command of it. Where the cluster must be asked first, the
+function returns another one that does (`Ask`).
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def generator(
 
     Args:
         name: as it is called.
-        failure: what is said before the server's refusal; without it, that is told as the server's.
+        failure: printed before the server's error; without it, the error is reported as the server's.
         command: whether words after NAME are a command, handed on as `command`.
         namespaced: whether the object lives in a namespace.
     """

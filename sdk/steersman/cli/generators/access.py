@@ -36,7 +36,7 @@ VERBS: Final = frozenset(
         "*",
     ]
 )
-# Verbs that are no requests of their own, and what they are about.
+# Verbs that are not requests of their own, and the resources that they apply to.
 SPECIAL: Final = {
     "use": {("policy", "podsecuritypolicies"), ("extensions", "podsecuritypolicies")},
     "bind": {(GROUP, "roles"), (GROUP, "clusterroles")},
@@ -70,7 +70,7 @@ async def _rules(
             info = await session.kind(client, kind)
             plain, group = info.plural, info.api_version.rpartition("/")[0]
         except click.ClickException:
-            if not any((group, plain) in about for about in SPECIAL.values()):  # users and groups are no kinds
+            if not any((group, plain) in about for about in SPECIAL.values()):  # users and groups are not kinds
                 raise
         for verb in verbs:
             if verb in SPECIAL and (group, plain) not in SPECIAL[verb]:

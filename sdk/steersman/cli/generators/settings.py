@@ -26,7 +26,7 @@ _KEY: Final = re.compile(r"[-._a-zA-Z0-9]+")
 _VARIABLE: Final = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
 # Shells and Docker Compose leave these out of a value.
 _TAKEN_WHOLE: Final = re.compile(r"""(?P<comment>\s\#)|^(["']).*\2\s*$""")
-_HASH_LETTERS: Final = str.maketrans("013ae", "ghkmt")  # so that a hash is no word
+_HASH_LETTERS: Final = str.maketrans("013ae", "ghkmt")  # so that a hash never spells a word
 
 
 def _read(path: str) -> bytes:

@@ -51,7 +51,7 @@ def test_every_command_answers_programs_too() -> None:
         assert "json" in options[0].type.choices, name
 
 
-def test_keys_and_rotation_are_told_in_json() -> None:
+def test_keys_and_rotation_are_printed_as_json() -> None:
     reports = [
         encryption_pb2.MemberEncryption(name="m1", keys=["n", "o"], seals_with="n", on_disk=["n"], rewritten=7),
         encryption_pb2.MemberEncryption(name="m2", keys=["n", "o"], seals_with="n", on_disk=["n", "o"], problem="full"),
@@ -102,7 +102,7 @@ def test_where_the_state_is_in_etcd_its_members_decide_what_may_be_lost() -> Non
         assert (status["well"], status["members"][0]["name"]) == (2, "control-1")
 
 
-def test_an_etcd_snapshot_is_told_from_a_damaged_one(tmp_path: Path) -> None:
+def test_an_etcd_snapshot_is_distinguished_from_a_damaged_one(tmp_path: Path) -> None:
     file = tmp_path / "etcd.db"
     file.write_bytes(bytes(16) + (0xED0CDAED).to_bytes(4, "little") + bytes(4096))
     done = CliRunner().invoke(cluster, ["snapshot", "verify", str(file)])

@@ -1,4 +1,4 @@
-"""Columns and orders by paths of one's own."""
+"""Custom columns and sorting by JSONPath."""
 
 import click
 import pytest

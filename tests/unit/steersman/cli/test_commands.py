@@ -255,7 +255,7 @@ def test_kinds_are_listed_for_programs_as_kubernetes_lists_them() -> None:
     }
 
 
-async def test_an_autoscaler_is_told_with_what_it_measures_and_how_fast_it_may_go():
+async def test_an_autoscaler_is_described_with_what_it_measures_and_how_fast_it_may_go():
     class Quiet:
         async def list(self, *_: object, **__: object) -> ObjectList[dict[str, Any]]:
             return ObjectList((), 1)

@@ -19,7 +19,7 @@ def test_a_diff_shows_the_fields_that_differ_and_not_the_revision() -> None:
     assert diff.coloured("-a") != "-a"
 
 
-def test_created_and_deleted_objects_are_told_whole() -> None:
+def test_created_and_deleted_objects_are_shown_whole() -> None:
     created = list(diff.unified(None, config("1")))
     assert created[0] == "--- /dev/null"
     assert "+kind: ConfigMap" in created
@@ -58,7 +58,7 @@ def entry(*changes: tuple[str, str, str], kind: int = pb.WatchEvent.MODIFIED, of
     )
 
 
-def test_history_rows_tell_who_why_and_what() -> None:
+def test_history_rows_show_who_why_and_what() -> None:
     answer = pb.HistoryResponse(entries=[entry(("spec.nodeName", "", '"n1"'), ("spec.x", '{"a":1}', ""))])
     (row,) = diff.history_rows(answer, dt.datetime(2026, 1, 1, 0, 1, 40, tzinfo=dt.UTC), headers=False)
     assert row == [

@@ -1,4 +1,4 @@
-"""Failures are message_of in kubectl's words, with its exit codes."""
+"""Failures are reported in kubectl's words, with its exit codes."""
 
 import subprocess
 import sys
@@ -46,13 +46,13 @@ def test_of_several_errors_each_is_a_line(capsys: pytest.CaptureFixture[str]) ->
         ("create -f /nowhere", 'error: the path "/nowhere" does not exist'),
     ],
 )
-def test_misuse_is_told_with_where_help_is(words: str, text: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_misuse_is_reported_with_where_help_is(words: str, text: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(words.split()) == 1
     assert capsys.readouterr().err.strip() == text
 
 
 @pytest.mark.parametrize("words", ["", "config"])
-def test_a_group_of_commands_alone_tells_what_there_is(words: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_group_of_commands_alone_lists_its_commands(words: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(words.split()) == 0
     message_of = capsys.readouterr()
     assert message_of.out.startswith(f"Usage: {' '.join(['steer', *words.split()])} [OPTIONS] COMMAND")

@@ -58,7 +58,7 @@ def page(path: str = "", *, recursive: bool = False) -> str:
     return text.removeprefix(HEAD).strip()
 
 
-def test_a_kind_is_told_with_its_fields() -> None:
+def test_a_kind_is_shown_with_its_fields() -> None:
     assert page() == (
         "DESCRIPTION:\n    A ship sails.\n\nFIELDS:\n"
         "  labels\t<map[string]string>\n    <no description>\n\n"
@@ -66,7 +66,7 @@ def test_a_kind_is_told_with_its_fields() -> None:
     )
 
 
-def test_a_field_is_told_with_what_its_type_means() -> None:
+def test_a_field_is_shown_with_what_its_type_means() -> None:
     assert page("spec.masts") == (
         "FIELD: masts <[]Mast>\n\n\nDESCRIPTION:\n    How many.\n    A Mast stands.\n\nFIELDS:\n"
         "  above\t<Mast>\n    <no description>\n\n  sails\t<integer>\n    <no description>"

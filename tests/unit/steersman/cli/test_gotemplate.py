@@ -58,7 +58,7 @@ def test_a_template_is_filled(template: str, text: str) -> None:
         ("{{len 1}}", "len of 1"),
     ],
 )
-def test_what_cannot_be_is_told(template: str, why: str) -> None:
+def test_an_invalid_template_is_reported(template: str, why: str) -> None:
     with pytest.raises(GoTemplateError) as refused:
         GoTemplate(template).render(PODS)
     assert why in str(refused.value)

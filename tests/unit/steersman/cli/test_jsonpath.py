@@ -64,7 +64,7 @@ def test_a_template_is_filled(template: str, text: str) -> None:
         ("{.items[?(@.spec.ports[*].port==80)]}", "can only compare one element at a time"),
     ],
 )
-def test_what_cannot_be_read_or_found_is_told(template: str, why: str) -> None:
+def test_what_cannot_be_read_or_found_is_reported(template: str, why: str) -> None:
     with pytest.raises(JsonPathError, match=why.replace("(", r"\(")):
         Template(template).render(PODS)
 

@@ -16,7 +16,7 @@ from steersman.cli.manifests import read_manifests
 
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[str]:
-    """A web server with one manifest and a file that is none."""
+    """A web server with one manifest and a file that is not one."""
     (tmp_path / "web.yaml").write_text("{apiVersion: v1, kind: Service, metadata: {name: web}}")
     (tmp_path / "logo.yaml").write_bytes(b"\x89PNG")
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=str(tmp_path))) as server:
@@ -39,13 +39,13 @@ def test_a_manifest_may_be_a_url(site: str) -> None:
         ("/a b", 'unable to read URL "http://.*/a b": .'),
     ],
 )
-def test_a_url_that_cannot_be_read_is_told(site: str, path: str, message: str) -> None:
+def test_a_url_that_cannot_be_read_is_reported(site: str, path: str, message: str) -> None:
     with pytest.raises(click.ClickException, match=message):
         read_manifests([f"{site}{path}"])
 
 
 @pytest.mark.parametrize("field", ["metadata: web", "metadata: {name: web, labels: [web]}"])
-def test_metadata_that_is_no_mapping_is_told(tmp_path: Path, field: str) -> None:
+def test_metadata_that_is_not_a_mapping_is_reported(tmp_path: Path, field: str) -> None:
     path = tmp_path / "web.yaml"
     path.write_text(f"apiVersion: v1\nkind: Service\n{field}\n")
     with pytest.raises(click.ClickException, match=r"web\.yaml: metadata.* of this Service must be a mapping"):

@@ -1,4 +1,4 @@
-"""How a forecast is told."""
+"""How a forecast is printed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def pod(name: str, node: str = "", reason: str = "") -> Thing:
     )
 
 
-def test_pods_of_a_workload_are_told_together() -> None:
+def test_pods_of_a_workload_are_shown_together() -> None:
     forecast = simulation_pb2.Forecast(revision=7, seconds=12, hidden=2, assumptions=["the webhook x allows it"])
     change = objects_pb2.FieldChange(path="spec.unschedulable", after="true")
     forecast.changed.add(api_version="v1", kind="Node", name="node-1", changes=[change])

@@ -51,7 +51,7 @@ def test_a_project_is_a_namespace_whose_services_are_found_by_name():
         ({"deploy": {"restart_policy": {"condition": "on-failure"}}}, "Job", "OnFailure"),
     ],
 )
-def test_how_often_a_service_runs_tells_its_kind(service, kind, policy):
+def test_how_often_a_service_runs_determines_its_kind(service, kind, policy):
     workload = converted({"web": service}).services["web"][-1]
     assert workload["kind"] == kind
     assert workload["spec"]["template"]["spec"].get("restartPolicy") == policy
@@ -73,7 +73,7 @@ def test_words_for_a_container_are_passed_on_as_they_are():
     assert found["env"] == [{"name": "A", "value": "$$(B)"}]
 
 
-def test_a_health_check_tells_readiness():
+def test_a_health_check_determines_readiness():
     found = container_of({"healthcheck": {"test": ["CMD-SHELL", "ok"], "interval": "1m30s", "retries": 2}})
     assert found["readinessProbe"] == {
         "exec": {"command": ["/bin/sh", "-c", "ok"]},
@@ -109,7 +109,7 @@ def test_files_of_this_machine_are_mounted_in_a_lab_and_copied_to_machines(tmp_p
     assert (mount["mountPath"], mount["subPath"]) == ("/etc/nginx.conf", "content")
 
 
-def test_a_folder_that_machines_do_not_see_is_told(tmp_path):
+def test_a_folder_that_machines_do_not_see_is_reported(tmp_path):
     bind = {"type": "bind", "source": str(tmp_path), "target": "/src"}
     ((path, why),) = converted({"web": {"volumes": [bind]}}, local=False).left_out
     assert path == ("services", "web", "volumes")
