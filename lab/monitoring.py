@@ -12,8 +12,6 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-import aiohttp
-
 from control.ca import files
 from lab.topology import PROMETHEUS_PORT, Host, LabError, Topology
 from steersman.client import AsyncClient
@@ -64,6 +62,8 @@ async def allow(client: AsyncClient) -> None:
 
 async def ready(topology: Topology) -> None:
     """Wait until Prometheus answers."""
+    import aiohttp  # noqa: PLC0415 - a quarter of the time that any command of the lab needs to start
+
     async with aiohttp.ClientSession() as session:
         while True:
             try:

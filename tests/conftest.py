@@ -1,16 +1,36 @@
 """What holds for all tests: no test fails because the machine was slow; a process has one shared lab."""
 
+import gc
 import os
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import settings
 
+from tests.e2e import groups
 from tests.patience import TEST_S
 
 settings.register_profile("steersman", deadline=None)
 settings.load_profile("steersman")
 os.environ.setdefault("PYTEST_TIMEOUT", f"{TEST_S:.0f}")  # read by pytest-timeout after this file
-pytest.register_assert_rewrite("tests.unit.control.store.conformance")
+pytest.register_assert_rewrite("tests.unit.control.store.conformance", "tests.e2e.labs")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
+    """Modules and tests live until the process ends. Each full round of the garbage collector over them takes a second."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.set_threshold(10_000)  # as in a member
+        gc.enable()
+
+
+@pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the groups
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    groups.arrange(items)
 
 
 @pytest.fixture(scope="session")

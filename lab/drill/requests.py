@@ -14,8 +14,8 @@ def uptime() -> float:
     return float(Path("/proc/uptime").read_text().split()[0])
 
 
-def visitor(url: str, timeout_s: int = 2, at_once: int = 1) -> str:
-    """A script that asks a URL without end. Each answer is a line:
+def visitor(url: str, timeout_s: int = 2, at_once: int = 1, pause_s: float = 0.05) -> str:
+    """A script that requests a URL in `at_once` endless loops, with a pause after each request. Each answer is a line:
 
     ok|FAILED  uptime at its end  uptime at its beginning  requests so far  failures so far  the answer's first line
     """
@@ -23,7 +23,7 @@ def visitor(url: str, timeout_s: int = 2, at_once: int = 1) -> str:
         "ask() { asked=0; failed=0; while :; do read -r began rest < /proc/uptime; asked=$((asked + 1)); "
         f"if answer=$(timeout {timeout_s} wget -q -O - {url} 2>&1); then how=ok; "
         "else how=FAILED; failed=$((failed + 1)); fi; read -r now rest < /proc/uptime; "
-        f'echo "$how $now $began $asked $failed $(echo "$answer" | head -n 1)"; sleep {0.05 * at_once}; '
+        f'echo "$how $now $began $asked $failed $(echo "$answer" | head -n 1)"; sleep {pause_s}; '
         f"done; }}; for _ in $(seq {at_once}); do ask & done; wait"
     )
 

@@ -37,18 +37,20 @@ class Part:
 # One event loop for all tests of a process: gRPC's poller outlives loops, and has been seen to crash on one that was closed.
 ONE_LOOP = ("-o", "asyncio_default_test_loop_scope=session", "-o", "asyncio_default_fixture_loop_scope=session")
 
+CORES = len(os.sched_getaffinity(0))
 # Twice as many as there are processors. Each raises labs of its own, when a test first needs one: memory is the limit.
-LABS_AT_ONCE = min(8, 2 * len(os.sched_getaffinity(0)))
-# What stays together says each folder's conftest.py; what is first in the queue takes longest.
-ONE_QUEUE = (f"-n{LABS_AT_ONCE}", "--dist=loadgroup", "--no-loadscope-reorder")
+LABS_AT_ONCE = min(8, 2 * CORES)
+# tests/e2e/groups.py says which tests stay together, and in which order.
+IN_GROUPS = ("--dist=loadgroup", "--no-loadscope-reorder")
+ONE_QUEUE = (f"-n{LABS_AT_ONCE}", *IN_GROUPS)
 
 LINT = "lint"
 PARTS = {
     part.name: part
     for part in (
-        Part("unit", spread=("-n2", "--dist=worksteal")),
+        Part("unit", spread=(f"-n{CORES // 2}", "--dist=worksteal") if CORES > 3 else ()),
         Part("sim"),
-        Part("integration", True, options=ONE_LOOP, spread=("-n3", "--dist=loadscope", "--no-loadscope-reorder")),
+        Part("integration", True, options=ONE_LOOP, spread=("-n3", *IN_GROUPS)),
         # The other plays take half an hour: scripts/check-ansible.
         Part("provisioning", True, "test_site.py", ONE_LOOP, ONE_QUEUE, labs=True),
         Part("e2e", True, "", ONE_LOOP, ONE_QUEUE, labs=True),

@@ -30,8 +30,8 @@ LINTERS = {
     "types": ("mypy", *CHECKED),
     "import contract": ("lint-imports", "--no-logo"),
 }
-# Two lanes run at the same time, in each one group of parts after the other. What needs labs takes longest and mostly waits.
-LANES = ((("lint", "unit", "sim"), ("integration",)), (("provisioning", "e2e", "kubectl"),))
+# The parts of a stage run side by side. Labs have a stage of their own: they use CPU even while they wait for it.
+STAGES = (("lint", "unit", "sim", "integration"), ("provisioning", "e2e", "kubectl"))
 
 
 def say(text: str) -> None:
@@ -46,14 +46,16 @@ def main(words: list[str]) -> int:
         wanted[name].append(target)
     began = time.monotonic()
     say(f"the noise gauge says {os.environ[GAUGE]} s; all output is in {FOLDER}/")
-    lanes = [[planned({name: wanted[name] for name in group if name in wanted}) for group in lane] for lane in LANES]
-    together(*lanes)
-    done = [run for lane in lanes for group in lane for run in group]
+    done: list[Run] = []
+    for stage in STAGES:
+        runs = planned({name: wanted[name] for name in stage if name in wanted})
+        together(runs, began)
+        done += runs
     return summarize(done, again(done), time.monotonic() - began)
 
 
 def planned(wanted: dict[str, list[str]]) -> list[Run]:
-    """The runs of a group of parts: part -> its targets."""
+    """The runs of a stage: part -> its targets."""
     runs = [Run(what, command, FOLDER) for what, command in LINTERS.items()] if LINT in wanted else []
     alike: dict[str, list[str]] = defaultdict(list)
     for name in wanted:
@@ -76,7 +78,7 @@ def again(runs: list[Run]) -> dict[str, Run]:
         if run.failures:
             say(f"once more, alone: {', '.join(run.failures)}")
             second = Run(f"{run.name}-again", pytest(*run.failures, *run.options), run.folder, fenced=run.fenced)
-            together([[second]])
+            together([second], time.monotonic())
             found |= dict.fromkeys(run.failures, second)
     return found
 

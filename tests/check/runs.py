@@ -8,15 +8,13 @@ import re
 import subprocess
 import sys
 import time
-from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from itertools import chain
 from pathlib import Path
 
 from tests.check.outcomes import OUTCOMES
 
-TELL_EVERY_S = 15.0
+PROGRESS_EVERY_S = 15.0
 FAREWELL_S = 30.0
 MOST_UNSTEADY = 20  # more failures than these have a cause, and are not tried again
 CLOSING = re.compile(r"^=+ .*(passed|failed|error|no tests ran|skipped|deselected).* =+$")
@@ -155,30 +153,24 @@ def pytest(*arguments: str) -> tuple[str, ...]:
     )
 
 
-def together(*lanes: Sequence[Sequence[Run]]) -> None:
-    """Run lanes side by side, in each one group of runs after the other, and tell how far they are until the last has ended."""
-    began = printed_at = time.monotonic()
-    waiting = [deque(lane) for lane in lanes]
-    going: list[list[Run]] = [[] for _ in lanes]
+def together(runs: Sequence[Run], began: float) -> None:
+    """Run them side by side, and print their progress, with the seconds since `began`, until the last has ended."""
+    printed_at = time.monotonic()
+    going: list[Run] = []
     try:
-        while any(going) or any(waiting):
-            for groups, runs in zip(waiting, going, strict=True):
-                if groups and not runs:
-                    runs += groups.popleft()
-                    for run in runs:
-                        run.start()
+        for run in runs:
+            run.start()
+            going.append(run)
+        while going:
             time.sleep(0.1)
-            for runs in going:
-                for run in [run for run in runs if not run.look()]:
-                    runs.remove(run)
-                    report(run)
-            if any(going) and time.monotonic() - printed_at > TELL_EVERY_S:
+            for run in [run for run in going if not run.look()]:
+                going.remove(run)
+                report(run)
+            if going and time.monotonic() - printed_at > PROGRESS_EVERY_S:
                 printed_at = time.monotonic()
-                print(
-                    f"    {printed_at - began:4.0f} s  {'; '.join(run.progress() for run in chain(*going))}", flush=True
-                )
+                print(f"    {printed_at - began:4.0f} s  {'; '.join(run.progress() for run in going)}", flush=True)
     finally:
-        for run in chain(*going):
+        for run in going:
             run.stop()
 
 

@@ -12,18 +12,14 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
 from steersman.clock import SystemEntropy
+from tests.e2e.groups import THREE_MEMBERS
 from tests.e2e.labs import STORE, Shared, assert_nothing_left, raised
 from tests.e2e.raised import Lab
 
-THREE_MEMBERS = ("test_clients", "test_history", "test_identity", "test_main_job", "test_metrics", "test_refusals")
-# These groups begin: the longest, and all that do not use the usual lab, which is then raised once.
-FIRST = ("three", "test_faults", "test_etcd_store", "quick", "test_replacement", "test_lab_command", "test_scale")
-HERE = Path(__file__).parent
 EMBEDDED_ONLY = (  # about the members' own disks and logs
     "test_secrets_are_on_no_disk_and_their_key_can_be_changed",
     "test_a_member_without_disk_space_steps_down_says_so_and_comes_back",
@@ -35,15 +31,9 @@ if os.geteuid() != 0:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    own = [item for item in items if item.path.parent == HERE]
-    for item in own:
-        if item.get_closest_marker("xdist_group") is None:
-            item.add_marker(pytest.mark.xdist_group("three" if item.path.stem in THREE_MEMBERS else item.path.stem))
+    for item in items:
         if STORE != "embedded" and item.name in EMBEDDED_ONLY:
             item.add_marker(pytest.mark.skip(reason="this is about the embedded store"))
-    groups = {item: item.get_closest_marker("xdist_group").args[0] for item in own}
-    ordered = iter(sorted(own, key=lambda item: FIRST.index(groups[item]) if groups[item] in FIRST else len(FIRST)))
-    items[:] = [next(ordered) if item.path.parent == HERE else item for item in items]
 
 
 @pytest.fixture(scope="module")
@@ -64,7 +54,7 @@ def lab(request: pytest.FixtureRequest, shared: Shared, tmp_path_factory: pytest
 def quick(shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
     """A small one that looks every second at what is used, instead of every fifteen, with Prometheus.
 
-    Modules that need it are in the group `quick`: then one process has it.
+    Modules that need it are named in `groups.MONITORED`, so that only one process raises it.
     """
     return shared.lab("q", lambda: raised("q", 1, 1, tmp_path_factory.mktemp("quick"), *EVERY_SECOND, monitored=True))
 

@@ -59,7 +59,7 @@ def assert_nothing_left(lab: Lab) -> None:
 
     def gone() -> bool:
         names = [document["metadata"]["name"] for document in lab.client.list("namespaces").items]
-        return not [name for name in names if name.startswith("test-")]
+        return not [name for name in names if name.startswith(("test-", "drill-"))]
 
     lab.run("delete", "deploy,pod", "--all", "-n", "default")
     eventually(gone, "the tests' namespaces are gone")

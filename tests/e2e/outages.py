@@ -47,8 +47,9 @@ ROOM = 768 << 20  # bytes on the disk of the node that is filled: for what its p
 class Outages:
     """One run on a raised lab."""
 
-    def __init__(self, lab: Lab, away_s: float, namespace: str = "default") -> None:
+    def __init__(self, lab: Lab, away_s: float, namespace: str = "default", pause_s: float = 0.05) -> None:
         self.lab = lab
+        self.pause_s = pause_s  # of a visitor between its requests, each of which starts half a dozen processes
         self.namespace = namespace
         self.away_s = away_s
         self.faults: dict[str, Callable[[], None]] = {
@@ -70,7 +71,8 @@ class Outages:
         self.apply(config, deployment("web", 2 * len(lab.nodes)), service("web"))
         lab.wait_count(self.namespace, "app=web", 2 * len(lab.nodes))
         for node in lab.nodes:
-            self.apply(pod(f"visitor-{node}", visitor("http://web/", PATIENCE_S), node=node, labels={"app": "visitor"}))
+            script = visitor("http://web/", PATIENCE_S, pause_s=self.pause_s)
+            self.apply(pod(f"visitor-{node}", script, node=node, labels={"app": "visitor"}))
         greeting = {"name": "GREETING", "valueFrom": {"configMapKeyRef": {"name": "conf", "key": "greeting"}}}
         mortal = "echo $GREETING; until [ -e /tmp/end ]; do sleep 0.2; done"
         self.apply(pod("mortal", mortal, node=lab.nodes[0], container={"env": [greeting]}))

@@ -22,7 +22,7 @@ from lab.topology import GRPC_PORT, Topology
 from steersman import ApiError, Client
 from steersman.types import KubeObject, Node, Pod
 from tests.claims import Claim, clear_abandoned, own_name
-from tests.e2e.copies import quick_steer
+from tests.copies import quick_steer
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
@@ -41,6 +41,12 @@ ROOT = Path(__file__).resolve().parents[2]
 STEER = Path(sys.executable).with_name("steer")
 CONTAINERD_NAMESPACE = "steersman"
 POLL_S = 0.1
+# Commands that need a process of their own: they become another program, or start hosts that outlive them. So does
+# `package`: Helm, which is Go, sees only the environment that a process starts with.
+NO_COPY = (
+    *(("lab", verb) for verb in ("up", "start", "add-host", "exec")),
+    *(("cluster", verb) for verb in ("create", "resize")),
+)
 
 T = TypeVar("T")
 K = TypeVar("K", bound=KubeObject)
@@ -95,7 +101,6 @@ class Lab:
     def up(self, *flags: str) -> None:
         t = self.topology
         clear_abandoned()
-        self.down()
         self._claim = Claim(t.name)
         where = ("--grpc-port", str(t.grpc_port), "--rest-port", str(t.rest_port), "--store", t.store)
         if t.prometheus_port:
@@ -123,8 +128,7 @@ class Lab:
     def run(self, *arguments: str, stdin: str | bytes = "") -> subprocess.CompletedProcess[str]:
         """`steer ARGUMENTS`, as it ends."""
         data = stdin.encode() if isinstance(stdin, str) else stdin
-        # What it starts is to outlive it; and Helm, which is Go, sees only the environment that a process begins with.
-        apart = arguments[0] in ("lab", "cluster", "package")
+        apart = arguments[0] == "package" or arguments[:2] in NO_COPY
         done = subprocess.run(
             [STEER if apart else quick_steer(), *arguments],
             input=data,

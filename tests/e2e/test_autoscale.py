@@ -6,13 +6,10 @@ from __future__ import annotations
 
 import subprocess
 
-import pytest
-
 from tests.e2e.raised import ROOT, Lab, eventually, pod
 from tests.kubectl.versions import found
 
 EXAMPLE = ROOT / "examples" / "autoscale"
-pytestmark = pytest.mark.xdist_group("quick")
 
 
 def test_pods_follow_the_load_up_and_down(quick: Lab) -> None:

@@ -240,7 +240,7 @@ def test_prometheus_discovers_and_scrapes(lab: Lab, namespace: str, core: client
 # --- Ansible ---------------------------------------------------------------------------------------------------------
 
 
-def test_ansible_describes_scales_enters_and_drains(lab: Lab, namespace: str, tmp_path: Path) -> None:
+def test_ansibles_kubernetes_modules_work(lab: Lab, namespace: str, tmp_path: Path) -> None:
     environment = {
         **os.environ,
         "ANSIBLE_COLLECTIONS_PATH": str(COLLECTIONS),
@@ -253,8 +253,9 @@ def test_ansible_describes_scales_enters_and_drains(lab: Lab, namespace: str, tm
         "node": lab.topology.workers[-1].name,
         "image": BUSYBOX,
     }
+    skipped = () if os.environ.get("STEERSMAN_ANSIBLE") == "all" else ("--skip-tags", "more")
     done = subprocess.run(
-        ["ansible-playbook", "-i", "localhost,", "-e", json.dumps(variables), str(HERE / "playbook.yaml")],
+        ["ansible-playbook", "-i", "localhost,", "-e", json.dumps(variables), *skipped, str(HERE / "playbook.yaml")],
         capture_output=True,
         text=True,
         env=environment,

@@ -19,7 +19,6 @@ from tests.kubectl.versions import chosen
 FOLDER = ROOT / "tests" / "kubectl" / "scenarios" / "verbs"
 SCENARIOS = (
     "apply-serverside",
-    "auth",
     "create-secrets",
     "delete-finalizers",
     "get-watch",

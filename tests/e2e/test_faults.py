@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from control.controllers.nodelifecycle import LEASE_S
 from lab import faults, hosts
 from steersman import ApiError, Client
 from steersman.types import Node, Pod
@@ -52,18 +53,19 @@ def well(lab: Lab) -> Iterator[None]:
 
 
 class Writer:
-    """Creates numbered ConfigMaps as fast as they are acknowledged; knows which were."""
+    """Creates numbered ConfigMaps, one after the other, and knows which were acknowledged."""
 
     def __init__(self, lab: Lab, namespace: str) -> None:
         self.namespace = namespace
         self.acknowledged: list[int] = []
         self._client = Client.connect(lab.topology.name, path=lab.config)
         self._stop = threading.Event()
+        self._pause_s = 0.0
         self._thread = threading.Thread(target=self._run, daemon=True)
 
     def _run(self) -> None:
         number = 0
-        while not self._stop.is_set():
+        while not self._stop.wait(self._pause_s):
             document = {
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
@@ -82,6 +84,10 @@ class Writer:
         """Wait for further acknowledged writes."""
         wanted = len(self.acknowledged) + count
         eventually(lambda: len(self.acknowledged) >= wanted, f"{count} more writes acknowledged")
+
+    def slow_down(self) -> None:
+        """Once the faults are over: the first ones should meet writes in flight, but a member takes long to start."""
+        self._pause_s = 0.05
 
     def stop(self) -> None:
         self._stop.set()
@@ -118,11 +124,12 @@ def test_killing_agents_and_containerd_restarts_no_container(lab: Lab, namespace
     before = lab.incarnations(pods)
     running = {node: lab.running(node) for node in lab.nodes}
     request = "timeout 5 wget -q -O - http://steady/ | head -n 1"
-    for process in ("node", "containerd", "node"):
-        for node in lab.nodes:
+    askers = [pods[-1].spec.node_name]
+    for process, hit in (("node", lab.nodes), ("containerd", lab.nodes), ("node", askers)):
+        for node in hit:
             lab.kill_process(node, process)
         eventually(lambda: "says" in lab.in_pod(namespace, "asker", request), "the Service answers")
-        for node in lab.nodes:  # each agent is at work again: it starts a pod and takes it away
+        for node in hit:  # each agent is at work again: it starts a pod and takes it away
             name = f"probe-{node}"
             lab.apply(pod(name, node=node), namespace=namespace)
             lab.wait_ready(namespace, name)
@@ -164,6 +171,7 @@ def test_every_acknowledged_write_survives_the_leaders_death(
             else:
                 lab.command("kill", leader)
             writer.more(50)
+        writer.slow_down()
         if how == "host":
             lab.command("start", leader)
         lab.settle()
@@ -180,6 +188,7 @@ def test_a_leader_cut_off_gives_way_and_comes_back_without_loss(lab: Lab, namesp
                 lab.command("cut", old, other)
         lab.leader(other_than=old)
         writer.more(30)
+        writer.slow_down()
         lab.command("heal")
         lab.settle()
         writer.more(10)
@@ -239,7 +248,7 @@ def test_a_killed_nodes_pods_run_elsewhere_soon_and_the_node_comes_back_clean(la
     lab.apply(deployment("web", 6), service("web"), namespace=namespace)
     lab.wait_count(namespace, "app=web", 6)
     # Until its endpoints go, each request meets a dead pod by chance. Of several visitors at once one is always luckier.
-    lab.apply(pod("visitor", visitor("http://web/", at_once=4), node="node-1"), namespace=namespace)
+    lab.apply(pod("visitor", visitor("http://web/", at_once=4, pause_s=0.5), node="node-1"), namespace=namespace)
     lab.wait_ready(namespace, "visitor")
     victim = "node-2"
     assert any(found.spec.node_name == victim for found in lab.pods(namespace, "app=web"))
@@ -277,7 +286,7 @@ def test_applications_notice_nothing_of_an_absent_control_plane_nor_of_a_neighbo
     lab: Lab, namespace: str
 ) -> None:
     """A short representative of scripts/outages."""
-    outages = Outages(lab, away_s=20.0, namespace=namespace)
+    outages = Outages(lab, away_s=2 * LEASE_S, namespace=namespace, pause_s=0.25)
     outages.prepare()
     for found in outages.run(only=("away", "volume")):
         assert found["ok"] > 0, found

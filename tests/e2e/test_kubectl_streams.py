@@ -218,6 +218,7 @@ def test_a_container_is_added_to_look_at_a_running_pod(shell: Shell) -> None:
     assert pod.ready
 
 
+@pytest.mark.parametrize("shell", KUBECTLS[-1:], indirect=True, ids=str)
 def test_drain_waits_for_what_a_disruption_budget_needs(shell: Shell) -> None:
     template = {
         "metadata": {"labels": {"app": "kept"}},
@@ -264,9 +265,8 @@ def test_drain_waits_for_what_a_disruption_budget_needs(shell: Shell) -> None:
         shell.ok("uncordon", pod.spec.node_name)
 
 
+@pytest.mark.parametrize("shell", KUBECTLS[-1:], indirect=True, ids=["steer"])  # no kubectl takes part
 def test_steer_does_the_same_over_grpc(shell: Shell, tmp_path: Path) -> None:
-    if shell.version != KUBECTLS[0].version:
-        pytest.skip("once is enough: no kubectl takes part")
     lab, space = shell.lab, ("-n", shell.namespace)
     data = os.urandom(5 << 20)
     (tmp_path / "big").write_bytes(data)

@@ -24,7 +24,6 @@ BALANCER = " lab-balancer "
 def small(tmp_path: Path) -> Iterator[Lab]:
     """A lab of one and one that is not up, on ports of its own."""
     found = Lab(own_topology("s", 1, 1), tmp_path / "config.yaml")
-    found.down()
     yield found
     found.down()
 

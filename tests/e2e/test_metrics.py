@@ -58,7 +58,7 @@ def test_every_member_tells_the_same_and_sums_agree(lab: Lab, namespace: str, at
             whole = cpu(json.loads(at_member(member, f"{MEASURED}/nodes/{node}"))["usage"]["cpu"])
             return 0.02 < used < 0.2 and whole > used * 0.9
 
-        eventually(reports_usage, f"{member} tells the burner's CPU, and a node that uses no less")
+        eventually(reports_usage, f"{member} reports the burner's CPU, and a node that uses no less", every=1)
         summary = json.loads(at_member(member, f"/api/v1/nodes/{node}/proxy/stats/summary"))
         (mine,) = [one for one in summary["pods"] if one["podRef"]["namespace"] == namespace]
         parts = sum(part["cpu"]["usageCoreNanoSeconds"] for part in mine["containers"])

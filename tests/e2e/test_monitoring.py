@@ -19,7 +19,6 @@ from tests.e2e.raised import BUSYBOX, ROOT, Document, Lab, eventually, pod
 
 DASHBOARDS = ROOT / "monitoring" / "grafana" / "dashboards"
 EXAMPLE = ROOT / "examples" / "metrics" / "counter.yaml"
-pytestmark = pytest.mark.xdist_group("quick")
 
 
 @pytest.fixture(scope="module")

@@ -35,7 +35,7 @@ async def main():
                 print(name, flush=True)
             except ApiError as error:
                 print(error, file=sys.stderr, flush=True)
-            await asyncio.sleep(0.02)
+            await asyncio.sleep(0.05)
 
 asyncio.run(main())
 """
@@ -72,7 +72,7 @@ class Load:
 
     def _write(self) -> None:
         client, number = self._client(), 0
-        while not self.stopping.is_set():
+        while not self.stopping.wait(0.05):
             name, number = f"balanced-{number}", number + 1
             try:
                 client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}, timeout=5.0)
@@ -100,7 +100,8 @@ class Load:
 
 @pytest.fixture
 def replaced(tmp_path: Path) -> Iterator[Lab]:
-    with raised("r", 3, 1, tmp_path, "--no-images") as found:
+    """One member: `tests/integration/cluster` replaces three."""
+    with raised("r", 1, 1, tmp_path, "--no-images") as found:
         yield found
 
 
@@ -117,7 +118,7 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
             eventually(lambda b=before: len(load.acknowledged) > b[0] + 5, f"writes go on without {old}")
             eventually(lambda b=before: len(load.written_past_it()) > b[1] + 5, "also past the balancer")
             names = [member["name"] for member in json.loads(lab.steer("cluster", "members", "-o", "json"))["members"]]
-            assert f"control-{4 + number}" in names
+            assert f"control-{len(lab.members) + 1 + number}" in names
             assert old not in names
         acknowledged = load.end()
     finally:

@@ -18,7 +18,7 @@ from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
 _PREPARED = multiprocessing.get_context("forkserver")
-_PREPARED.set_forkserver_preload(["control.main", "control.member.member", "uvloop"])
+_PREPARED.set_forkserver_preload([__name__, "tests.integration.preloaded"])
 
 
 def _run(argv: list[str], stdout: str, stderr: str) -> None:

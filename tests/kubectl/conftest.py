@@ -2,9 +2,10 @@
 
 The versions are whatever lies beside the `kubectl` on the PATH (`kubectl.1.27`, `kubectl.1.33`, …), the `kubectl`
 itself, and Debian's `kubernetes-client` as `scripts/setup --dev` unpacked it. The newest of them runs every scenario,
-the oldest those that are about kubectl's own words and streams, `verbs/` and `streams/`, and not about what the server
-does; with STEERSMAN_KUBECTL=all each version runs each scenario, with STEERSMAN_KUBECTL=1.29 that one does. With
-STEERSMAN_E2E_STORE=etcd the lab's control plane is on etcd (`tests/e2e/test_etcd_store.py` always runs a few there).
+the oldest those in which it asks the server in another way (`OLDEST_TOO`; its streams are in
+`tests/e2e/test_kubectl_streams.py`); with STEERSMAN_KUBECTL=all each version runs each scenario, with
+STEERSMAN_KUBECTL=1.29 that one does. With STEERSMAN_E2E_STORE=etcd the lab's control plane is on etcd
+(`tests/e2e/test_etcd_store.py` always runs a few there).
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from tests.e2e.raised import Lab
 from tests.kubectl.versions import chosen
 
 SCENARIOS = Path(__file__).parent / "scenarios"
+# Discovery one group at a time, OpenAPI 2, validation and three-way patches on the client's side, older API versions.
+OLDEST_TOO = ("api", "apply", "apply-prune", "create-others", "explain", "get-watch")
 
 if os.geteuid() != 0:
     collect_ignore_glob = ["test_*"]
@@ -32,7 +35,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
             f"{scenario.relative_to(SCENARIOS).with_suffix('')}-{kubectl}": (kubectl, scenario)
             for kubectl in versions
             for scenario in sorted(SCENARIOS.glob("**/*.txt"))
-            if wish or kubectl == versions[-1] or scenario.parent.name in ("verbs", "streams")
+            if wish or kubectl == versions[-1] or scenario.stem in OLDEST_TOO
         }
         metafunc.parametrize(("kubectl", "scenario"), plays.values(), ids=plays)
 

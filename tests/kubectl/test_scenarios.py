@@ -20,6 +20,10 @@ from tests.patience import PATIENCE_S
 POLL_S = 0.2  # between looks at whether anything was written
 UNWRITTEN_S = 1.0  # what is no object (logs, measurements, what a container does) is looked at this often
 COMMAND_S = 180.0 + PATIENCE_S  # a command that takes longer hangs: longer than any `--timeout` in the scenarios
+KUBECTL = '#!/bin/sh\n{settings} exec {path} "$@"\n'
+# Nearly half of what kubectl spends on a command goes into collecting garbage, idle threads, and parsing its English
+# help texts as a "translation". The French catalogue has only a few lines of help.
+QUICK = "GOGC=off GOMAXPROCS=1 LC_ALL= LC_MESSAGES= LANG=fr_FR.UTF-8"
 
 
 def test_the_terminal_shows_what_the_documentation_promises(
@@ -59,7 +63,11 @@ class _Run:
         kubeconfig.write_text(yaml.safe_dump(config))
         binaries = folder / "bin"
         binaries.mkdir()
-        (binaries / "kubectl").symlink_to(kubectl.path)
+        (folder / "kubectl").symlink_to(kubectl.path)  # it calls itself by this name
+        (binaries / "kubectl").write_text(
+            KUBECTL.format(path=folder / "kubectl", settings="" if kubectl.steer else QUICK)
+        )
+        (binaries / "kubectl").chmod(0o755)
         self._environment = {
             **os.environ,
             **self.values,
@@ -69,7 +77,6 @@ class _Run:
             "PATH": f"{binaries}:{os.environ['PATH']}",
             "NO_COLOR": "1",
             "TERM": "dumb",
-            "GOGC": "off",  # kubectl ends before it needs the memory back, and would spend a fifth of its time on it
         }
         lab.client.create(
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}, timeout=PATIENCE_S

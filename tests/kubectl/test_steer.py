@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.copies import quick_steer
+from tests.copies import quick_steer
 from tests.e2e.raised import Lab
 from tests.kubectl.test_scenarios import play
 from tests.kubectl.versions import Kubectl

@@ -36,7 +36,8 @@ def found() -> tuple[Kubectl, ...]:
     if on_path:
         candidates += [Path(on_path), *sorted(Path(os.path.realpath(on_path)).parent.glob("kubectl.1.*"))]
     for path in candidates:
-        binaries[_version(path)] = Kubectl(_version(path), str(path))
+        version = _version(path)
+        binaries[version] = Kubectl(version, str(path))
     return tuple(binaries[version] for version in sorted(binaries))
 
 
@@ -60,6 +61,8 @@ def chosen(wanted: str) -> tuple[Kubectl, ...]:
 
 
 def _version(path: Path) -> tuple[int, int]:
+    if named := re.fullmatch(r"kubectl\.(\d+)\.(\d+)", path.name):
+        return int(named[1]), int(named[2])
     output = subprocess.run(
         [path, "version", "--client", "-o", "json"], capture_output=True, text=True, check=True
     ).stdout

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -13,17 +12,8 @@ from lab import cgroups, network
 from tests.claims import Claim, clear_abandoned
 from tests.provisioning.plays import PLAY_S, ROOT, Site
 
-HERE = Path(__file__).parent
-
 if os.geteuid() != 0:
     collect_ignore_glob = ["test_*"]
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """The tests of a file share its hosts."""
-    for item in items:
-        if item.path.parent == HERE:
-            item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
 @pytest.fixture(scope="session")

@@ -21,6 +21,8 @@ PORT = 30080
 @pytest.fixture(scope="module", autouse=True)
 def served(site: Site, tmp_path_factory: pytest.TempPathFactory) -> None:
     """The cluster, and an application that every node serves at a port."""
+    assert site.must_play("site.yml", "--check").changed["control-1"] > 0
+    assert site.on(site.topology.controls[0], "ls /opt") == "", "check mode changes nothing"
     assert set(site.must_play("site.yml").failed.values()) == {0}
     for mode in ((), ("--check",)):
         again = site.must_play("site.yml", *mode)

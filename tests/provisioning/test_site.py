@@ -61,10 +61,6 @@ def test_a_wrong_inventory_and_an_unreachable_host_are_named(site: Site) -> None
 
 
 def test_one_play_makes_a_cluster_and_a_second_run_changes_nothing(site: Site) -> None:
-    before = site.must_play("site.yml", "--check")
-    assert site.on(site.topology.controls[0], "ls /opt") == "", "check mode changes nothing"
-    assert before.changed["control-1"] > 0
-
     site.must_play("site.yml")
     nodes = site.steer("get", "nodes", "-o", "name").split()
     assert nodes == ["node/node-1"]

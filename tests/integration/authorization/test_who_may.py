@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import ssl
 import subprocess
-import sys
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from control.ca import files
 from steersman import ApiError
 from steersman.clock import SystemClock
+from tests.copies import quick_steer
 from tests.integration.api.conftest import ControlPlane, until
 from tests.kubectl.versions import chosen
 from tests.patience import PATIENCE_S
@@ -96,7 +96,7 @@ class Plane(ControlPlane):
             "key": f"{user}.key",
         }
         path.write_text(yaml.safe_dump({"current": "t", "clusters": {"t": cluster}}))
-        argv = [sys.executable, "-m", "steersman.cli.main", "--config", str(path), *words]
+        argv = [str(quick_steer()), "--config", str(path), *words]
         return subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
 
     def logged(self, **wanted: str) -> list[dict]:

@@ -13,7 +13,7 @@ from tests.patience import PATIENCE_S
 CHECK = """
 from pathlib import Path
 from tests.check.runs import Run, together
-together([[Run("sample", ("sh", "-c", "setsid tail -f {file} & wait"), Path("{folder}"), fenced=True)]])
+together([Run("sample", ("sh", "-c", "setsid tail -f {file} & wait"), Path("{folder}"), fenced=True)], 0.0)
 """
 
 

@@ -12,9 +12,6 @@ from typing import Any
 import kr8s
 import kr8s.asyncio
 import kr8s.asyncio.objects
-import kubernetes_asyncio
-import kubernetes_asyncio.client
-import kubernetes_asyncio.watch
 import lightkube
 import pytest
 from kr8s.objects import ConfigMap as Kr8sMap
@@ -132,6 +129,8 @@ async def test_lightkube(config: Path, namespace: str) -> None:
 
 
 async def test_kubernetes_asyncio(config: Path, namespace: str) -> None:
+    import kubernetes_asyncio  # takes seconds, which only one process should spend
+
     await kubernetes_asyncio.config.load_kube_config(str(config))
     async with asyncio.timeout(PATIENCE_S), kubernetes_asyncio.client.ApiClient() as api:
         core = kubernetes_asyncio.client.CoreV1Api(api)

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -18,6 +17,7 @@ from steersman import AsyncClient
 from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
+from tests.copies import quick_steer
 from tests.integration.processes import MemberProcess, steer_control
 from tests.patience import PATIENCE_S
 
@@ -76,7 +76,7 @@ class World:
 
     def steer(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Run a command line and answer what it said."""
-        argv = [sys.executable, "-m", "steersman.cli.main", "--config", str(self.folder / "config.yaml"), *words]
+        argv = [str(quick_steer()), "--config", str(self.folder / "config.yaml"), *words]
         return subprocess.run(argv, capture_output=True, text=True, check=False, timeout=PATIENCE_S)
 
     steer_control = staticmethod(steer_control)

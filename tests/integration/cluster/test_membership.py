@@ -40,6 +40,7 @@ class Load:
                 except ApiError as error:
                     assert error.reason in ("Timeout", "ServiceUnavailable", "AlreadyExists"), error
                     (self.acknowledged if error.reason == "AlreadyExists" else self.unclear).add(name)
+                await asyncio.sleep(0.05)  # leave the CPU to the member that starts
 
     async def more(self, count: int = 40) -> None:
         """Wait until so many more writes were acknowledged."""

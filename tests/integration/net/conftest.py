@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import subprocess
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Container, Iterator
 from concurrent.futures import Future
 from pathlib import Path
 from threading import Thread
@@ -79,19 +79,20 @@ class Pod:
 
 
 class Host:
-    def __init__(self, number: int, prefix: str, folder: Path) -> None:
+    def __init__(self, number: int, prefix: str, folder: Path, with_dns: Container[int]) -> None:
         self.name = f"node-{number}"
         self.state = folder / self.name
         self.state.mkdir()
         self.netns = f"{prefix}-h{number}"
         self.address = f"172.29.77.{100 + number}"
         self.pod_cidr = f"10.244.{number}.0/24"
+        self.dns_ip = DNS_IP if number in with_dns else ""
         self.used: dict[str, str] = {}
         self.network = self.make_network()
 
     def make_network(self, **settings: Any) -> PodNetwork:
         where = {"netns": str(NETNS / self.netns), "state_dir": str(self.state)}
-        described = HostNetwork(self.name, self.address, dns_ip=DNS_IP, **where, **settings)
+        described = HostNetwork(self.name, self.address, dns_ip=self.dns_ip, **where, **settings)
         return PodNetwork(described, SystemClock())
 
     def node(self) -> Node:
@@ -128,12 +129,12 @@ class World:
         ip("link", "set", "lo", "up", netns=name)
         return name
 
-    def build(self, hosts: int) -> None:
+    def build(self, hosts: int, with_dns: Container[int] = ()) -> None:
         self.netns(self.switch)
         ip("link", "add", "sw0", "type", "bridge", netns=self.switch)
         ip("link", "set", "sw0", "up", netns=self.switch)
         for number in range(1, hosts + 1):
-            host = Host(number, self.prefix, self.folder)
+            host = Host(number, self.prefix, self.folder, with_dns)
             self.netns(host.netns)
             self.hosts.append(host)
             self.nodes[host.name] = host.node()
@@ -199,11 +200,16 @@ class World:
 
 
 @pytest.fixture
-def bare_world(tmp_path: Path) -> Iterator[World]:
-    """Three hosts on one segment, no pod network yet."""
+def bare_world(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[World]:
+    """Three hosts on one segment, no pod network yet.
+
+    A DNS server, which also answers health checks, is a process to start: only the hosts whose numbers a test names in
+    `@pytest.mark.dns` have one.
+    """
+    marker = request.node.get_closest_marker("dns")
     world = World(tmp_path)
     try:
-        world.build(3)
+        world.build(3, marker.args if marker else ())
         yield world
     finally:
         world.destroy()

@@ -94,6 +94,7 @@ async def test_an_address_outlives_the_agent_and_goes_when_it_is_wanted_no_more(
         assert BALANCER not in world.ip("addr", netns=host.netns)
 
 
+@pytest.mark.dns(1, 2)
 async def test_with_local_traffic_pods_see_their_clients_and_balancers_ask_where_pods_are(world, client):
     first, second, _ = world.hosts
     pod = await world.pod(first)

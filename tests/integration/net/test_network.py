@@ -252,6 +252,7 @@ async def test_host_ports_lead_to_the_pod_that_has_them(world):
             await world.in_netns(other.netns, tcp, host.address, 8001)
 
 
+@pytest.mark.dns(1)
 async def test_host_ports_take_nothing_that_is_sent_to_others(world):
     host, other = world.hosts[:2]
     server, client = await world.pod(other), await world.pod(host)
@@ -282,6 +283,7 @@ async def test_pod_reaches_a_host_outside_the_cluster_with_its_hosts_address(wor
         assert await world.in_netns(pod.netns, tcp, "172.29.77.1", 8080) == ["outside", world.hosts[0].address]
 
 
+@pytest.mark.dns(1)
 async def test_dns_answers_pods_and_hosts_by_udp_and_tcp(world):
     pod = await world.pod(world.hosts[0])
     world.service("web", "10.96.0.27", 80, [pod], 8080)
@@ -315,6 +317,7 @@ def dns_servers(host: Any) -> set[str]:
     return found
 
 
+@pytest.mark.dns(1)
 async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_go(world):
     host = world.hosts[0]
     pod = await world.pod(host)
@@ -349,6 +352,7 @@ async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_
     assert all(answer == ["10.96.0.27"] for answer in answers)
 
 
+@pytest.mark.dns(1)
 async def test_a_dns_server_makes_room_for_an_agent_that_answers_names_itself(world):
     host = world.hosts[0]
     lock = host.state / "lock"

@@ -50,7 +50,7 @@ def quick_steer() -> Path:
         server = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", sys.executable, "-m", __name__, str(listener.fileno())],
             pass_fds=[listener.fileno()],
-            cwd=Path(__file__).resolve().parents[2],
+            cwd=Path(__file__).resolve().parents[1],
             stdin=subprocess.DEVNULL,
         )
     atexit.register(_end, server)
@@ -70,6 +70,8 @@ def serve(listener: socket.socket) -> None:
 
     for module in set(COMMANDS.values()):
         import_module(f"steersman.cli.{module}")
+    for module in ("steersman_servers", "lab.cli", "lab.faults"):
+        import_module(module)
     gc.freeze()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # nobody waits for them here
     while True:
