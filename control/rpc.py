@@ -176,7 +176,7 @@ class StreamWriter:
     """Writes the messages of a call from a task that may be cancelled.
 
     gRPC cannot end a call while a message of it is being sent: its status is lost, and the peer waits forever. So a
-    cancelled `write` goes on in the background, and the code that ends the call waits for it with `settled`. It ends
+    cancelled `write` goes on in the background, and the code that ends the call waits for it with `drained`. It ends
     when the peer takes the message or is gone, which keepalive notices.
     """
 
@@ -188,7 +188,7 @@ class StreamWriter:
         self._under_way = asyncio.ensure_future(self._context.write(message))
         await asyncio.shield(self._under_way)
 
-    async def settled(self) -> None:
+    async def drained(self) -> None:
         """Wait until nothing is being sent."""
         if self._under_way is not None:
             with suppress(Exception):

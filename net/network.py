@@ -219,7 +219,7 @@ class PodNetwork:
         metrics.ATTACH_SECONDS.observe(self._clock.monotonic() - began)
         metrics.ATTACHED_PODS.set(len(self._attachments))
 
-    async def keep_to(self, policies: PolicyView) -> None:
+    async def apply_policies(self, policies: PolicyView) -> None:
         """Apply NetworkPolicies alone, before a pod that they select is attached.
 
         Raises:

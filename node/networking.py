@@ -35,7 +35,7 @@ class PodNetworking(Protocol):
     async def detach(self, pod_uid: str) -> None: ...
     async def retain(self, pod_uids: list[str]) -> tuple[str, ...]: ...
     async def sync(self, view: NetworkView) -> None: ...
-    async def keep_to(self, policies: PolicyView) -> None: ...
+    async def apply_policies(self, policies: PolicyView) -> None: ...
     async def stop(self) -> None: ...
 
 
@@ -127,7 +127,9 @@ class Networking:
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None:
         if self._network is None:
             raise RuntimeError("the pod network is not set up yet")
-        await self._network.keep_to(self._policies())  # they came before the pod, and apply from its first packet on
+        await self._network.apply_policies(
+            self._policies()
+        )  # they came before the pod, and apply from its first packet on
         await self._network.attach(pod_uid, netns_path, ip, ports)
         self._link(ip, netns_path)
 

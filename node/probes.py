@@ -1,8 +1,7 @@
 """Probes and hooks: ask a container whether it is healthy, as the kubelet does.
 
-`check` performs one probe and returns whether it succeeded, with a message if it failed. `Threshold` is the pure
-counting of successes and failures. The container's worker acts on the outcome. Source:
-k8s.io/kubernetes/pkg/kubelet/prober and pkg/probe.
+`check` performs one probe and returns whether it succeeded, with a message if it failed. `node/pods/prober.py`
+decides when to probe and counts the results. Source: k8s.io/kubernetes/pkg/kubelet/prober and pkg/probe.
 """
 
 from __future__ import annotations
@@ -66,21 +65,6 @@ class Target:
     container: Container
     container_id: str
     address: str  # the pod's
-
-
-class Threshold:
-    """Counts results: a verdict changes after `success_threshold` or `failure_threshold` equal ones in a row."""
-
-    def __init__(self, probe: Probe) -> None:
-        self._needed = {True: max(1, probe.success_threshold), False: max(1, probe.failure_threshold)}
-        self._last: bool | None = None
-        self._run = 0
-
-    def count(self, *, ok: bool) -> bool | None:
-        """The verdict that this outcome establishes, or None while too few agree."""
-        self._run = self._run + 1 if ok == self._last else 1
-        self._last = ok
-        return ok if self._run >= self._needed[ok] else None
 
 
 def port_number(container: Container, port: IntOrString) -> int:

@@ -316,7 +316,7 @@ class Bridges:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
-            await writer.settled()
+            await writer.drained()
 
 
 async def _up(bridge: Bridge, context: Any) -> None:

@@ -93,7 +93,7 @@ def _document(value: bytes) -> dict[str, Any]:
     return msgspec.json.decode(value)
 
 
-def texts(differences: Sequence[Change]) -> list[tuple[str, str, str]]:
+def as_strings(differences: Sequence[Change]) -> list[tuple[str, str, str]]:
     """Path, before and after of each change, values as JSON, "" for none."""
     return [(change.path, _json(change.before), _json(change.after)) for change in differences]
 

@@ -384,7 +384,9 @@ class Member:
             ),
             "services": lambda: bootstrap.keep_services(self.client, self.store, config.service_cidr, config.dns_ip),
             "definitions": lambda: bootstrap.keep_definitions(self.client),
-            "api services": lambda: self._aggregation.look(self.handlers, self.caller, lambda: self.members.announced),
+            "api services": lambda: self._aggregation.reconcile(
+                self.handlers, self.caller, lambda: self.members.announced
+            ),
             "flow control defaults": lambda: upkeep.keep(self.client),
             "flow schemas": lambda: upkeep.report_dangling(self.context, self.client),
             "admission policies": lambda: check_policies(self.context, self.client),

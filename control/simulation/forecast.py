@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from control import registry
-from control.insight.history import texts
+from control.insight.history import as_strings
 from control.registry import Registry, Resource
 from control.store.interface import KeyValue
 from steersman import quantity
@@ -145,7 +145,7 @@ def _compare(
     if "ownerReferences" in now["metadata"] and resource.kind == "ReplicaSet":
         return  # the Deployment reports it
     differences = [one for one in changes(was, now) if not one.path.startswith(IGNORED_PATHS)]
-    found.changes.extend(objects_pb2.FieldChange(path=p, before=b, after=a) for p, b, a in texts(differences))
+    found.changes.extend(objects_pb2.FieldChange(path=p, before=b, after=a) for p, b, a in as_strings(differences))
     if resource.plural == "secrets":
         for change in found.changes:
             if change.path.startswith(("data", "stringData")):

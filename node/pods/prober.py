@@ -19,6 +19,21 @@ from steersman.types.core import Container, Probe
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"
 
 
+class Threshold:
+    """Counts results: a verdict changes after `success_threshold` or `failure_threshold` equal ones in a row."""
+
+    def __init__(self, probe: Probe) -> None:
+        self._needed = {True: max(1, probe.success_threshold), False: max(1, probe.failure_threshold)}
+        self._last: bool | None = None
+        self._run = 0
+
+    def count(self, *, ok: bool) -> bool | None:
+        """The verdict that this outcome establishes, or None while too few agree."""
+        self._run = self._run + 1 if ok == self._last else 1
+        self._last = ok
+        return ok if self._run >= self._needed[ok] else None
+
+
 class ProbeListener(Protocol):
     """Receives the probes' verdicts."""
 
@@ -78,7 +93,7 @@ class Prober:
         self._tasks.append((kind, task))
 
     async def _loop(self, kind: str, probe: Probe) -> None:
-        threshold = probes.Threshold(probe)
+        threshold = Threshold(probe)
         if probe.initial_delay_seconds > self._age:
             await self._host.sleep(probe.initial_delay_seconds - self._age)
         while True:

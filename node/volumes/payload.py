@@ -106,7 +106,7 @@ def _token(pod: Pod, source: dict[str, Any], mode: int, around: Surroundings) ->
     if token is None:
         raise ConfigError("failed to fetch token: there is none yet")
     user = _user(pod)
-    # Readable by the pod alone where its user is specified (with an fsGroup, by the group too: `projection`), as the
+    # Readable by the pod alone where its user is specified (with an fsGroup, by the group too: `atomicwriter`), as the
     # kubelet does it.
     return {source["path"]: File(token.encode(), mode if user is None and group_of(pod) is None else 0o600, user)}
 

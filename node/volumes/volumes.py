@@ -23,10 +23,10 @@ from node import mounts as kernel
 from node.environment import ConfigError, Surroundings, sub_path
 from node.runtime.interface import Device, Mount
 from node.volumes import claims, hostpath
+from node.volumes.atomicwriter import DATA, write_payload
 from node.volumes.interface import VolumeError, VolumeWaits, group_of, make_directory
 from node.volumes.payload import payload
 from node.volumes.plugin import NotReadyYetError, VolumePlugin, VolumeUsage
-from node.volumes.projection import DATA, write_payload
 from node.volumes.served import Served, ServedVolumes
 from node.volumes.subpath import held, opened
 from steersman import quantity

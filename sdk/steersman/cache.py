@@ -18,6 +18,7 @@ from typing import Generic, TypeVar
 
 from steersman.client import RESUME_BACKOFF_S, AsyncClient
 from steersman.clock import Entropy, SystemEntropy
+from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.selectors import EVERYTHING, Selector
 from steersman.types import KubeObject
@@ -148,9 +149,10 @@ class Cache(Generic[K]):
         for obj in list(self._objects.values()):
             subscriber(None, obj)
 
-    def on_gap(self, teller: Callable[[], None]) -> None:
-        """Call `teller` when skipped objects may have been deleted unnoticed: the resume revision was compacted."""
-        self._gap_callbacks.append(teller)
+    @renamed_parameters(teller="callback")
+    def on_gap(self, callback: Callable[[], None]) -> None:
+        """Call `callback` when skipped objects may have been deleted unnoticed: the resume revision was compacted."""
+        self._gap_callbacks.append(callback)
 
     async def run(self) -> None:
         """Follow until cancelled. Raises ApiError only for what no retry can fix (Forbidden, NotFound kind)."""

@@ -21,6 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, Any, Self
 
+from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
@@ -116,9 +117,10 @@ class PortForward:
     Args:
         ports: pairs of a local port (0: any free one) and the pod's.
         addresses: where to listen.
-        told: called with a message for each connection, and for each error.
+        on_message: called with a message for each connection, and for each error.
     """
 
+    @renamed_parameters(told="on_message")
     def __init__(
         self,
         client: AsyncClient,
@@ -127,7 +129,7 @@ class PortForward:
         *,
         namespace: str = "",
         addresses: Sequence[str] = ("127.0.0.1",),
-        told: MessageCallback = lambda _: None,
+        on_message: MessageCallback = lambda _: None,
         failed: MessageCallback = lambda _: None,
     ) -> None:
         self._client = client
@@ -135,7 +137,7 @@ class PortForward:
         self._wanted = ports
         self._namespace = namespace or client.namespace
         self._addresses = addresses
-        self._on_progress = told
+        self._on_message = on_message
         self._failed = failed
         self._servers: list[asyncio.Server] = []
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -167,7 +169,7 @@ class PortForward:
             assert task is not None
             self._tasks.add(task)
             local = writer.get_extra_info("sockname")[1]
-            self._on_progress(f"Handling connection for {local}")
+            self._on_message(f"Handling connection for {local}")
             try:
                 await self._connection(reader, writer, remote)
             except ApiError as problem:

@@ -31,7 +31,7 @@ steersman.cache.Cache.get: '(namespace, name)'
 steersman.cache.Cache.index_labels: ()
 steersman.cache.Cache.is_synced: property
 steersman.cache.Cache.list: '(namespace='''', selector=...)'
-steersman.cache.Cache.on_gap: (teller)
+steersman.cache.Cache.on_gap: '(callback, *, teller)'
 steersman.cache.Cache.reached: async (revision)
 steersman.cache.Cache.run: async ()
 steersman.cache.Cache.subscribe: (subscriber)
@@ -43,6 +43,7 @@ steersman.cache.KubeObject: steersman.types.meta.KubeObject
 steersman.cache.RESUME_BACKOFF_S: value
 steersman.cache.Selector: steersman.selectors.Selector
 steersman.cache.SystemEntropy: steersman.clock.SystemEntropy
+steersman.cache.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.cancellation: module
 steersman.cancellation.cancel_and_wait: async (task)
 steersman.cancellation.is_cancelled: ()
@@ -92,10 +93,11 @@ steersman.compose.builds.ApiError: steersman.errors.ApiError
 steersman.compose.builds.ClusterConfig: steersman.config.ClusterConfig
 steersman.compose.builds.Project: steersman.compose.project.Project
 steersman.compose.builds.Registry: steersman.images.registry.Registry
-steersman.compose.builds.build_images: '(project, cluster, services, *, anew, say)'
+steersman.compose.builds.build_images: '(project, cluster, services, *, rebuild=False, say, anew=False)'
 steersman.compose.builds.digests: '(project, cluster)'
 steersman.compose.builds.image_of: steersman.compose.convert.image_of
 steersman.compose.builds.parse: steersman.images.reference.parse
+steersman.compose.builds.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.compose.containers: module
 steersman.compose.containers.HEALTH_INTERVAL_S: value
 steersman.compose.containers.HEALTH_RETRIES: value
@@ -544,12 +546,13 @@ steersman.streams.CHUNK: value
 steersman.streams.Completed: 'class (code, stdout, stderr)'
 steersman.streams.Duplex: steersman.transport.Duplex
 steersman.streams.IO: typing.IO
-steersman.streams.PortForward: 'class (client, pod, ports, *, namespace='''', addresses=(''127.0.0.1'',), told=..., failed=...)'
+steersman.streams.PortForward: 'class (client, pod, ports, *, namespace='''', addresses=(''127.0.0.1'',), on_message=..., failed=..., told=...)'
 steersman.streams.PortForward.__aenter__: async ()
 steersman.streams.TYPE_CHECKING: value
 steersman.streams.copy_from: 'async (client, pod, source, target, *, namespace='''', container='''')'
 steersman.streams.copy_to: 'async (client, pod, source, target, *, namespace='''', container='''', preserve=True)'
 steersman.streams.ended: (frame)
+steersman.streams.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.streams.run: 'async (client, pod, command, *, namespace='''', container='''', stdin=None)'
 steersman.sync: module
 steersman.sync.Answer: steersman.answers.Answer

@@ -5,7 +5,7 @@ reason for refusing. `ClusterAuthorizer` asks in this order, and the first that 
 
     system:masters, system:members      everything (the installer's administrators, the control plane)
     node_authorizer.py                  an agent's certificate: what its node and the pods bound to it need
-    roles.py                            RBAC: the rules of the roles that the caller is bound to
+    rbac.py                             the rules of the roles that the caller is bound to
 
 Authorization sees a request before its document is known. What depends on the document is asked of the same authorizer
 later: escalation.py lets nobody grant what they do not hold, and admission narrows what agents write.
@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from control.api.authorization.access import Access, Authorizer, denied, require
 from control.api.authorization.authorizer import ClusterAuthorizer
-from control.api.authorization.roles import Rules
+from control.api.authorization.rbac import Rules
 from control.api.authorization.rules import Rule
 
 __all__ = [

@@ -6,7 +6,7 @@ from typing import Final
 
 from control.api.authorization.access import Access
 from control.api.authorization.node_authorizer import NodeAuthorizer
-from control.api.authorization.roles import Roles, Rules
+from control.api.authorization.rbac import Roles, Rules
 from control.api.authorization.rules import EVERYTHING
 from control.identity import MASTERS, MEMBERS, Caller
 from control.store.interface import Store

@@ -200,7 +200,7 @@ class MembershipHandlers:
         status = self._raft.status()
         if not leadership.is_self:
             raise no_leader(leadership.leader)
-        if not status.settled:
+        if not status.membership_committed:
             raise unavailable("a change of the members is under way: try again in a moment")
         return status
 

@@ -102,14 +102,14 @@ class _Stream:
             if not writing.done():  # else the peer is gone
                 writing.cancel()
                 await asyncio.gather(writing, return_exceptions=True)
-                await writer.settled()
+                await writer.drained()
                 while self._answers:
                     await writer.write(self._gathered())
         finally:
             for task in (self._reading, writing, *self._running):
                 task.cancel()
             await asyncio.gather(self._reading, writing, return_exceptions=True)
-            await writer.settled()
+            await writer.drained()
 
     async def _read(self, context: Any) -> None:
         loop = asyncio.get_running_loop()
@@ -157,7 +157,7 @@ class _Stream:
             problem = ApiError("InternalError", f"internal error in {call.method}: the leader's log has the details")
             answer.error = problem.to_proto().SerializeToString()
         finally:
-            deadline.settled()
+            deadline.cancel()
         answer.annotations.update(noted)
         metrics.observe("grpc", call.method, code, self._clock.monotonic() - started)
         self._answers.append(answer)
@@ -189,7 +189,7 @@ class _Deadline:
         self._task = asyncio.current_task()
         self._timer = asyncio.get_running_loop().call_later(seconds, self._pass)
 
-    def settled(self) -> None:
+    def cancel(self) -> None:
         """The task has done its work."""
         self._timer.cancel()
 

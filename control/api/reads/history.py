@@ -122,7 +122,7 @@ def _message(resource: Resource, key: str, entry: history.Entry) -> pb.HistoryEn
             pb.HistoryLink(revision=link.revision, actor=link.actor, time=rfc3339_micro(link.time))
             for link in entry.chain
         ],
-        changes=[pb.FieldChange(path=p, before=b, after=a) for p, b, a in history.texts(entry.changes)],
+        changes=[pb.FieldChange(path=p, before=b, after=a) for p, b, a in history.as_strings(entry.changes)],
         before_forgotten=entry.before_forgotten,
         object=shown,
     )

@@ -6,7 +6,7 @@ Service is handed to it as it came, over TLS with this member's certificate, wit
 headers from members alone, as the ConfigMap kube-system/extension-apiserver-authentication instructs it.
 
 The leader writes an APIService for each group and version served here, removes those that are no longer served, and
-records for each remote one whether its Service can be reached (`look`).
+records for each remote one whether its Service can be reached (`reconcile`).
 """
 
 from __future__ import annotations
@@ -191,7 +191,7 @@ class Aggregation:
                 raise OSError(f"error trying to reach service: {error}") from None
         return None
 
-    async def look(self, handlers: Handlers, caller: Caller, members: Callable[[], Iterable[str]]) -> None:
+    async def reconcile(self, handlers: Handlers, caller: Caller, members: Callable[[], Iterable[str]]) -> None:
         """The leader's loop, until cancelled: maintain the local APIServices, report which remote ones are available,
         and publish whom remote servers may trust (`members`: their names).
         """

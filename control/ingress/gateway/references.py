@@ -25,7 +25,7 @@ from steersman.types.proxy import Backend, BackendTLS
 CERTIFICATE, KEY, AUTHORITY = "tls.crt", "tls.key", "ca.crt"
 NOWHERE: Final = Backend()  # requests for it are answered by 500
 
-Look = Callable[[str, str], Any]
+Lookup = Callable[[str, str], Any]
 
 
 class Problem(Exception):  # noqa: N818 - it is told to the object's author, and no error here
@@ -40,11 +40,11 @@ class Problem(Exception):  # noqa: N818 - it is told to the object's author, and
 @dataclass(frozen=True, slots=True)
 class References:
     """Attributes:
-    look: an object by kind and "namespace/name", as it is; None: there is none.
+    lookup: an object by kind and "namespace/name", as it is; None: there is none.
     policies: by the Service that they are about ("namespace/name"), the older first.
     """
 
-    look: Look
+    lookup: Lookup
     grants: tuple[ReferenceGrant, ...] = ()
     policies: Mapping[str, tuple[BackendTLSPolicy, ...]] = field(default_factory=dict)
 
@@ -71,7 +71,7 @@ class References:
             raise Problem("InvalidKind", f"backends of kind {ref.kind} are not served: name a Service")
         self.check(GROUP, kind, owner, ref.group, ref.kind, namespace, ref.name)
         key = f"{namespace}/{ref.name}"
-        service: Service | None = self.look("Service", key)
+        service: Service | None = self.lookup("Service", key)
         if service is None:
             raise Problem("BackendNotFound", f"there is no Service {key}")
         port = next((port for port in service.spec.ports if port.port == ref.port), None)
@@ -103,7 +103,7 @@ class References:
             key = f"{policy.namespace}/{ref.name}"
             if (ref.group or "", ref.kind) != ("", "ConfigMap"):
                 raise Problem("InvalidKind", f"CA certificates are read from ConfigMaps, not from a {ref.kind}")
-            held: ConfigMap | None = self.look("ConfigMap", key)
+            held: ConfigMap | None = self.lookup("ConfigMap", key)
             if held is None or "BEGIN CERTIFICATE" not in held.data.get(AUTHORITY, ""):
                 raise Problem(
                     "InvalidCACertificateRef", f"there is no ConfigMap {key} with a certificate in {AUTHORITY}"
@@ -126,7 +126,7 @@ class References:
             raise Problem("InvalidCertificateRef", f"certificates are read from Secrets, not from a {ref.kind}")
         self.check(GROUP, kind, owner, "", "Secret", namespace, ref.name)
         key = f"{namespace}/{ref.name}"
-        secret: Secret | None = self.look("Secret", key)
+        secret: Secret | None = self.lookup("Secret", key)
         if secret is None or not _is_pair(secret):
             raise Problem("InvalidCertificateRef", f"there is no Secret {key} with a certificate and its key")
         return key

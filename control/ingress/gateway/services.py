@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from control.ingress.gateway.attachment import Attached
 from control.ingress.gateway.listeners import Labels
-from control.ingress.gateway.references import Look, Problem
+from control.ingress.gateway.references import Lookup, Problem
 from control.ingress.gateway.views import GRPCRoute, HTTPRoute, ParentReference
 from control.ingress.rules import ALL, Rule, rank
 from steersman import mesh
@@ -20,21 +20,21 @@ from steersman.types import Service
 from steersman.types.proxy import Backend, Route
 
 
-def attach(route: HTTPRoute | GRPCRoute, look: Look, labels: Labels) -> Iterator[tuple[Attached, tuple[str, ...]]]:
+def attach(route: HTTPRoute | GRPCRoute, lookup: Lookup, labels: Labels) -> Iterator[tuple[Attached, tuple[str, ...]]]:
     """The route at each Service that it names, and the tables that it belongs to there."""
     for parent in route.spec.parent_refs:
         if (parent.group, parent.kind) != ("", "Service"):
             continue
         try:
-            yield Attached(parent, ()), tuple(_tables(route, parent, look, labels))
+            yield Attached(parent, ()), tuple(_tables(route, parent, lookup, labels))
         except Problem as problem:
             yield Attached(parent, (), problem), ()
 
 
-def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, look: Look, labels: Labels) -> list[str]:
+def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Lookup, labels: Labels) -> list[str]:
     """Raises Problem."""
     key = f"{parent.namespace or route.namespace}/{parent.name}"
-    service: Service | None = look("Service", key)
+    service: Service | None = lookup("Service", key)
     if service is None:
         raise Problem("NoMatchingParent", f"there is no Service {key}")
     if service.namespace != route.namespace:

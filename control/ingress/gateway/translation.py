@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from control.ingress.gateway import routes, services
 from control.ingress.gateway.attachment import Attached, Owner, attach
 from control.ingress.gateway.listeners import Claims, Entry, Labels, admits, by_gateway, examine, ordered
-from control.ingress.gateway.references import Look, Problem, References, by_service
+from control.ingress.gateway.references import Lookup, Problem, References, by_service
 from control.ingress.gateway.statuses import (
     CONTROLLER,
     Status,
@@ -49,14 +49,14 @@ class World:
 
     Attributes:
         objects: those of the Gateway API, by their views.
-        look: any other object by kind and "namespace/name".
+        lookup: any other object by kind and "namespace/name".
         labels: of the namespaces.
         addresses: where the proxies are reached.
         claims: ports that Ingresses have, and what they carry.
     """
 
     objects: Mapping[type[GatewayObject], Sequence[Any]]
-    look: Look
+    lookup: Lookup
     labels: Labels = field(default_factory=dict)
     addresses: tuple[str, ...] = ()
     claims: Claims = field(default_factory=dict)
@@ -90,7 +90,7 @@ class Translator:
         classes = {one.name for one in world.all(GatewayClass) if one.spec.controller_name == CONTROLLER}
         gateways = [one for one in world.all(Gateway) if one.spec.gateway_class_name in classes]
         grants = tuple(world.all(ReferenceGrant))
-        references = References(world.look, grants, by_service(world.all(BackendTLSPolicy)))
+        references = References(world.lookup, grants, by_service(world.all(BackendTLSPolicy)))
         owners, sets = _owners(gateways, world, references)
         users: dict[str, set[str]] = {}  # Service -> Gateways whose routes lead there
         statuses: list[Status] = [(one, class_status()) for one in world.all(GatewayClass) if one.name in classes]
@@ -109,7 +109,7 @@ class Translator:
                     made = held
                 kept[key] = made
                 _place(route, attached, made.rules, outcome)
-                for one, tables in services.attach(route, world.look, world.labels):
+                for one, tables in services.attach(route, world.lookup, world.labels):
                     attached.append(one)
                     for table in tables:
                         outcome.tables.setdefault(table, []).extend(services.rules_of(route, made.rules.routes))
@@ -147,15 +147,15 @@ class _Made:
 def _recalled(held: _Made | None, route: HTTPRoute | GRPCRoute, references: References) -> _Made:
     context = references.grants, references.policies
     fresh = held is not None and held.route is route and held.context == context
-    if held is not None and fresh and all(references.look(*key) is value for key, value in held.seen.items()):
+    if held is not None and fresh and all(references.lookup(*key) is value for key, value in held.seen.items()):
         return held
     seen: dict[tuple[str, str], Any] = {}
 
-    def look(kind: str, key: str) -> Any:
-        found = seen[kind, key] = references.look(kind, key)
+    def lookup(kind: str, key: str) -> Any:
+        found = seen[kind, key] = references.lookup(kind, key)
         return found
 
-    return _Made(route, context, seen, routes.translate(route, References(look, *context)))
+    return _Made(route, context, seen, routes.translate(route, References(lookup, *context)))
 
 
 def _place(route: HTTPRoute | GRPCRoute, attached: Iterable[Attached], rules: routes.Rules, outcome: Outcome) -> None:

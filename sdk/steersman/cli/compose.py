@@ -158,7 +158,11 @@ async def _published(invocation: _Invocation, client: AsyncClient) -> list[str]:
 def _build(invocation: _Invocation, services: Sequence[str], *, rebuild: bool) -> list[str]:
     try:
         return build_images(
-            invocation.project, invocation.cluster, services, anew=rebuild, say=lambda text: click.echo(text, err=True)
+            invocation.project,
+            invocation.cluster,
+            services,
+            rebuild=rebuild,
+            say=lambda text: click.echo(text, err=True),
         )
     except BuildError as error:
         raise click.ClickException(str(error)) from None

@@ -44,7 +44,7 @@ async def _forward(session: Session, client: AsyncClient, what: str, ports: tupl
         pairs,
         namespace=pod.namespace,
         addresses=addresses,
-        told=click.echo,
+        on_message=click.echo,
         failed=lambda text: click.echo(f"Error: {text}", err=True),
     )
     async with forward:

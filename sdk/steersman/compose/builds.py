@@ -8,16 +8,23 @@ from typing import Any
 from steersman.compose.convert import image_of
 from steersman.compose.project import Project
 from steersman.config import ClusterConfig
+from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.images import buildah
 from steersman.images.reference import parse
 from steersman.images.registry import Registry
 
 
+@renamed_parameters(anew="rebuild")
 def build_images(
-    project: Project, cluster: ClusterConfig, services: Sequence[str], *, anew: bool, say: Callable[[str], None]
+    project: Project,
+    cluster: ClusterConfig,
+    services: Sequence[str],
+    *,
+    rebuild: bool = False,
+    say: Callable[[str], None],
 ) -> list[str]:
-    """Build the services' images (default: all) that the cluster lacks, or all if `anew`.
+    """Build the services' images (default: all) that the cluster lacks, or all if `rebuild`.
 
     Returns their names. Raises BuildError.
     """
@@ -26,7 +33,7 @@ def build_images(
         for name, service in project.services.items()
         if service.get("build") and (name in services or not services)
     ]
-    if not anew:
+    if not rebuild:
         known = digests(project, cluster)
         wanted = [name for name in wanted if name not in known]
     if not wanted:

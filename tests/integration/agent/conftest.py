@@ -77,7 +77,7 @@ class FakePodNetwork:
     async def sync(self, view: Any) -> None:
         self.view = view
 
-    async def keep_to(self, policies: Any) -> None:
+    async def apply_policies(self, policies: Any) -> None:
         self.policies = policies
 
     async def stop(self) -> None:

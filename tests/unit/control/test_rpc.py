@@ -83,11 +83,11 @@ async def test_a_call_ends_after_the_message_that_is_being_sent() -> None:
     await asyncio.sleep(0)
     writing.cancel()
     await asyncio.gather(writing, return_exceptions=True)
-    settling = asyncio.ensure_future(pen.settled())
+    draining = asyncio.ensure_future(pen.drained())
     await asyncio.sleep(0)
-    assert not settling.done()
+    assert not draining.done()
     context.taken.set()
-    await settling
+    await draining
     assert context.written == ["last"]
 
 

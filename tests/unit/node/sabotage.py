@@ -75,7 +75,7 @@ class Network:
     async def sync(self, _view: Any) -> None:
         return
 
-    async def keep_to(self, _policies: Any) -> None:
+    async def apply_policies(self, _policies: Any) -> None:
         return
 
     async def stop(self) -> None:

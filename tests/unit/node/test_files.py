@@ -16,9 +16,9 @@ from node.etcfiles import host_network_hosts, hostname, hosts, kernel_name, pars
 from node.main import run
 from node.pods.checkpoint import Checkpoint, LeaseRecord
 from node.pods.state import ContainerLocal, PodLocal, Running, Terminated
+from node.volumes.atomicwriter import write_payload
 from node.volumes.interface import VolumeError
 from node.volumes.payload import File, payload
-from node.volumes.projection import write_payload
 from node.volumes.subpath import opened
 from node.volumes.volumes import Volumes
 from steersman.types import ConfigMap, Pod, Secret

@@ -76,10 +76,10 @@ class FakeRaft:
         self.members = members
         self.done: list[tuple[str, ...]] = []
         self.refusal: Exception | None = None
-        self.settled = True
+        self.membership_committed = True
 
     def status(self) -> RaftStatus:
-        return dataclasses.replace(status(*self.members), settled=self.settled)
+        return dataclasses.replace(status(*self.members), membership_committed=self.membership_committed)
 
     async def _do(self, *what: str) -> None:
         self.done.append(what)
@@ -125,7 +125,7 @@ async def test_repeating_what_was_done_changes_nothing(handlers, raft):
 
 
 async def test_nothing_is_called_done_or_absent_while_it_may_still_be_undone(handlers, raft):
-    raft.settled = False
+    raft.membership_committed = False
     for call, request in (
         (handlers.members, pb.MembersRequest()),
         (handlers.add_member, pb.AddMemberRequest(name="d", raft_address="d:7444")),
