@@ -2,12 +2,12 @@
 
 The control plane gives Services of type LoadBalancer addresses of 127/8 (`Topology.balancer_addresses`), and this
 process is the load balancer behind them: it listens there in the machine's own network namespace, and sends each
-connection to a ready endpoint from inside the lab's switch, which it gives ways to the pods. Node ports are served
+connection to a ready endpoint from inside the lab's switch, to which it adds routes to the pods. Node ports are served
 likewise, and so are Ingresses, by the nodes' proxies, all on the lab's first address. Pods see the switch's address as
 their client's.
 
-It follows Services as any client does. While the control plane is away it goes on with what it knows. Whoever else has a port on
-this machine keeps it; the Service gets an event that says so, and the port is tried again.
+It follows Services as any client does. While the control plane is away it goes on with what it knows. A port that
+another process on this machine uses is left to it; the Service gets an event that says so, and the port is tried again.
 
     python -m lab.services NAME
 """
@@ -45,15 +45,15 @@ from steersman.types import EndpointSlice, Node, Service
 log = logging.getLogger("lab.services")
 
 GATHER_S: Final = 0.02  # changes come in bursts
-AGAIN_S: Final = 2.0  # until a port that somebody else had is tried again
-MEMBERS_S: Final = 30.0  # between questions who the members are
+AGAIN_S: Final = 2.0  # until a port that was in use is tried again
+MEMBERS_S: Final = 30.0  # between refreshes of the list of members
 
 Address = tuple[str, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
-    """Where this machine is listened on; the protocol is TCP or UDP."""
+class Listener:
+    """An address and port to listen on, on this machine; the protocol is TCP or UDP."""
 
     address: str
     port: int
@@ -61,14 +61,14 @@ class Door:
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
-    """What is behind a door.
+class Backends:
+    """Where a listener's connections go.
 
     Attributes:
         service: key of the Service.
         endpoints: one gets each connection.
-        sticky: always the same.
-        sources: who may come in, as ranges; None: everybody.
+        sticky: always the same endpoint.
+        sources: the client ranges that are allowed; None: all.
     """
 
     service: str
@@ -81,12 +81,14 @@ class Way:
         return self.sources is None or any(address in ipaddress.ip_network(one) for one in self.sources)
 
 
-def doors(services: Iterable[Service], slices: Iterable[EndpointSlice], topology: Topology) -> dict[Door, Way]:
-    """Every door that should be open. Of two Services that want one, the first by name has it."""
+def listeners(
+    services: Iterable[Service], slices: Iterable[EndpointSlice], topology: Topology
+) -> dict[Listener, Backends]:
+    """The listeners to open, with their backends. Of two Services that want one, the first by name gets it."""
     of_service: dict[str, list[EndpointSlice]] = {}
     for piece in slices:
         of_service.setdefault(f"{piece.namespace}/{piece.metadata.labels.get(SERVICE_LABEL)}", []).append(piece)
-    found: dict[Door, Way] = {}
+    found: dict[Listener, Backends] = {}
     for service in sorted(services, key=lambda one: one.key):
         if service.spec.type not in ("LoadBalancer", "NodePort"):
             continue
@@ -98,117 +100,119 @@ def doors(services: Iterable[Service], slices: Iterable[EndpointSlice], topology
             if port.protocol not in ("TCP", "UDP"):
                 continue
             endpoints = tuple((one.address, one.port) for one in targets_of(port, of_service.get(service.key, ()), ""))
-            way = Way(service.key, endpoints, sticky)
+            backends = Backends(service.key, endpoints, sticky)
             if port.node_port:
-                found.setdefault(Door(topology.node_port_address, port.node_port, port.protocol), way)
+                found.setdefault(Listener(topology.node_port_address, port.node_port, port.protocol), backends)
             for address in balancers:
-                found.setdefault(Door(address, port.port, port.protocol), replace(way, sources=source_ranges(service)))
+                found.setdefault(
+                    Listener(address, port.port, port.protocol), replace(backends, sources=source_ranges(service))
+                )
     return found
 
 
-# --- what stands behind an open door ------------------------------------------------------------------------------------
+# --- open listeners --------------------------------------------------------------------------------------------------
 
 
 class Connection(ClientConnection):
     """A client's TCP connection."""
 
-    def __init__(self, way: Way, turn: Callable[[], int]) -> None:
-        super().__init__(way.endpoints, iter(turn, None))
-        self._way = way
+    def __init__(self, backends: Backends, turn: Callable[[], int]) -> None:
+        super().__init__(backends.endpoints, iter(turn, None))
+        self._backends = backends
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        if self._way.endpoints and self._way.admits(transport.get_extra_info("peername")[0]):
+        if self._backends.endpoints and self._backends.admits(transport.get_extra_info("peername")[0]):
             super().connection_made(transport)
         elif isinstance(transport, asyncio.Transport):
             transport.abort()
 
 
-class OpenDoor:
-    """A listener, and what is behind it at the moment."""
+class OpenListener:
+    """An open listener and its current backends."""
 
-    def __init__(self, way: Way) -> None:
-        self.way = way
+    def __init__(self, backends: Backends) -> None:
+        self.backends = backends
         self._count = itertools.count()
         self._close: Callable[[], None] = lambda: None
 
     def turn(self) -> int:
         """Which endpoint is tried first."""
-        return 0 if self.way.sticky else next(self._count)
+        return 0 if self.backends.sticky else next(self._count)
 
     def _endpoint(self, client: str) -> Address | None:
-        endpoints = self.way.endpoints
-        return endpoints[self.turn() % len(endpoints)] if endpoints and self.way.admits(client) else None
+        endpoints = self.backends.endpoints
+        return endpoints[self.turn() % len(endpoints)] if endpoints and self.backends.admits(client) else None
 
     def _remains(self, endpoint: Address) -> bool:
-        return endpoint in self.way.endpoints
+        return endpoint in self.backends.endpoints
 
-    async def open(self, listener: socket.socket) -> None:
+    async def open(self, sock: socket.socket) -> None:
         """Serve a socket."""
         loop = asyncio.get_running_loop()
-        if listener.type == socket.SOCK_DGRAM:
+        if sock.type == socket.SOCK_DGRAM:
             transport, _ = await loop.create_datagram_endpoint(
-                lambda: Datagrams(self._endpoint, self._remains), sock=listener
+                lambda: Datagrams(self._endpoint, self._remains), sock=sock
             )
             self._close = transport.close
         else:
-            server = await loop.create_server(lambda: Connection(self.way, self.turn), sock=listener)
+            server = await loop.create_server(lambda: Connection(self.backends, self.turn), sock=sock)
             self._close = server.close
 
     def close(self) -> None:
-        """Take no new clients; TCP connections that there are go on."""
+        """Accept no new clients; existing TCP connections go on."""
         self._close()
 
 
 # --- the process --------------------------------------------------------------------------------------------------------
 
 
-class Doorkeeper:
-    """Keeps open what `doors` says."""
+class ListenerManager:
+    """Keeps open the listeners that `listeners` returns."""
 
-    def __init__(self, machine: ThreadPoolExecutor, complain: Callable[[Door, Way, str], None]) -> None:
+    def __init__(self, machine: ThreadPoolExecutor, complain: Callable[[Listener, Backends, str], None]) -> None:
         self._machine = machine  # a thread in the machine's own network namespace
         self._complain = complain
-        self._open: dict[Door, OpenDoor] = {}
+        self._open: dict[Listener, OpenListener] = {}
 
-    async def follow(self, wanted: Mapping[Door, Way]) -> bool:
-        """Open, change and close; answers whether all that should be open are."""
-        for door in [door for door in self._open if door not in wanted]:
-            self._open.pop(door).close()
+    async def follow(self, wanted: Mapping[Listener, Backends]) -> bool:
+        """Open, update and close listeners; returns whether all that should be open are."""
+        for listener in [listener for listener in self._open if listener not in wanted]:
+            self._open.pop(listener).close()
         complete = True
-        for door, way in wanted.items():
-            if door in self._open:
-                self._open[door].way = way
+        for listener, backends in wanted.items():
+            if listener in self._open:
+                self._open[listener].backends = backends
                 continue
             try:
-                listener = await asyncio.get_running_loop().run_in_executor(self._machine, _listen, door)
+                sock = await asyncio.get_running_loop().run_in_executor(self._machine, _listen, listener)
             except OSError as error:
-                self._complain(door, way, error.strerror or str(error))
+                self._complain(listener, backends, error.strerror or str(error))
                 complete = False
                 continue
-            self._open[door] = OpenDoor(way)
-            await self._open[door].open(listener)
-            log.info("%s:%d/%s leads to %s", door.address, door.port, door.protocol, way.service)
+            self._open[listener] = OpenListener(backends)
+            await self._open[listener].open(sock)
+            log.info("%s:%d/%s leads to %s", listener.address, listener.port, listener.protocol, backends.service)
         return complete
 
 
-def _listen(door: Door) -> socket.socket:
-    kind = socket.SOCK_DGRAM if door.protocol == "UDP" else socket.SOCK_STREAM
-    listener = socket.socket(socket.AF_INET, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+def _listen(listener: Listener) -> socket.socket:
+    kind = socket.SOCK_DGRAM if listener.protocol == "UDP" else socket.SOCK_STREAM
+    sock = socket.socket(socket.AF_INET, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     try:
         if kind == socket.SOCK_STREAM:
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.bind((door.address, door.port))
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.bind((listener.address, listener.port))
     except OSError:
-        listener.close()
+        sock.close()
         raise
-    return listener
+    return sock
 
 
 async def serve(name: str) -> None:
     """Follow a lab's Services until cancelled."""
     topology = cluster.load(name)
     machine = ThreadPoolExecutor(max_workers=1)
-    machine.submit(int).result()  # the thread is born here, and stays when this one goes
+    machine.submit(int).result()  # the thread starts here, and stays in this namespace
     enter_network(topology.switch)
     members = tuple(f"{control.address}:{GRPC_PORT}" for control in topology.controls)
     transport = GrpcTransport.from_config(replace(cluster.access(topology), members=members))
@@ -218,11 +222,10 @@ async def serve(name: str) -> None:
         caches: tuple[Cache[Any], ...] = (services, slices, nodes)
         changed = asyncio.Event()
 
-        def complain(door: Door, way: Way, why: str) -> None:
-            text = (
-                f"{door.address}:{door.port} does not lead here: {why} on this machine. Free the port, or use another"
-            )
-            if (service := services.get(*way.service.split("/"))) is not None:
+        def complain(listener: Listener, backends: Backends, why: str) -> None:
+            where = f"{listener.address}:{listener.port}"
+            text = f"{where} does not lead here: {why} on this machine. Free the port, or use another"
+            if (service := services.get(*backends.service.split("/"))) is not None:
                 recorder.record(reference(service), "Warning", "PortTaken", text)
 
         for cache in caches:
@@ -233,7 +236,7 @@ async def serve(name: str) -> None:
         group.create_task(_follow_members(client))
         for cache in caches:
             await cache.synced()
-        keeper = Doorkeeper(machine, complain)
+        manager = ListenerManager(machine, complain)
         routes: dict[str, str] = {}  # to pods, by way of their nodes
         while True:
             changed.clear()
@@ -243,7 +246,7 @@ async def serve(name: str) -> None:
             if present != routes:
                 await asyncio.to_thread(network.route, topology, present, routes)
                 routes = present
-            complete = await keeper.follow(doors(services.list(), slices.list(), topology))
+            complete = await manager.follow(listeners(services.list(), slices.list(), topology))
             try:
                 async with asyncio.timeout(None if complete else AGAIN_S):
                     await changed.wait()

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from control.gateway import proxyservice
-from lab.services import Door, Way, doors
+from lab.services import Backends, Listener, listeners
 from lab.topology import Topology
 from steersman.types import EndpointSlice, Service
 from steersman.types.proxy import Port
@@ -35,36 +35,38 @@ def endpoints(name: str, *addresses: str) -> EndpointSlice:
 
 
 def test_a_load_balancer_is_at_its_address_and_node_ports_at_the_labs() -> None:
-    found = doors([service("web", "LoadBalancer", "127.1.0.2")], [endpoints("web", "10.244.1.5", "10.244.0.9")], LAB)
-    web = Way("default/web", (("10.244.0.9", 8080), ("10.244.1.5", 8080)))
+    found = listeners(
+        [service("web", "LoadBalancer", "127.1.0.2")], [endpoints("web", "10.244.1.5", "10.244.0.9")], LAB
+    )
+    web = Backends("default/web", (("10.244.0.9", 8080), ("10.244.1.5", 8080)))
     assert found == {
-        Door("127.1.0.1", 30080, "TCP"): web,
-        Door("127.1.0.2", 80, "TCP"): web,
-        Door("127.1.0.2", 53, "UDP"): Way("default/web", (("10.244.0.9", 5353), ("10.244.1.5", 5353))),
+        Listener("127.1.0.1", 30080, "TCP"): web,
+        Listener("127.1.0.2", 80, "TCP"): web,
+        Listener("127.1.0.2", 53, "UDP"): Backends("default/web", (("10.244.0.9", 5353), ("10.244.1.5", 5353))),
     }
 
 
-def test_addresses_that_are_not_the_labs_and_services_for_inside_have_no_doors() -> None:
-    assert not doors([service("in", "ClusterIP")], [], LAB)
-    assert list(doors([service("web", "LoadBalancer", "192.0.2.1", "127.1.10.2")], [], LAB)) == [
-        Door("127.1.0.1", 30080, "TCP")
+def test_addresses_that_are_not_the_labs_and_services_for_inside_have_no_listeners() -> None:
+    assert not listeners([service("in", "ClusterIP")], [], LAB)
+    assert list(listeners([service("web", "LoadBalancer", "192.0.2.1", "127.1.10.2")], [], LAB)) == [
+        Listener("127.1.0.1", 30080, "TCP")
     ]
 
 
 def test_source_ranges_hold_for_the_load_balancer_alone() -> None:
-    found = doors([service("web", "LoadBalancer", "127.1.0.2", loadBalancerSourceRanges=["10.0.0.0/8"])], [], LAB)
-    assert not found[Door("127.1.0.2", 80, "TCP")].admits("127.0.0.1")
-    assert found[Door("127.1.0.2", 80, "TCP")].admits("10.1.2.3")
-    assert found[Door("127.1.0.1", 30080, "TCP")].admits("127.0.0.1")
+    found = listeners([service("web", "LoadBalancer", "127.1.0.2", loadBalancerSourceRanges=["10.0.0.0/8"])], [], LAB)
+    assert not found[Listener("127.1.0.2", 80, "TCP")].admits("127.0.0.1")
+    assert found[Listener("127.1.0.2", 80, "TCP")].admits("10.1.2.3")
+    assert found[Listener("127.1.0.1", 30080, "TCP")].admits("127.0.0.1")
 
 
 def test_ingresses_are_at_the_labs_first_address_too() -> None:
     service, nodes = proxyservice.wanted([Port(80, "TCP")], {"node-1": "172.29.0.101", "node-2": "172.29.0.102"})
     service["status"] = {"loadBalancer": {"ingress": [{"ip": "127.1.0.2"}]}}
-    proxies = Way("kube-system/ingress", (("172.29.0.101", 80), ("172.29.0.102", 80)))
-    assert doors([Service.from_dict(service)], [EndpointSlice.from_dict(nodes)], LAB) == {
-        Door("127.1.0.2", 80, "TCP"): proxies,
-        Door("127.1.0.1", 80, "TCP"): proxies,
+    proxies = Backends("kube-system/ingress", (("172.29.0.101", 80), ("172.29.0.102", 80)))
+    assert listeners([Service.from_dict(service)], [EndpointSlice.from_dict(nodes)], LAB) == {
+        Listener("127.1.0.2", 80, "TCP"): proxies,
+        Listener("127.1.0.1", 80, "TCP"): proxies,
     }
 
 
