@@ -2,7 +2,7 @@
 
 `control`, `node`, `net`, `lab` and `monitoring` are plain packages, and names that others have, too: `control` is a
 well-known one on PyPI. So an installed Steersman keeps them away from everybody's `import`, in a folder of its own;
-this file lies beside them, there as in a checkout. It is imported by our own processes alone, and puts that folder in
+this file is beside them, there as in a checkout. It is imported by our own processes alone, and puts that folder in
 front of their path:
 
 - `steer-control`, `steer-node` and the commands that the lab adds to `steer` begin here (entry points in pyproject.toml);

@@ -1,4 +1,4 @@
-"""What authorisation adds to each request: a decision made before, and one that is made for the first time.
+"""What authorisation adds to each request: a cached decision, and one that is made for the first time.
 
 In process, on a store in memory, with the default roles and 200 bindings: the caller is a user who is bound to `edit` in one
 namespace, as most people are.

@@ -1,7 +1,7 @@
 """From load to more pods: with Kubernetes' intervals and with short ones, beside the same pod asked for by hand.
 
-A pod begins to burn twice the CPU that it requests, where half is wanted. What passes until a second one is Ready is at
-most an agent's interval, the autoscaler's period and the pod's start. Rounds begin at any moment of the intervals: the
+A pod begins to burn twice the CPU that it requests, where half is wanted. The time until a second one is Ready is at
+most an agent's interval, the autoscaler's period and the pod's start. Rounds begin at any point in the intervals: the
 slowest counts.
 """
 
@@ -59,7 +59,7 @@ async def _gone(client: AsyncClient) -> None:
 
 
 async def _round(client: AsyncClient) -> tuple[float, float]:
-    """Seconds from load to a second pod, and from a word to one."""
+    """Seconds from load to a second pod, and from scaling by hand to one."""
     deployment, autoscaler = ({**one, "metadata": {"name": NAME}} for one in _documents())
     await client.apply([deployment])
     while not (pods := [pod for pod in (await client.list(Pod, "default")).items if pod.ready]):

@@ -3,7 +3,7 @@
 Clients are on the nodes' network and begin a connection for each request. With `externalTrafficPolicy: Local` only the
 address has to move; otherwise clients are also sent to pods that died with the node, until it counts as lost.
 
-    python -m bench.balancers ADDRESS SECONDS    asks; prints each request's start, duration and outcome
+    python -m bench.balancers ADDRESS SECONDS    sends requests; prints each request's start, duration and outcome
 """
 
 from __future__ import annotations

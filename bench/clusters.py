@@ -55,11 +55,11 @@ class Cluster(ABC):
 
     @abstractmethod
     def argv(self, member: int) -> list[str]:
-        """What starts a member."""
+        """The command line that starts a member."""
 
     @abstractmethod
     def address(self, member: int) -> str:
-        """Where it answers clients."""
+        """The address at which it serves clients."""
 
     @abstractmethod
     def put(self, name: str) -> bytes:
@@ -75,11 +75,13 @@ class Cluster(ABC):
 
     @abstractmethod
     async def leader(self) -> int:
-        """Who leads."""
+        """The member that is the leader."""
 
     @abstractmethod
     def watch(self, channel: grpc.aio.Channel) -> AsyncIterator[None]:
-        """A watch of all objects; its first item says that it stands, every other that something was written."""
+        """A watch of all objects; its first item means that it is established, every other one that something was
+        written.
+        """
 
     methods: ClassVar[dict[str, str]]
 

@@ -25,7 +25,7 @@ class Crowd:
     """The hollow nodes, in a process of their own on the lab's network."""
 
     def __init__(self, topology: Topology, count: int, at_once: int, known: Sequence[Host]) -> None:
-        self.worst_s, self.lost = 0.0, 0  # heartbeat and sessions, as far as was asked
+        self.worst_s, self.lost = 0.0, 0  # heartbeat and sessions, as of the last `ask`
         self._count = count
         members = ",".join(f"{host.address}:{GRPC_PORT}" for host in known)
         self._process = subprocess.Popen(
@@ -82,7 +82,7 @@ class Crowd:
 async def crowd_of(
     topology: Topology, count: int, *, at_once: int = 0, known: Sequence[Host] = ()
 ) -> AsyncIterator[Crowd]:
-    """So many nodes, of which `at_once` dial (0: all), to begin with the members that are `known` (none: all)."""
+    """So many nodes, of which `at_once` dial at a time (0: all), starting with the `known` members (none: all)."""
     crowd = Crowd(topology, count, at_once or count, known or topology.controls)
     try:
         await asyncio.to_thread(crowd.prepared)
@@ -119,7 +119,7 @@ async def scaled(client: AsyncClient, replicas: int, *, every_s: float = 0.25) -
 
 
 async def bystander(client: AsyncClient, topology: Topology) -> str:
-    """Have the pod on the real node; answers which start of its container is ready."""
+    """Run the pod on the real node; returns which start of its container is ready."""
     container = {"name": "c", "image": IMAGE, "command": ["sleep", "86400"]}
     spec = {"nodeSelector": {"kubernetes.io/hostname": topology.workers[0].name}, "containers": [container]}
     await client.apply([{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "bystander"}, "spec": spec}])
@@ -130,5 +130,5 @@ async def bystander(client: AsyncClient, topology: Topology) -> str:
 
 
 async def called_lost(client: AsyncClient) -> int:
-    """How many nodes were ever called lost."""
+    """How many nodes were ever marked as lost."""
     return len((await client.list("v1/Event", fields="reason=NodeNotReady,involvedObject.kind=Node")).items)

@@ -1,7 +1,8 @@
-"""What every benchmark shares: a lab to measure, rows of figure beside peer, and a gauge of the machine's mood.
+"""What every benchmark shares: a lab to measure, rows with a figure beside its peer, and a gauge of the machine's
+speed.
 
 A figure alone says little on a shared machine: each row holds what was measured, the floor or peer measured in the same
-run, their ratio, and what is to be reached.
+run, their ratio, and the goal.
 """
 
 from __future__ import annotations
@@ -68,7 +69,7 @@ def show(figures: list[Figure], *, as_json: bool) -> None:
 def at_most(
     what: str, value: float, unit: str, limit: float, *, beside: str = "", beside_value: float | None = None
 ) -> Figure:
-    """A row whose value, or whose ratio when something stands beside it, must not exceed `limit`."""
+    """A row whose value, or whose ratio when it has a floor or peer, must not exceed `limit`."""
     measured = value / beside_value if beside_value else value
     reach = f"≤ {limit:g} ×" if beside_value else f"≤ {limit:g} {unit}"
     return Figure(what, value, unit, beside, beside_value, reach, measured <= limit)
@@ -76,7 +77,7 @@ def at_most(
 
 @cache
 def _take_turn() -> None:
-    """The lab is this process' until it ends: another benchmark would take it down."""
+    """Lock the lab for this process until it ends: another benchmark would take it down."""
     try:
         fcntl.flock(os.open("/run/steersman-bench.lock", os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -123,7 +124,7 @@ def raised(
 
 
 def on_host(topology: Topology, host: str, script: str) -> str:
-    """Run a shell script on a lab host; answers what it printed."""
+    """Run a shell script on a lab host; returns what it printed."""
     argv = hosts.enter_argv(topology, topology.host(host), ["sh", "-c", script])
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     if done.returncode != 0:
@@ -139,7 +140,7 @@ def timed(work: object) -> float:
 
 
 def cpu_s(pid: int) -> float:
-    """The processor time that a process has used, with all its threads; /proc tells it in hundredths of a second only."""
+    """The processor time that a process has used, with all its threads; /proc has it in hundredths of a second only."""
     clock = ctypes.c_int()
     if ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
         raise ProcessLookupError(pid)

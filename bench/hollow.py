@@ -1,7 +1,7 @@
 """Hollow nodes: agents' sessions without containers, many in one process, as Kubernetes' kubemark has them.
 
-Each keeps its session with the real agent's own code (`node.session`), says of every pod bound to it that it runs and
-is ready, and ends what it is told to delete. What it is for is what the control plane makes of so many: how long
+Each keeps its session with the real agent's own code (`node.session`), reports every pod bound to it as running and
+ready, and ends the pods that are deleted. The purpose is to see how the control plane copes with so many: how long
 heartbeats wait, and which sessions are lost.
 """
 
@@ -40,13 +40,13 @@ AMOUNTS: Final = {"cpu": "32", "memory": "256Gi", "pods": "250", "ephemeral-stor
 
 
 async def _sleep(seconds: float) -> None:
-    """Hundreds of agents that look around fifty times a second would leave their process no time for anything else."""
+    """Hundreds of agents that poll fifty times a second would leave their process no time for anything else."""
     await asyncio.sleep(max(seconds, LOOK_S))
 
 
 @dataclass(slots=True)
 class Record:
-    """What all hollow nodes of a process lived through."""
+    """What all hollow nodes of a process observed."""
 
     heartbeats: int = 0
     worst_s: float = 0.0  # from sending a heartbeat to its acknowledgement
@@ -79,7 +79,7 @@ class _Session(ControlPlane):
         self.dialling.release()
 
     def unpack(self, packed: bytes) -> None:
-        """What all nodes are told is received and not read: real ones do that on processors of their own."""
+        """Messages for all nodes are received but not decoded: real nodes do that on processors of their own."""
 
 
 class HollowNode:
@@ -200,7 +200,7 @@ class HollowNode:
 
 
 async def _watch(record: Record, clock: Clock) -> None:
-    """Measure how late this process gets its turns."""
+    """Measure how late this process is scheduled."""
     while True:
         due = clock.monotonic() + LOOK_S
         await asyncio.sleep(LOOK_S)

@@ -3,7 +3,7 @@ soon a change arrives.
 
 Both proxies send requests to the same third Envoy, which answers by itself. What is compared is how many requests each
 answers for a second of its own processor time: on two cores that client, proxy and backend share, requests a second
-tell more of the others.
+say more about the other two.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 
 BACKEND, FLOOR, HTTP, HTTPS, ALIKE = range(18_701, 18_706)
 CONNECTIONS = 16
-ROUNDS = 25  # short ones, in turn: the machine changes its mind within seconds
+ROUNDS = 25  # short ones, in turn: the machine's speed changes within seconds
 ROUND_S = 0.4
 HOSTS = 1_000
 CHANGES = 20
@@ -121,7 +121,7 @@ def _ingress(number: int, path: str = "/") -> ingresses.Served:
 
 
 class Node:
-    """An agent's proxy, told as the control plane tells it."""
+    """An agent's proxy, configured as the control plane configures it."""
 
     def __init__(self, folder: Path) -> None:
         self.assignments = Assignments()
@@ -133,7 +133,7 @@ class Node:
         self.proxy = Proxy(folder, "bench", self.assignments, CLOCK, lambda _reason, message: print(message))
 
     def serve(self, served: Sequence[ingresses.Served]) -> None:
-        """Join all, and tell what differs."""
+        """Join all, and send the differences."""
         tables, ports = ingresses.join(served)
         hosts = self.assignments.objects[ProxyHost.KIND]
         for table, members in tables.items():
@@ -158,7 +158,7 @@ async def _ask(path: str, tls: ssl.SSLContext | None = None) -> bytes:
 
 
 async def _arrival(node: Node, served: list[ingresses.Served]) -> list[float]:
-    """Milliseconds from a changed Ingress to the first answer by it, without TLS and with it."""
+    """Milliseconds from changing an Ingress to the first response that reflects it, without TLS and with it."""
     anybody = ssl.create_default_context()
     anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
     taken: dict[ssl.SSLContext | None, list[float]] = {None: [], anybody: []}

@@ -1,4 +1,6 @@
-"""A whole control plane in this process, without wires, whose nodes are objects alone: this process' CPU is what it costs."""
+"""A whole control plane in this process, without a network, whose nodes are only objects: its cost is this process'
+CPU.
+"""
 
 from __future__ import annotations
 

@@ -26,7 +26,9 @@ def _tree(pid: int) -> list[int]:
 
 
 def at_rest(topology: Topology) -> list[Figure]:
-    """Memory and CPU of every member, every agent and what outlives that, with nothing to do; the worst of each is the figure."""
+    """Memory and CPU of every member, every agent and the processes that outlive it, with nothing to do; the worst of
+    each is the figure.
+    """
     pids = {
         service: [hosts.services(topology, host)[service] for host in topology.hosts if host.role == role]
         for role, service in (("control", "control"), ("node", "node"), ("node", "dns"), ("node", "standby"))

@@ -18,7 +18,7 @@ PODS = 100
 SPAN_S = 60.0  # four intervals
 SCRAPE_S = 15.0
 CPU_LIMIT = 5.0  # per cent of a core
-AGE_LIMIT_S = 15.5  # one interval, and the way
+AGE_LIMIT_S = 15.5  # one interval, plus delivery
 
 
 async def _share(pid: int, topology: Topology, *, scraped: bool) -> float:
@@ -51,7 +51,7 @@ async def measure(topology: Topology) -> list[Figure]:
     pid = hosts.services(topology, topology.host("node-1"))["node"]
     async with AsyncClient.connect(topology.name) as client:
         await start_pods(client, PODS)
-        await asyncio.sleep(SCRAPE_S)  # what starting them left to do
+        await asyncio.sleep(SCRAPE_S)  # work left over from starting them
         quiet = await _share(pid, topology, scraped=False)
         scraped = await _share(pid, topology, scraped=True)
         oldest = await _oldest(topology)

@@ -1,4 +1,4 @@
-"""Many nodes, much work, and one bystander: whether heartbeats wait, sessions are lost, or a stranger's pod is restarted.
+"""Many nodes, much work, and one bystander: whether heartbeats wait, sessions are lost, or its pod is restarted.
 
 One member looks after `HOLLOW` hollow nodes (`bench.hollow`) and a real one, on which a pod runs that has nothing to do
 with the load. A Deployment is scaled up on the hollow nodes; then the only member is killed and comes back, and all
@@ -22,7 +22,7 @@ from steersman.types import Deployment
 HOLLOW: Final = 300
 PODS: Final = 3_000
 MANY: Final = 1_000
-STEADY_S: Final = 20.0  # after all have sessions: whoever is overwhelmed shows it by then
+STEADY_S: Final = 20.0  # after all have sessions: any overload shows by then
 
 
 async def _measure(topology: Topology) -> list[Figure]:

@@ -53,7 +53,7 @@ async def _started(client: AsyncClient, count: int) -> float:
 
 
 async def _updated(client: AsyncClient, count: int, version: str) -> float:
-    """Seconds from a change of the template until all pods are of it, and available."""
+    """Seconds from a change of the template until all pods are updated and available."""
     begin = CLOCK.monotonic()
     await client.patch(Deployment, "many", {"spec": {"template": {"metadata": {"labels": {"version": version}}}}})
     async for event in client.watch(Deployment, "default"):

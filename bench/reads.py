@@ -58,7 +58,7 @@ async def _longest_wait_ms(server: Server) -> float:
 
 
 async def _write_us(server: Server, count: int) -> float:
-    """CPU of a write that so many watchers are told of, each before the next write."""
+    """CPU of a write that so many watchers are notified of, each before the next write."""
     writer, *watchers = [await Connection.open(server.port, server.tls) for _ in range(count + 1)]
     watch = request_of("GET", f"{NAMESPACE}?watch=true&sendInitialEvents=false&resourceVersionMatch=NotOlderThan")
     streams = [watcher.follow(watch) for watcher in watchers]

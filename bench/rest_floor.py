@@ -24,7 +24,7 @@ class Floor:
         self._watchers: set[asyncio.Queue[bytes]] = set()
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        """POST keeps, GET gives back, lists or follows. A list has `pad` spaces between its items."""
+        """POST stores; GET returns, lists or watches. A list has `pad` spaces between its items."""
         if request.method == "POST":
             body = await request.read()
             found = _NAME.search(body)

@@ -56,7 +56,7 @@ async def _create_ms(client: AsyncClient, leader: int) -> float:
 
 
 async def _at_rest(leader: int) -> float:
-    """The share of a core, once what came before is over."""
+    """The share of a core, once earlier work has finished."""
     await asyncio.sleep(REST_S / 2)
     used = cpu_s(leader)
     await asyncio.sleep(REST_S)

@@ -1,5 +1,5 @@
-"""What the sessions of many nodes cost a leader but for the wire: CPU until all are welcomed and know each other, and
-the bytes sent.
+"""What the sessions of many nodes cost a leader apart from the network: CPU until all are welcomed and know each other,
+and the bytes sent.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 Both clusters run as plain processes on the loopback, one after the other, driven by one client process with the same code
 (`clusters`). The machine's two cores are shared by the three members and the client: a rate here is, above all, the
-processor time that everybody together spends on one operation.
+processor time that all of them together spend on one operation.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ async def _watch(cluster: Cluster, channels: list[grpc.aio.Channel], found: Resu
                 await put(cluster.put(fresh("watched")))
                 await until(lambda: seen >= WATCHERS)  # noqa: B023 - it is waited for at once
                 if number < 0:
-                    latencies.clear()  # the first write only shows that every watch stands
+                    latencies.clear()  # the first write only shows that every watch is established
     finally:
         for task in watchers:
             task.cancel()
@@ -125,7 +125,7 @@ async def _watch(cluster: Cluster, channels: list[grpc.aio.Channel], found: Resu
 
 
 async def _failover(cluster: Cluster, found: Results) -> None:
-    """Seconds from kill -9 of the leader to the next acknowledged write, asked for at a member that lives."""
+    """Seconds from kill -9 of the leader to the next acknowledged write, sent to a surviving member."""
     times = []
     for _ in range(FAILOVERS):
         leader = await cluster.leader()

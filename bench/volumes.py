@@ -15,12 +15,12 @@ from node import mounts
 from node.persistentvolumes import PersistentVolume
 from node.volumes import provisioned
 
-ROUNDS: Final = 5  # each in turn: a disk that others use changes its mind within seconds
+ROUNDS: Final = 5  # each in turn: the speed of a shared disk changes within seconds
 CHUNK: Final = 1 << 20
 CHUNKS: Final = 128
 RECORD: Final = 8192  # a database's page
 COMMITS: Final = 100
-SHARE: Final = 0.8  # of the directory's speed is as fast: rounds of the same directory differ by more
+SHARE: Final = 0.8  # of the directory's speed counts as equal: rounds of the same directory differ by more
 
 
 def _large(folder: Path) -> float:

@@ -38,7 +38,7 @@ async def _write(client: AsyncClient, prefix: str) -> None:
 
 
 async def _ask(client: AsyncClient, pod: str, number: int) -> float:
-    """One of the questions; answers the processor's time that it took."""
+    """One of the questions; returns the processor time that it took."""
     began = time.process_time()
     match number % 4:
         case 0:

@@ -1,7 +1,7 @@
 """StatefulSets with claims beside the same pods of a Deployment without, a DaemonSet over many nodes, and Deployments
 of few and many pods.
 
-The nodes of the latter two are objects alone: what is measured is the control plane's CPU.
+The nodes of the latter two are only objects: what is measured is the control plane's CPU.
 """
 
 from __future__ import annotations
@@ -119,7 +119,7 @@ async def measure_daemon_set() -> list[Figure]:
 
 
 async def _be_agents(client: AsyncClient) -> None:
-    """Say of every pod that is bound that it is ready."""
+    """Report every bound pod as ready."""
     condition = {"type": "Ready", "status": "True", "lastTransitionTime": rfc3339(CLOCK.now())}
     status = {"status": {"phase": "Running", "conditions": [condition]}}
     async for batch in client.watch_batches(Pod, "default"):

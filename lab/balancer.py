@@ -8,7 +8,7 @@ turn to another. A member counts as dead when its kernel leaves retransmissions 
 nothing is slow, and is waited for. (TCP_USER_TIMEOUT would not tell them apart.)
 
 The members are listed in a file, address -> ["HOST:PORT", …], which is read again when it is replaced: open connections
-stay, new ones go to whoever is in it then. A file that cannot be read changes nothing.
+stay, new ones go to the members that it then lists. A file that cannot be read changes nothing.
 
     python -m lab.balancer NAMESPACE FILE
 """
@@ -29,7 +29,7 @@ from pathlib import Path
 CONNECT_TIMEOUT_S = 1.0  # a member on the same segment answers in a millisecond or is not there
 UNANSWERED = 2  # repetitions that close a connection, 0.6 s after the first try: kernels on one segment answer at once
 RESET = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
-CHECK_S = 0.25  # between looks at that
+CHECK_S = 0.25  # between checks for dead connections
 CLONE_NEWNET = 0x40000000
 
 
@@ -88,9 +88,7 @@ class Relay(asyncio.Protocol):
         return True
 
     def dead(self) -> bool:
-        """Whether the other kernel leaves repeated segments, or questions for room, unanswered, or has reset the
-        connection.
-        """
+        """Whether the other kernel leaves retransmissions or window probes unanswered, or has reset the connection."""
         sock = self.transport.get_extra_info("socket") if self.transport is not None else None
         if sock is None:
             return False
@@ -155,11 +153,11 @@ _relays: set[Relay] = set()
 
 
 async def close_dead() -> None:
-    """Abort the connections of the dead, until cancelled."""
+    """Abort dead connections, until cancelled."""
     while True:
         await asyncio.sleep(CHECK_S)
         for relay in [relay for relay in _relays if relay.dead()]:
-            for end in (relay, relay.peer):  # the other end too: what it still had to say has no reader
+            for end in (relay, relay.peer):  # the other end too: its remaining data has no reader
                 if end is not None and end.transport is not None:
                     end.transport.abort()
 
@@ -190,14 +188,14 @@ def _address(text: str) -> Address:
 
 
 def write_routes(file: Path, routes: dict[str, list[str]]) -> None:
-    """Replace the file whole."""
+    """Replace the file atomically."""
     fresh = file.with_suffix(".new")
     fresh.write_text(json.dumps(routes))
     fresh.replace(file)
 
 
 def refresh(file: Path, routes: Routes, seen: int) -> int:
-    """Take up what the file says if it is not the one that was `seen`; answers which one it is."""
+    """Load the file unless it is the version that was `seen`; returns its version."""
     try:
         now = file.stat().st_mtime_ns
         if now != seen:

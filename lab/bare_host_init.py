@@ -2,7 +2,7 @@
 
 A lab host (`lab.host_init`) runs only what the lab starts on it. A *bare* one boots Debian's own systemd instead, so
 that it can be provisioned as real machines are: by SSH, with packages, users and units. Its disk is this machine's own
-root file system, seen through a layer that keeps what the host writes; folders that are nobody's business (homes,
+root file system, seen through a layer that keeps what the host writes; private folders (homes,
 projects) are empty there.
 
 Runs as process 1 of the host's namespaces, builds its root, moves there and becomes systemd. It gives up the right to
@@ -40,7 +40,7 @@ def _control_groups(root: Path) -> None:
     mount("tmpfs", str(target), "tmpfs", MS_NOSUID | MS_NODEV, "mode=755")
     for hierarchy in sorted(path.name for path in CGROUPS.iterdir() if path.is_dir() and not path.is_symlink()):
         if hierarchy == "unified":
-            continue  # without controllers, and systemd needs but one hierarchy of its own
+            continue  # without controllers, and systemd needs only one hierarchy of its own
         (target / hierarchy).mkdir()
         which = "none,name=systemd" if hierarchy == "systemd" else hierarchy
         mount("cgroup", str(target / hierarchy), "cgroup", data=which)
@@ -67,7 +67,7 @@ def _devices(root: Path) -> None:
 
 
 def prepare(description: dict[str, Any]) -> Path:
-    """Build the host's root; answers where it stands."""
+    """Build the host's root; returns its path."""
     mount("none", "/", flags=MS_REC | MS_PRIVATE)
     socket.sethostname(description["hostname"])
     disk = Path(description["disk"])

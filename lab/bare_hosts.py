@@ -1,7 +1,7 @@
 """Bare hosts, to be provisioned: hosts like a lab's, but with nothing on them except Debian's systemd and an SSH
 server.
 
-They are on a lab's segment (`lab.topology`), beside its registry, and are set up by whoever logs in: Ansible, in the
+They are on a lab's segment (`lab.topology`), beside its registry, and are set up over SSH: by Ansible, in the
 tests of `ansible/`. They boot within two seconds. Packages that this machine lacks (a server for SSH, chrony) are
 installed once into a layer of their own, kept in `LAYERS`; this machine's own packages stay as they are.
 """
@@ -63,7 +63,7 @@ def packages_layer() -> Path:
     LAYERS.parent.mkdir(parents=True, exist_ok=True)
     with LAYERS.with_suffix(".lock").open("w") as lock, DPKG_LOCK.open("w") as packages:
         fcntl.flock(lock, fcntl.LOCK_EX)  # of two labs raised at the same time one installs, and the other waits for it
-        fcntl.lockf(packages, fcntl.LOCK_EX)  # what lies below a layer must not change: others install before or after
+        fcntl.lockf(packages, fcntl.LOCK_EX)  # the layers below must not change: others install before or after
         state = Path("/var/lib/dpkg/status").read_bytes() + " ".join(PACKAGES).encode()
         layer = LAYERS / hashlib.sha256(state).hexdigest()[:16]
         if not layer.exists():
@@ -125,7 +125,7 @@ class BareLab:
         (etc / "hostname").write_text(f"{host.name}\n")
         (etc / "hosts").write_text(f"127.0.0.1 localhost\n{host.address} {host.name}\n")
         (etc / "machine-id").write_text("")
-        # chrony runs, but this machine's clock is not its to set; it would not start without the right to.
+        # chrony runs, but must not set this machine's clock; by default it would not start without that right.
         (etc / "default/chrony").write_text('DAEMON_OPTS="-x -F 0"\n')
         unit = etc / "systemd/system/chrony.service.d"
         unit.mkdir(parents=True)
@@ -183,7 +183,7 @@ class BareLab:
         return self.inside("ssh", *flags, "-i", str(self.key), f"root@{host.address}", command)
 
     def inventory(self) -> dict[str, object]:
-        """The hosts as Ansible wants to be told of them."""
+        """The hosts as an Ansible inventory."""
 
         def group(members: tuple[Host, ...]) -> dict[str, object]:
             return {"hosts": {h.name: {"ansible_host": h.address, "steersman_address": h.address} for h in members}}
@@ -203,5 +203,5 @@ class BareLab:
         return {"all": {"vars": settings, "children": children}}
 
     def down(self) -> None:
-        """Leave nothing of it."""
+        """Remove all of it."""
         cluster.down(self.topology.name, lambda _: None)

@@ -25,9 +25,9 @@ def _base() -> Path:
 
 
 def create(group: str, *, everywhere: bool = False) -> list[Path]:
-    """Make the group; answers the files to which a process' id is written to put it there.
+    """Make the group; returns the files to which a process' id is written to put it there.
 
-    Of version 1 not only the freezer's: those that count CPU time and memory tell what a host of the lab uses.
+    Of version 1 not only the freezer's: those that count CPU time and memory show what a host of the lab uses.
     `everywhere`: in every hierarchy, for a machine that manages its part of them itself.
     """
     roots = [_base()]
@@ -46,7 +46,7 @@ def create(group: str, *, everywhere: bool = False) -> list[Path]:
 
 
 def _allow_all_processors(root: Path, group: str) -> None:
-    """A new group of version 1's cpuset has no processors and no memory, and takes no process without."""
+    """A new group of version 1's cpuset has no processors and no memory, and accepts no process until it has some."""
     above = root
     for part in Path(group).parts:
         for name in ("cpuset.cpus", "cpuset.mems"):
@@ -89,7 +89,7 @@ def is_frozen(group: str) -> bool:
 
 
 def signal_all(group: str, number: int = signal.SIGKILL) -> int:
-    """Send a signal to every process of the group; answers how many there were. Frozen ones get it too."""
+    """Send a signal to every process of the group; returns how many there were. Frozen ones get it too."""
     ids = processes(group)
     for pid in ids:
         try:

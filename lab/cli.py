@@ -41,7 +41,7 @@ which_lab = click.option(
 
 
 def _timeout(usual: float, what: str) -> Callable[[F], F]:
-    """An option that is None unless somebody gave it: then the lab waits as long as this machine may need."""
+    """An option that is None unless it is given; by default the lab waits as long as this machine may need."""
 
     def given(context: click.Context, parameter: click.Parameter, value: float) -> float | None:
         assert parameter.name is not None
@@ -293,7 +293,7 @@ def heal(name: str) -> None:
 
 @lab.command()
 def examples() -> None:
-    """Print where the examples lie: `steer apply -f $(steer lab examples)/guestbook`."""
+    """Print where the examples are: `steer apply -f $(steer lab examples)/guestbook`."""
     click.echo(steersman_servers.HOME / "examples")
 
 

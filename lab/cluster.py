@@ -1,4 +1,4 @@
-"""Raise a lab, say how it is, and take it down without a trace.
+"""Raise a lab, report its status, and take it down without a trace.
 
 Raising starts everything at once and then waits for what users see: the API answers, every node is Ready. Taking down
 asks the kernel, not a file, what belongs to the lab (namespaces and cgroups by name), so it also clears up after a
@@ -80,7 +80,7 @@ def _check_ports(topology: Topology) -> None:
 
 
 def _taken(port: int) -> str:
-    """Why nobody can listen on a port of 127.0.0.1 now, or ""."""
+    """Why a port of 127.0.0.1 cannot be listened on now, or ""."""
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -91,8 +91,8 @@ def _taken(port: int) -> str:
 
 
 def free_ports() -> tuple[int, int]:
-    """Where the gRPC and REST APIs of one more lab can be published: the usual ports, else such as end alike. Raises
-    LabError.
+    """Where the gRPC and REST APIs of one more lab can be published: the usual ports, else ones with the same last
+    digits. Raises LabError.
     """
     for step in range(0, 10_000, 10):
         pair = GRPC_PORT + step, REST_PORT + step
@@ -153,7 +153,7 @@ def make_member_pki(topology: Topology, host: Host, token: str) -> None:
 
 
 def save(topology: Topology) -> None:
-    """Write down what the lab is; the balancer follows."""
+    """Save the lab's description; the balancer picks it up."""
     file = topology.directory / "lab.json"
     fresh = file.with_suffix(".new")
     fresh.write_text(json.dumps(topology.to_dict(), indent=1))
@@ -177,7 +177,7 @@ def _start_balancer(topology: Topology) -> None:
 
 
 def _publish_services(topology: Topology) -> None:
-    """Bring Services to this machine, from now on and whatever becomes of the process that does it."""
+    """Publish Services on this machine from now on, even if the process that does it dies."""
     argv = steersman_servers.command("lab-services", topology.name)
     log = topology.directory / "services.log"
     description = topology.directory / "services.json"
@@ -208,7 +208,7 @@ def _save_context(topology: Topology) -> None:
 async def up(topology: Topology, progress: Progress, *, timeout: float | None = None, images: bool = True) -> None:
     """Raise the lab and wait until it can be used; without `timeout`, as long as this machine may need.
 
-    What was made stays for a look when something fails; `down` clears it up.
+    What was made is kept for inspection when something fails; `down` clears it up.
 
     Raises:
         LabError: it is up already, the machine lacks something, or it was not Ready in time.
@@ -281,7 +281,7 @@ async def _leader(topology: Topology, client: AsyncClient) -> cluster_pb2.Cluste
 
 
 async def nodes_ready(names: Iterable[str], client: AsyncClient, progress: Progress) -> None:
-    """Wait until all these nodes are Ready, and tell of each."""
+    """Wait until all these nodes are Ready, and report each."""
     waiting = set(names)
     if not waiting:
         return
@@ -305,7 +305,7 @@ def _late(topology: Topology, timeout: float) -> str:
 
 
 def down(name: str, progress: Progress) -> bool:
-    """Take the lab down; answers whether there was anything to take down."""
+    """Take the lab down; returns whether there was anything to take down."""
     check_root()
     group = f"steersman/{name}"
     directory = STATE_ROOT / name

@@ -1,9 +1,10 @@
 """A lab whose control plane keeps its state in etcd: one etcd member on each control host that it was raised with, with
 a CA of its own.
 
-Control hosts that come later have none: they use those there are, with a certificate of the same CA.
+Control hosts that come later have none: they use the existing ones, with a certificate of the same CA.
 
-The CA is not the cluster's: etcd trusts whoever its CA signed, and nodes and users have certificates of the cluster's.
+The CA is not the cluster's: etcd trusts every certificate that its CA signed, and nodes and users have certificates of
+the cluster's.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ def server(topology: Topology, host: Host) -> list[str]:
 
 
 def member_flags(topology: Topology, host: Host) -> list[str]:
-    """What `steer-control run` is told: every etcd, the host's own first."""
+    """The flags for `steer-control run`: every etcd, the host's own first."""
     founders = topology.founders
     own = [host] if host in founders else []
     endpoints = ",".join(f"{control.address}:{CLIENT_PORT}" for control in dict.fromkeys((*own, *founders)))

@@ -83,7 +83,7 @@ def _running(topology: Topology, host: Host, service: str, *, other_than: int = 
 
 @contextmanager
 def _started_with(topology: Topology, host: Host, service: str, environment: Mapping[str, str]) -> Iterator[None]:
-    """A service that was killed and started again with an environment of its own, and is so once more in the end."""
+    """Kill a service and restart it with an environment of its own; at the end, restart it without."""
     file = topology.host_directory(host) / "etc" / Path(host_init.ENVIRONMENT_FILE).name
     file.write_text("".join(f"{name}={value}\n" for name, value in environment.items()))
     try:
@@ -100,7 +100,8 @@ def _libfaketime() -> Path | None:
 
 @contextmanager
 def own_clock(topology: Topology, host: Host, service: str) -> Iterator[Callable[[str], None]]:
-    """A clock of its own for a service, where hosts share the machine's; answers what sets it, to "-2h" or "+0" (right).
+    """A clock of its own for a service, where hosts share the machine's; yields a function that sets it, to "-2h" or
+    "+0" (right).
 
     Raises:
         LabError: the library that does it is missing.
@@ -120,7 +121,7 @@ def own_clock(topology: Topology, host: Host, service: str) -> Iterator[Callable
 
 @contextmanager
 def slow_disk(topology: Topology, host: Host) -> Iterator[Callable[[float], None]]:
-    """A member's disk whose every sync may take longer; answers what sets by how many seconds."""
+    """Slow down a member's disk; yields a function that sets the delay of each sync, in seconds."""
     delay = topology.host_directory(host) / "etc" / "slow-disk"
     delay.write_text("0")
     settings = {"PYTHONPATH": str(SLOW_DISK), "SLOW_DISK": str(ETC / delay.name)}
@@ -129,7 +130,7 @@ def slow_disk(topology: Topology, host: Host) -> Iterator[Callable[[float], None
 
 
 def _write(file: Path, text: str) -> None:
-    """At once: who reads it sees the old text or the new one."""
+    """Write atomically: a reader sees the old text or the new one."""
     fresh = file.with_suffix(".new")
     fresh.write_text(text)
     fresh.replace(file)
@@ -137,7 +138,7 @@ def _write(file: Path, text: str) -> None:
 
 @contextmanager
 def small_disk(topology: Topology, host: Host, room: int = ROOM) -> Iterator[Path]:
-    """A disk of its own for a host's state, with so much room left; answers where it is mounted.
+    """A disk of its own for a host's state, with so much room left; yields its mount point.
 
     The host's power is cut before and after. What it wrote meanwhile is kept.
 
@@ -166,7 +167,7 @@ def small_disk(topology: Topology, host: Host, room: int = ROOM) -> Iterator[Pat
             shutil.rmtree(kept, ignore_errors=True)
             kept.mkdir()
             _copy(disk, kept)
-            shutil.rmtree(state)  # parts of both would be no log
+            shutil.rmtree(state)  # a mix of both would not be a valid log
             kept.rename(state)
         _do("umount", "--lazy", str(disk))
         disk.rmdir()

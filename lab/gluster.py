@@ -13,7 +13,7 @@ from steersman.localvolumes import SHARED_PATH
 PACKAGES: Final = {"glusterd": "glusterfs-server", "glusterfs": "glusterfs-client"}  # by program
 VOLUME: Final = "shared"
 SERVER: Final = ("/usr/sbin/glusterd", "--no-daemon", "--log-file=/var/log/steersman/glusterd.log")
-# The mount of a client that died stays, and answers nobody.
+# The mount of a client that died stays, and does not respond.
 CLIENT: Final = (
     "/bin/sh",
     "-c",

@@ -3,7 +3,7 @@
 It runs as process 1 of the host's process namespace, so that the host dies when it dies: the kernel kills whatever runs
 there, containers too, and drops the host's mounts. It lays the host's own folders over the usual paths, starts the
 host's services, and starts each again when it ends. Run as a script with the path of a JSON description; imports
-nothing but the standard library, to start in a moment.
+nothing but the standard library, to start quickly.
 
 Description: {"hostname": …, "files": {path: text}, "tmpfs": [path, …], "binds": [[source, target], …],
 "services": [{"name": …, "argv": […], "log": path, "env": {…}}, …]}. One with services alone just keeps them running.
@@ -103,7 +103,7 @@ class Service:
 
 
 def _environment() -> dict[str, str]:
-    """What whoever tries things on the host wants its services to have, as systemd's EnvironmentFile: NAME=VALUE lines."""
+    """Extra environment for the services, for experiments; NAME=VALUE lines, as in systemd's EnvironmentFile."""
     try:
         with open(ENVIRONMENT_FILE, encoding="utf-8") as file:
             return dict(line.strip().split("=", 1) for line in file if "=" in line)

@@ -78,7 +78,7 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
         founders = topology.founders
         others = [c for c in topology.controls if c != host]
         if host in founders or topology.store == "etcd":
-            # Read at the first start only; afterwards who the members are is in the log. On etcd: whom to show.
+            # Read at the first start only; afterwards the members are in the log. On etcd: the members to show.
             named = dict.fromkeys((*founders, host))
             belongs = ("--initial-cluster", ",".join(f"{c.name}={c.address}:{RAFT_PORT}" for c in named))
         else:
@@ -108,7 +108,7 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
         *(
             "--node-cgroup",
             f"{topology.cgroup}/{host.name}",
-        ),  # all hosts share the machine: the group is what is this one's
+        ),  # all hosts share the machine: the group is this host's part
     ]
     return [
         service("containerd", "/usr/bin/containerd", "--config", "/etc/steersman/containerd.toml"),
@@ -163,7 +163,7 @@ def _configure(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
 
 
 def write_private(path: Path, text: str) -> None:
-    """Write a file that nobody but its owner can read, at no moment."""
+    """Write a file that only its owner can read, from the start."""
     with open(path, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
         os.fchmod(file.fileno(), 0o600)  # one that was there before may have been readable
         file.write(text)
@@ -193,8 +193,8 @@ def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
 
 
 def start(argv: list[str], group: str, log: Path, *, everywhere: bool = False) -> int:
-    """Start a process of the lab in a cgroup (`everywhere`: of every hierarchy), apart from this terminal; answers
-    its id.
+    """Start a process of the lab in a cgroup (`everywhere`: of every hierarchy), apart from this terminal; returns its
+    id.
     """
     membership = map(str, cgroups.create(group, everywhere=everywhere))
     with log.open("ab") as out:
@@ -208,7 +208,7 @@ def start(argv: list[str], group: str, log: Path, *, everywhere: bool = False) -
         )
     while process.poll() is None and process.pid not in cgroups.processes(group):
         time.sleep(0.001)  # from then on it is found there
-    process.returncode = 0  # it outlives us, and is found by its group: nobody is to be warned that it still runs
+    process.returncode = 0  # it outlives us, and is found by its group: no warning that it still runs
     return process.pid
 
 

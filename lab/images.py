@@ -205,7 +205,7 @@ def push(image: BuiltImage, registry: str, repository: str, tag: str, *, connect
 
     Raises:
         OSError: the registry cannot be reached.
-        RuntimeError: it refused; with its words.
+        RuntimeError: it refused; with its message.
     """
     with _Registry(registry, connect) as to:
         for blob in (image.config, *image.layers):

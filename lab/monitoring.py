@@ -49,7 +49,7 @@ def configure(etc: Path) -> None:
 
 
 def configure_member(etc: Path) -> None:
-    """Tell a control host what its autoscaler may ask of Prometheus."""
+    """Configure which Prometheus queries a control host's autoscaler may use."""
     shutil.copy(SOURCE / Path(METRICS).name, etc)
 
 

@@ -1,6 +1,6 @@
 """The lab's network: namespaces, the switch's bridge, a veth to every host, and cuts between hosts.
 
-Commands go to iproute2 in batches, one process per namespace. A host's namespace is made anew at every boot, as a
+Commands go to iproute2 in batches, one process per namespace. A host's namespace is recreated at every boot, as a
 machine's network state is; the switch lasts as long as the lab.
 """
 
@@ -21,8 +21,7 @@ UPLINK = "eth0"  # a host's one interface
 def _done(argv: list[str], script: str = "") -> subprocess.CompletedProcess[str]:
     """Run a command, beyond the reach of a Ctrl-C: what it does is done whole, and `steer` itself is what stops.
 
-    Only the moment before it has a process group of its own is within reach: what ends in it has done nothing, and is
-    run anew.
+    It can only be interrupted before it has its own process group; it has then done nothing, and is run again.
     """
     while True:
         done = subprocess.run(argv, input=script, capture_output=True, text=True, check=False, process_group=0)
@@ -77,7 +76,7 @@ def plug(topology: Topology, host: Host) -> None:
 
 
 def pull_plug(topology: Topology, host: Host) -> None:
-    """Take the host off the segment without a word to anybody, as a power cut does."""
+    """Take the host off the segment without notice, as a power cut does."""
     if exists(topology.namespace(host)):
         _ip([f"link set {UPLINK} down"], topology.namespace(host))
 
@@ -92,7 +91,7 @@ def unplug(topology: Topology, host: Host) -> None:
 
 
 def route(topology: Topology, wanted: Mapping[str, str], present: Mapping[str, str]) -> None:
-    """Give the switch ways to the pods: the address of a node, by its range. `present` are those that it has."""
+    """Give the switch routes to the pods: a node's address for each pod range. `present` are those that it has."""
     lines = [f"route del {cidr}" for cidr in present if cidr not in wanted]
     lines += [f"route replace {cidr} via {node}" for cidr, node in wanted.items() if present.get(cidr) != node]
     if lines:
@@ -110,7 +109,7 @@ def delete(namespace: str) -> None:
 
 
 def namespaces(name: str) -> list[str]:
-    """All namespaces of the lab `name`, also such as a crash left behind; none of a lab `name-more`."""
+    """All namespaces of the lab `name`, including those that a crash left behind; none of a lab `name-more`."""
     own = re.compile(rf"st-{re.escape(name)}-(sw|registry|monitoring|storage|(control|node)-\d+)")
     return sorted(path.name for path in NETNS.iterdir() if own.fullmatch(path.name)) if NETNS.is_dir() else []
 
@@ -125,9 +124,7 @@ def _nft(namespace: str, script: str) -> None:
 
 
 def shield(topology: Topology, host: Host, port: int, friends: str) -> None:
-    """Refuse whoever asks for a port of the host and is none of the `friends`: addresses and ranges, as nftables
-    writes them.
-    """
+    """Refuse connections to a port of the host except from `friends`: addresses and ranges, in nftables' notation."""
     _nft(
         topology.namespace(host),
         f"""
@@ -180,7 +177,7 @@ def cuts(topology: Topology) -> list[tuple[str, str]]:
 
 
 def heal(topology: Topology) -> int:
-    """Undo all cuts; answers in how many places there were some."""
+    """Undo all cuts; returns in how many places there were some."""
     healed = 0
     for namespace in namespaces(topology.name):
         if _has_cuts(namespace):

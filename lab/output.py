@@ -13,7 +13,7 @@ from lab.packages import complete_path
 from lab.topology import LabError
 from steersman.clock import SystemClock
 
-Progress = Callable[[str], None]  # told what was done just now
+Progress = Callable[[str], None]  # called with what was just done
 
 
 class Command(click.Command):
@@ -32,7 +32,7 @@ class Group(Command, click.Group):
 
 
 def timed() -> Progress:
-    """Tells of progress on standard error."""
+    """Reports progress on standard error."""
     clock = SystemClock()
     begin = clock.monotonic()
 

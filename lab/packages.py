@@ -25,12 +25,12 @@ ROOTS_PATH: Final = (
     "/usr/local/sbin",
     "/usr/sbin",
     "/sbin",
-)  # where a part of the programs lies; `su` may leave it out
+)  # where some of the programs are; `su` may leave it out
 INTERPRETER: Final = 3  # PT_INTERP: the entry of an ELF file that names its loader
 
 
 def complete_path() -> None:
-    """Have the programs found that are for root alone, by us and by what we start."""
+    """Add the folders of root's programs to the PATH, for us and for what we start."""
     path = os.environ.get("PATH", os.defpath).split(":")
     os.environ["PATH"] = ":".join([*path, *(folder for folder in ROOTS_PATH if folder not in path)])
 
@@ -58,7 +58,7 @@ def check(topology: Topology) -> None:
 
 def stands_alone(program: Path) -> bool:
     """Whether a program is there and needs no libraries: Debian's `busybox` is at the same place as `busybox-static`,
-    and does.
+    but needs some.
     """
     try:
         with program.open("rb") as file:

@@ -21,5 +21,5 @@ def noise_gauge() -> float:
 
 
 def patience(usual_s: float) -> float:
-    """Seconds until something is given up that on a fast machine never takes half of `usual_s`."""
+    """The timeout in seconds for something that on a fast machine never takes half of `usual_s`."""
     return round(usual_s * max(1.0, 0.5 + min(noise_gauge(), LONGEST)))

@@ -42,7 +42,7 @@ httpd -f -vv -p 6380 -h /srv &
 wait $!
 """
 
-# The frontend answers every request with who it is and what the store holds; ?entry=... signs the book.
+# The frontend answers every request with its name and what the store holds; ?entry=... signs the book.
 # (`timeout wget`, because wget -T of Debian 12's busybox ends in a segmentation fault.)
 FRONTEND_PAGE = b"""#!/bin/sh
 store=http://store:6380/cgi-bin/entries
@@ -145,7 +145,7 @@ def offer_bases(cluster: ClusterConfig) -> None:
 
 
 def in_thread(work: Callable[[], None]) -> Future[None]:
-    """Run `work` in a thread of its own: one that enters a namespace must not serve anybody else afterwards."""
+    """Run `work` in a thread of its own: one that enters a namespace must not be reused afterwards."""
     done: Future[None] = Future()
 
     def run() -> None:

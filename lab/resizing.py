@@ -1,6 +1,6 @@
 """Hosts that come and go while a lab is up.
 
-One that is added becomes what it is to be in the steps that an operator would take: a member is added, started with
+One that is added takes on its role in the steps that an operator would take: a member is added, started with
 `--join` and promoted; one that is removed leaves the cluster before its power is cut. Every step may be repeated after
 a failure.
 """
@@ -17,7 +17,7 @@ from lab.topology import RAFT_PORT, Host, LabError, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 
-CATCH_UP_S = 0.2  # between looks at a member that catches up
+CATCH_UP_S = 0.2  # between checks of a member that is catching up
 
 
 async def add_host(topology: Topology, role: str, progress: Progress, *, timeout: float | None = None) -> Host:

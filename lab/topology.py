@@ -116,7 +116,7 @@ class Topology:
 
     @property
     def _loopback(self) -> IPv4Network:
-        """The lab's own among the machine's loopback addresses. Two labs never have the same port, nor so the same range."""
+        """The lab's own range of loopback addresses. Two labs never have the same port, and so never the same range."""
         high, low = divmod((self.grpc_port - GRPC_PORT) % (MAX_PORT + 1), 256)
         return IPv4Network(f"127.{(high + 1) % 256}.{low}.0/24")
 
@@ -127,7 +127,7 @@ class Topology:
 
     @property
     def balancer_addresses(self) -> str:
-        """What Services of type LoadBalancer get, as `--load-balancer-addresses` has it; localhost for who asks for it."""
+        """What Services of type LoadBalancer get, as `--load-balancer-addresses` has it; localhost on request."""
         return f"{self._loopback[2]}-{self._loopback[254]},{LOCALHOST}"
 
     def is_balancer(self, address: str) -> bool:
@@ -222,7 +222,9 @@ class Topology:
 
     @property
     def monitors(self) -> str:
-        """Who may ask Prometheus: the balancer, for the machine's users, and every control host that there can be."""
+        """The addresses that may query Prometheus: the balancer, for the machine's users, and every possible control
+        host.
+        """
         return f"{SWITCH_ADDRESS}, {SEGMENT[FIRST_CONTROL]}-{SEGMENT[FIRST_CONTROL + MAX_CONTROL - 1]}"
 
     def peer_address(self, name: str) -> str:

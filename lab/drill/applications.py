@@ -1,5 +1,5 @@
-"""Small applications that run while something goes wrong, for drills and tests: a web server, its clients, a pod of
-which there is one.
+"""Small applications that run while something goes wrong, for drills and tests: a web server, its clients, a singleton
+pod.
 """
 
 from __future__ import annotations

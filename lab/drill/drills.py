@@ -14,14 +14,14 @@ from steersman import ApiError, Client
 
 SYNC_S: Final = 0.5  # longer for each sync of a slow disk: what a worn-out or overloaded one needs
 CLOCK: Final = "+2h"
-LEAD_TRIES: Final = 100  # at moving leadership to the member that is to suffer
+LEAD_TRIES: Final = 100  # at moving leadership to the member that gets the fault
 LEAD_PAUSE_S: Final = 0.3
 LEAD_SEEN: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """Where a drill takes place: `leader` leads, `node` runs the pod of which there may be one only."""
+    """Where a drill takes place: `leader` leads, `node` runs the singleton pod."""
 
     hosts: Hosts
     client: Client
@@ -29,7 +29,7 @@ class Scene:
     node: str
 
     def lead(self) -> None:
-        """Have `leader` lead again after it was started anew, if that can be: it is its trouble that matters."""
+        """Make `leader` the leader again after its restart, if possible: the fault is meant to hit the leader."""
         seen = 0  # in a row; the others take it for their leader for a moment after its end
         for _ in range(LEAD_TRIES):
             try:
@@ -118,7 +118,7 @@ def _named(names: Sequence[str]) -> str:
     return f"{' and '.join(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-DRILLS: Final = {  # `command` says to users what each is
+DRILLS: Final = {  # `command` describes each to users
     "quorum-loss": Drill(_quorum_loss),
     "partition": Drill(_partition, takes_node=True),
     "kill-node": Drill(_kill_node, takes_node=True),

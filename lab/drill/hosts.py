@@ -20,7 +20,7 @@ class Hosts(Protocol):
 
     Attributes:
         name: the cluster's.
-        killed_means: what a host is that was killed, in words.
+        killed_means: what killing a host means, in words.
     """
 
     name: str
@@ -37,15 +37,15 @@ class Hosts(Protocol):
         ...
 
     def slow_disk(self, member: str) -> AbstractContextManager[Callable[[float], None]]:
-        """Answers what sets by how many seconds each sync takes longer."""
+        """Yields a function that sets the delay of each sync, in seconds."""
         ...
 
     def own_clock(self, member: str) -> AbstractContextManager[Callable[[str], None]]:
-        """Answers what sets the member's clock, to "+2h" or "+0"."""
+        """Yields a function that sets the member's clock, to "+2h" or "+0"."""
         ...
 
     def disk(self, member: str) -> AbstractContextManager[Callable[[], Fault]]:
-        """Answers what fills the member's disk."""
+        """Yields a function that fills the member's disk."""
         ...
 
     def running(self, argument: str) -> int:

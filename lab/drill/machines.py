@@ -24,7 +24,7 @@ COMMAND_S: Final = 120.0
 SPARE_S: Final = 120  # beyond the time that a fault is to last: for its beginning, and for the drill to end it itself
 AS_ROOT: Final = 'if [ "$(id -u)" = 0 ]; then sh -e; else sudo -n sh -e; fi'
 MEMBER, AGENT = "steersman-control", "steersman-node"  # units
-FOLDER: Final = "/run/steersman-drill"  # there while a fault is
+FOLDER: Final = "/run/steersman-drill"  # exists while a fault is active
 TIMER: Final = "steersman-drill"
 DROP_IN: Final = f"/run/systemd/system/{MEMBER}.service.d/drill.conf"
 TASKS: Final = "ctr --namespace steersman tasks"
@@ -105,8 +105,8 @@ class Machines:
     def _started_with(
         self, member: str, environment: dict[str, str], *before: str
     ) -> Iterator[Callable[[object], None]]:
-        """A member that was started again with an environment; answers what changes the file `setting`, which is "+0"
-        at first.
+        """A member that was started again with an environment; yields a function that changes the file `setting`, which
+        is "+0" at first.
         """
 
         def change(value: object) -> None:
@@ -119,7 +119,7 @@ class Machines:
             yield change
 
     def disk(self, member: str) -> AbstractContextManager[Callable[[], Fault]]:
-        """All room goes that is not kept for root."""
+        """Fill all space that is not reserved for root."""
         command = self._on(member, f"cat /proc/$(systemctl show --value --property MainPID {MEMBER})/cmdline").split(
             "\0"
         )
@@ -154,7 +154,7 @@ class Machines:
             self._on(host, f"[ ! -e {FOLDER}/undo ] || flock {FOLDER} sh {FOLDER}/undo")
 
     def _on(self, host: str, *commands: str) -> str:
-        """What commands print that root runs on a host, beyond the reach of a Ctrl-C."""
+        """Run commands as root on a host, beyond the reach of a Ctrl-C; returns their output."""
         argv = [word.replace("{name}", host).replace("{address}", self._addresses[host]) for word in self._ssh]
         script = "\n".join(["{ umask 022", *commands, "} </dev/null\n"])
         try:
@@ -180,7 +180,7 @@ def _require(test: str, otherwise: str) -> str:
 
 
 def _write(path: str, text: str) -> str:
-    """At once: who reads it sees the old text or the new one."""
+    """Write atomically: a reader sees the old text or the new one."""
     return f"printf %s {shlex.quote(text)} >{path}.new; mv {path}.new {path}"
 
 

@@ -40,7 +40,7 @@ class Answer(NamedTuple):
 
     @classmethod
     def read(cls, line: str) -> Self | None:
-        """None for what is no answer: a shell may say something, too, and a full disk cuts lines."""
+        """None for a line that is not an answer: a shell may print something, too, and a full disk cuts lines."""
         match = LINE.fullmatch(line)
         if match is None:
             return None
@@ -54,7 +54,7 @@ NO_ANSWER = Answer(True, 0.0, 0.0, 0, 0, "")
 
 @dataclass(frozen=True, slots=True)
 class Requests:
-    """What became of a visitor's requests. `failures` are those that it could tell of: a full disk takes no lines."""
+    """What became of a visitor's requests. `failures` are those that it could report: a full disk takes no lines."""
 
     sent: int
     failed: int
@@ -63,7 +63,7 @@ class Requests:
 
 
 def since(lines: Iterable[str], start: float) -> Requests | None:
-    """Of the requests that ended after a moment; None when the visitor tells nothing of them."""
+    """Of the requests that ended after a point in time; None when the visitor reports none."""
     answers = [answer for line in lines if (answer := Answer.read(line)) is not None]
     before = [NO_ANSWER, *(answer for answer in answers if answer.ended <= start)][-1]
     after = [answer for answer in answers if answer.ended > start]

@@ -1,4 +1,4 @@
-"""One drill, from a cluster that is well to one that is well again."""
+"""One drill, from a healthy cluster to one that is healthy again."""
 
 from __future__ import annotations
 
@@ -22,10 +22,8 @@ from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb
 
 LOOK_S: Final = 0.25
-SETTLED_S: Final = (
-    2.0  # after the cluster noticed that a node is silent: what the other nodes were told then takes effect
-)
-STEADY_S: Final = 5.0  # of being well, which count as recovered: longer than a silent connection looks alive
+SETTLED_S: Final = 2.0  # after the cluster noticed a silent node: until the update takes effect on the other nodes
+STEADY_S: Final = 5.0  # of being healthy, to count as recovered: longer than a silent connection looks alive
 REQUEST_S: Final = 10  # that a client waits for an answer: a busy machine is no failure
 ONE_S: Final = 31_536_000  # the one pod sleeps for about a year: a command line of its own
 WEB: Final = "hostname >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"
@@ -34,7 +32,7 @@ CLOCK = SystemClock()
 
 
 class _Applications:
-    """What the drill brings: a Service with its pods, a client of it on each node, and a pod of which there is one."""
+    """What the drill brings: a Service with its pods, a client of it on each node, and a singleton pod."""
 
     def __init__(self, client: Client, namespace: str, image: str, one: str) -> None:
         self.nodes = [node.name for node in client.list(Node) if not node.spec.taints]
@@ -56,7 +54,7 @@ class _Applications:
         client.apply(documents, namespace=namespace, check=True)
 
     def problem(self) -> str:
-        """Why not all of it runs and answers; empty: it does. Raises ApiError."""
+        """Why not all of it is running and responding; empty if it is. Raises ApiError."""
         ready = [one for one in self._client.list(Pod, self.namespace) if one.ready and not one.deleting]
         missing = self._count + 1 + len(self.nodes) - len(ready)
         if missing > 0:
@@ -68,7 +66,7 @@ class _Applications:
         return self._client.get(Pod, "one-0", self.namespace).spec.node_name
 
     def requests(self, node: str, start: float) -> requests.Requests | None:
-        """What the client on a node says of its requests since a moment. Raises ApiError."""
+        """What the client on a node reports of its requests since a point in time. Raises ApiError."""
         return requests.since(self._log(node).splitlines(), start)
 
     def _log(self, node: str, tail_lines: int | None = None) -> str:
@@ -78,18 +76,18 @@ class _Applications:
 
 @contextmanager
 def _applications(client: Client, image: str, one: str) -> Iterator[_Applications]:
-    """Have them in a namespace that goes with them."""
+    """Run them in a namespace that is deleted with them."""
     namespace = f"drill-{SystemEntropy().token(6)}"
     client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
     try:
         yield _Applications(client, namespace, image, one)
     finally:
-        with suppress(ApiError):  # a cluster that does not recover is told of by what is raised
+        with suppress(ApiError):  # a cluster that does not recover is reported by the exception under way
             client.delete("namespaces", namespace)
 
 
 def _problem(client: Client) -> str:
-    """What is not well with the cluster; empty: nothing. Raises ApiError."""
+    """What is wrong with the cluster; empty if nothing is. Raises ApiError."""
     status = client.cluster_status(timeout=2.0)
     if not status.leader:
         return "no member leads"
@@ -182,7 +180,7 @@ class _Run:
             )
 
     def _suffer(self, scene: Scene, progress: Progress) -> None:
-        """Have the fault for as long as it is to last, or until somebody interrupts it."""
+        """Keep the fault for its duration, or until it is interrupted."""
         try:
             with self._drill.fault(scene) as self._fault:
                 progress(f"{self._fault}, for {self._seconds:g} s")
@@ -206,7 +204,7 @@ class _Run:
         noticed = self._noticed or (CLOCK.monotonic() if gone else began)
         sent, failed, explained, longest = 0, 0, 0, 0.0
         for node in applications.nodes:
-            ahead = self._hosts.uptime(node) - CLOCK.monotonic()  # of the clock by which its client tells times
+            ahead = self._hosts.uptime(node) - CLOCK.monotonic()  # of the clock by which its client reports times
             found = None if node == gone else applications.requests(node, began + ahead)
             if found is None:
                 continue
@@ -222,7 +220,7 @@ def run(
     """Run a drill; its applications are of `image`, a busybox.
 
     Raises:
-        LabError: the cluster is not well before, does not recover, or lacks what the drill needs.
+        LabError: the cluster is not healthy beforehand, does not recover, or lacks what the drill needs.
     """
     if DRILLS[name].takes_node and len(hosts.nodes) < 2:
         raise LabError(

@@ -72,7 +72,7 @@ class Writer(_Watcher):
             self._client.create(document, namespace=self._namespace, timeout=CALL_S)
             acknowledged = True
         except ApiError as error:
-            acknowledged = error.reason == "AlreadyExists"  # one whose answer was lost is there all the same
+            acknowledged = error.reason == "AlreadyExists"  # a write whose response was lost exists all the same
         now = self._clock.monotonic()
         self.longest_s = max(self.longest_s, now - self._last)
         if acknowledged:

@@ -1,7 +1,7 @@
 """What is the same for all clusters, whatever makes their hosts.
 
 Clusters are found with the providers that made them and in the configuration of `steer`: one that is only there was
-made by hand (Ansible on own machines); it is shown, and its hosts are left to whoever has them.
+made by hand (Ansible on own machines); it is shown, and its hosts are left to their owner.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from steersman.v1 import cluster_pb2 as pb
 
 Document = dict[str, Any]
 
-LOOK_S: Final = 3.0  # until a cluster that cannot be reached is told to be away
-ANSWER_S: Final = 15.0  # how long one that can be may take to say how it is: a busy machine is no error
+LOOK_S: Final = 3.0  # until an unreachable cluster is reported as such
+ANSWER_S: Final = 15.0  # how long a reachable one may take to report its state: a busy machine is no error
 READY_S: Final = 600.0  # how long new nodes may take to be Ready; of network namespaces a second
 
 
@@ -49,7 +49,7 @@ def names() -> dict[str, str]:
 
 
 def provider_of(name: str) -> Provider:
-    """Who made a cluster. Raises LabError: nobody did, or there is no such cluster."""
+    """The provider that made a cluster. Raises LabError: none did, or there is no such cluster."""
     maker = _maker(name)
     if maker is not None:
         return maker
@@ -75,7 +75,7 @@ def create(name: str, provider: str, control: int, nodes: int, progress: Progres
     if configured or found.get(name, provider) != provider:
         raise LabError(f"there is a cluster {name} already: take another name, or `steer cluster delete {name}` first")
     path = kubeconfig.default_path()
-    kubeconfig.read(path)  # what is wrong with it is better known before there is a cluster
+    kubeconfig.read(path)  # better to find its errors before there is a cluster
     progress(f"creating cluster {name} in {provider}")
     providers()[provider].create(name, control, nodes, progress)
     made = kubeconfig.document(configuration.load(cluster=name))
@@ -140,8 +140,8 @@ def delete(name: str, progress: Progress) -> None:
 
 
 async def described(name: str, provider: str, *, hosts: bool) -> Document:
-    """A cluster as it is now, in the words of cloud providers where they have some; `hosts` are told only when asked
-    for.
+    """A cluster as it is now, in the words of cloud providers where they have some; `hosts` are included only when
+    asked for.
 
     `status` is RUNNING, DEGRADED (a member or node is away) or ERROR (the API does not answer); `statusMessage` says
     more.

@@ -23,7 +23,7 @@ _quiet = click.option("-q", "--quiet", is_flag=True, help="Do not ask: for scrip
 
 
 class _Cluster(Command):
-    """Sees to it that `--config` holds for the lab too, and that an end from outside is one by keyboard."""
+    """Makes `--config` apply to the lab too, and treats termination from outside like Ctrl-C."""
 
     def invoke(self, ctx: click.Context) -> Any:
         session = ctx.find_object(Session)
@@ -166,7 +166,7 @@ def delete(names: tuple[str, ...], quiet: bool) -> None:
 
 
 def _ask(what: str) -> None:
-    """Let the user agree; whoever does not, or cannot, ends the command."""
+    """Ask the user to confirm; the command ends if they do not, or cannot."""
     click.echo(what, err=True)
     try:
         agreed = click.confirm("Do you want to continue", default=True, err=True)

@@ -26,14 +26,14 @@ class NetnsProvider:
             cluster.down(name, progress)
             raise LabError(f"interrupted: nothing is left of {name}") from None
         except LabError as error:
-            if name in cluster.names():  # it stays for a look at its logs
+            if name in cluster.names():  # it is kept so that its logs can be read
                 raise LabError(f"{error}\n`steer cluster delete {name}` clears it up") from error
             raise
 
     def access(self, name: str) -> ClusterConfig | None:
         try:
             return cluster.access(cluster.load(name))  # another configuration file may know it: labs are the machine's
-        except LabError:  # it went down in this moment, or was made in part
+        except LabError:  # it went down just now, or was made in part
             return None
 
     def hosts(self, name: str) -> dict[str, str]:

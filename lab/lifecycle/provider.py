@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
-    """What `work` answers. All work of a process shares one event loop: gRPC's channels cannot do with a second one."""
+    """The result of `work`. All work of a process shares one event loop: gRPC's channels fail with a second one."""
     return _runner().run(work)
 
 
@@ -41,7 +41,7 @@ class Provider(Protocol):
         """
 
     def access(self, name: str) -> ClusterConfig | None:
-        """How to reach a cluster that the configuration of `steer` does not know, if that can be told."""
+        """How to reach a cluster that the configuration of `steer` does not know, if that is known."""
 
     def hosts(self, name: str) -> dict[str, str]:
         """The state of each host (running, off, …): members first, then nodes in the order in which they were made."""

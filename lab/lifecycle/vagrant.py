@@ -34,10 +34,10 @@ if TYPE_CHECKING:
     from vagrant import Vagrant
 
 PROJECT: Final = Path(__file__).resolve().parents[2]
-NETWORKS: Final = tuple(f"192.168.{number}.0/24" for number in range(56, 64))  # VirtualBox allows these unasked
+NETWORKS: Final = tuple(f"192.168.{number}.0/24" for number in range(56, 64))  # VirtualBox allows these by default
 OWN_SETTINGS: Final = ("cluster", "control", "nodes", "network")  # the others may come from the project's lab.yaml
 OWN_PLACE: Final = ("VAGRANT_CWD", "VAGRANT_DOTFILE_PATH", "VAGRANT_VAGRANTFILE")  # would lead to another environment
-SHOWN: Final = ("==> ", "TASK [", "fatal: ")  # of all the lines of Vagrant and Ansible those that tell where they are
+SHOWN: Final = ("==> ", "TASK [", "fatal: ")  # the lines of Vagrant and Ansible that show their progress
 DETAIL: Final = ":  -- "  # one of the many properties of a machine
 JOIN: Final = "ansible/join-node.yml"
 LAST_WORDS: Final = 15  # lines of the log that a failure repeats
@@ -100,7 +100,7 @@ class VagrantProvider:
         self._write(name, {**given, "network": free[0], **wanted})
 
     def access(self, name: str) -> configuration.ClusterConfig | None:  # noqa: ARG002
-        """Nothing: what reaches it lies beside the configuration of whoever made it."""
+        """Nothing: the credentials are beside the configuration of the user who made it."""
         return None
 
     def hosts(self, name: str) -> dict[str, str]:
@@ -145,7 +145,7 @@ class VagrantProvider:
     def _up(self, name: str, progress: Progress, *, playbook: str = "") -> None:
         """Make what is missing, and provision by a playbook, "" for the one of its settings.
 
-        Who interrupts this waits until Vagrant has cleaned up: machines that it still works on could not be deleted.
+        When interrupted, this waits until Vagrant has cleaned up: machines that it still works on could not be deleted.
         """
         # Provisioned also where Vagrant thinks that it was: it notes that before Ansible has succeeded.
         command = ["vagrant", "up", "--provision"]
