@@ -226,7 +226,7 @@ def matchers(labels: Selector | None) -> str:
             case "!":
                 terms.append(f',{name}=""')
             case other:
-                raise UnusableMetricError(f"the selector's operator {other!r} cannot be told to Prometheus")
+                raise UnusableMetricError(f"the selector's operator {other!r} cannot be used with Prometheus")
     return "".join(terms)
 
 

@@ -289,7 +289,7 @@ class Feeds:
             try:
                 self.shared.note(mark, self.get(*mark))
             except Exception:
-                log.exception("no node is told of %s %s", *mark)
+                log.exception("cannot send %s %s to any node", *mark)
         if self.shared.end == before:
             return
         feeds = [feed for held in self._feeds.values() for feed in held]
@@ -428,7 +428,7 @@ class Feed:
             try:
                 event = self._event(mark)
             except Exception:
-                log.exception("node %s is not told of %s %s", self.node, *mark)
+                log.exception("node %s is not sent %s %s", self.node, *mark)
                 continue
             if event is not None:
                 changes.events.append(event)

@@ -148,7 +148,7 @@ def last_applied(document: Mapping[str, Any]) -> tuple[Document, str]:
     text = document["metadata"].get("annotations", {}).get(LAST_APPLIED)
     if text is None:
         return {}, (
-            f"{name} was not made by apply: what the manifest leaves out is kept, for it can't be told from what others set"
+            f"{name} was not made by apply: what the manifest leaves out is kept, because others may have set it"
         )
     try:
         manifest = json.loads(text)

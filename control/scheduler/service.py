@@ -375,7 +375,7 @@ class Scheduler:
             errors = [error] * len(requests)
         for (one, _), refused in zip(requests, errors, strict=True):
             if refused is not None and self._claimants.pop(one.pod.uid, None) is not None:
-                log.info("the claims of %s cannot be told its node: %s", one.pod.key, refused)
+                log.info("cannot set the selected node on the claims of %s: %s", one.pod.key, refused)
                 self.nodes.remove(one.pod.uid)
                 self.queue.failed(one)
 

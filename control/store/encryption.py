@@ -140,7 +140,7 @@ class ValueCipher:
         except InvalidTag:
             raise DecryptionError(
                 f"{key} cannot be decrypted with key {identity}: the stored value is damaged, or was moved here from another "
-                "key; write the object anew"
+                "key; write the object again"
             ) from None
         return plain[SPLICE_BYTES:], int.from_bytes(plain[:SPLICE_BYTES], "big", signed=True)
 

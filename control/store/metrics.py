@@ -31,7 +31,7 @@ class StoreMetrics:
         )
         self.apply_seconds = Histogram(
             "steersman_store_apply_seconds",
-            "Applying one batch of log entries, watchers told included.",
+            "Applying one batch of log entries, including notifying watchers.",
             buckets=APPLY_BUCKETS_S,
             registry=registry,
         )
@@ -58,7 +58,7 @@ class _Sizes(Collector):
             ("live_bytes", "Bytes of live keys and values.", state.live_bytes),
             ("quota_bytes", "Live bytes beyond which creations are refused.", self._quota),
             ("history_bytes", "Bytes held only for history.", state.history_bytes),
-            ("watchers", "Watches that have caught up and are told of changes.", len(self._applied.hub)),
+            ("watchers", "Watches that have caught up and are notified of changes.", len(self._applied.hub)),
         ):
             yield GaugeMetricFamily(f"steersman_store_{name}", text, value=value)
         yield CounterMetricFamily(

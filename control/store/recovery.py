@@ -228,7 +228,7 @@ def assess(chosen: InspectedLog, looked_at: int) -> list[str]:
         lines.append(
             f"Kept: {len(chosen.uncommitted)} writes after it, up to revision {chosen.revision} (entry "
             f"{chosen.last_index}), which are in "
-            "this log and not known to be committed. Some may be writes whose clients were told that they failed or timed out:"
+            "this log and not known to be committed. Some may be writes that were reported as failed or timed out:"
         )
         lines += [
             f"  entry {write.index}, term {write.term}, {write.time:%Y-%m-%dT%H:%M:%SZ}: {', '.join(write.keys)}"

@@ -35,8 +35,8 @@ export async function begin() {
   if (code) {
     history.replaceState(null, '', '#/')
     try {
-      const { key: given, ...told } = await (await send('session', { method: 'POST', headers: bearer(code) })).json()
-      keep({ key: given, about: told })
+      const { key: given, ...session } = await (await send('session', { method: 'POST', headers: bearer(code) })).json()
+      keep({ key: given, about: session })
       tabs.postMessage({ key, about, isNew: true })
     } catch (error) {
       return error.message

@@ -61,14 +61,14 @@ export const workloads = (view) =>
     for (const [key, own] of pods) {
       const [kind, namespace, name] = key.split('/')
       const owner = own[0].owner
-      found.push({ kind, namespace, name, key, owner: null, apiVersion: owner?.apiVersion, pods: own, ready: own.filter((pod) => pod.ready).length, desired: own.filter((pod) => !pod.ended).length, created: Math.min(...own.map((pod) => pod.created)), image: own[0].image, labels: own[0].labels, told: '', alone: kind === 'Pod' })
+      found.push({ kind, namespace, name, key, owner: null, apiVersion: owner?.apiVersion, pods: own, ready: own.filter((pod) => pod.ready).length, desired: own.filter((pod) => !pod.ended).length, created: Math.min(...own.map((pod) => pod.created)), image: own[0].image, labels: own[0].labels, message: '', alone: kind === 'Pod' })
     }
     for (const one of found) one.level = levelOf(one)
     return found.sort(byName)
   })
 
-function levelOf({ kind, pods, told, desired, ready, ended }) {
-  if (told) return 'bad'
+function levelOf({ kind, pods, message, desired, ready, ended }) {
+  if (message) return 'bad'
   if (ended) return 'done'
   const levels = pods.filter((pod) => !pod.deleting).map((pod) => pod.level)
   if (kind === 'Job' || kind === 'CronJob') return levels.length ? worst(levels.filter((one) => one !== 'bad').concat(levels.at(-1))) : 'done'
@@ -98,8 +98,8 @@ export const services = (view) =>
         }
         const endpoints = [...seen.values()].sort((a, b) => (a.pod || a.address).localeCompare(b.pod || b.address, undefined, { numeric: true }))
         const found = { ...service, endpoints, targets: [...targets], routes: routes.get(place) || [], ready: endpoints.filter((one) => one.ready).length }
-        found.told = silent(found, view)
-        found.level = found.told ? 'bad' : endpoints.length > found.ready ? 'warn' : 'ok'
+        found.message = silent(found, view)
+        found.level = found.message ? 'bad' : endpoints.length > found.ready ? 'warn' : 'ok'
         return found
       })
   })
@@ -114,12 +114,12 @@ function silent({ namespace, selector, selectorText, endpoints, ready, type }, v
   return matching.length === 1 ? 'the one pod that matches is not ready' : `${matching.length} pods match, none is ready`
 }
 
-// What a person should look at, the worst first: { about, level, what, told, since }.
+// What a person should look at, the worst first: { about, level, what, message, since }.
 export const problems = (view) =>
   view.derive('problems', ['nodes', 'pods', 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs', 'services', 'endpointSlices', 'ingresses'], () => {
     const found = []
     for (const node of view.list('nodes')) {
-      if (node.level === 'bad') found.push({ about: node, level: 'bad', what: node.word, told: node.told, since: node.since })
+      if (node.level === 'bad') found.push({ about: node, level: 'bad', what: node.word, message: node.message, since: node.since })
     }
     const silenced = new Set()
     for (const one of workloads(view)) {
@@ -129,10 +129,10 @@ export const problems = (view) =>
       for (const pod of ill) silenced.add(`${pod.namespace}/${pod.name}`)
       const count = one.alone || !first ? '' : `${ill.length} of ${plural(one.pods.filter((pod) => !pod.ended || pod.level === 'bad').length, 'pod')}: `
       const word = first ? (first.level === 'warn' ? 'not ready' : first.word) : one.reason
-      found.push({ about: one, level: one.level, what: count + word, told: first?.told || one.told, since: first ? first.created : one.created })
+      found.push({ about: one, level: one.level, what: count + word, message: first?.message || one.message, since: first ? first.created : one.created })
     }
     for (const one of services(view)) {
-      if (one.told && one.endpoints.every((endpoint) => !silenced.has(`${one.namespace}/${endpoint.pod}`))) found.push({ about: one, level: 'warn', what: 'nothing answers', told: one.told, since: one.created })
+      if (one.message && one.endpoints.every((endpoint) => !silenced.has(`${one.namespace}/${endpoint.pod}`))) found.push({ about: one, level: 'warn', what: 'nothing answers', message: one.message, since: one.created })
     }
     return found.sort((a, b) => RANK[a.level] - RANK[b.level] || b.since - a.since)
   })

@@ -25,11 +25,11 @@ const selectorOf = (labels) => Object.entries(labels || {}).map(([key, value]) =
 // The word in kubectl's column STATUS, and what the container says about it.
 export function podState({ metadata, spec, status = {} }) {
   let word = status.reason || status.phase || 'Pending'
-  let told = status.message || ''
+  let message = status.message || ''
   const scheduled = condition({ status }, 'PodScheduled')
   if (scheduled?.status === 'False') {
     word = scheduled.reason === 'Unschedulable' ? 'Unschedulable' : scheduled.reason || word
-    told = scheduled.message || told
+    message = scheduled.message || message
   }
   const sidecars = new Set((spec.initContainers || []).filter((one) => one.restartPolicy === 'Always').map((one) => one.name))
   const begun = status.initContainerStatuses || []
@@ -38,24 +38,24 @@ export function podState({ metadata, spec, status = {} }) {
     const { waiting, terminated } = blocking.state || {}
     const reason = terminated ? terminated.reason || `ExitCode:${terminated.exitCode}` : waiting?.reason
     word = reason && reason !== 'PodInitializing' ? `Init:${reason}` : `Init:${begun.indexOf(blocking)}/${(spec.initContainers || []).length}`
-    told = terminated?.message || waiting?.message || ended(blocking) || told
+    message = terminated?.message || waiting?.message || ended(blocking) || message
   } else {
     let runs = false
     for (const one of [...(status.containerStatuses || [])].reverse()) {
       const { waiting, terminated, running } = one.state || {}
       if (waiting?.reason) {
         word = waiting.reason
-        told = [ended(one), waiting.message].filter(Boolean).join('; ') || told
+        message = [ended(one), waiting.message].filter(Boolean).join('; ') || message
       } else if (terminated) {
         word = terminated.reason || (terminated.signal ? `Signal:${terminated.signal}` : `ExitCode:${terminated.exitCode}`)
-        told = terminated.message || (terminated.exitCode ? `exit code ${terminated.exitCode}` : told)
+        message = terminated.message || (terminated.exitCode ? `exit code ${terminated.exitCode}` : message)
       }
       runs ||= Boolean(running && one.ready)
     }
     if (word === 'Completed' && runs) word = condition({ status }, 'Ready')?.status === 'True' ? 'Running' : 'NotReady'
   }
   if (metadata.deletionTimestamp) word = status.reason === 'NodeLost' ? 'Unknown' : 'Terminating'
-  return [word, told]
+  return [word, message]
 }
 
 // How a container's last run ended.
@@ -78,7 +78,7 @@ export function pod(object) {
   const { spec, status = {} } = object
   const states = status.containerStatuses || []
   const ready = condition(object, 'Ready')?.status === 'True'
-  const [word, told] = podState(object)
+  const [word, message] = podState(object)
   const asked = { cpu: 0, memory: 0 }
   for (const { resources } of spec.containers) {
     asked.cpu += quantity(resources?.requests?.cpu)
@@ -89,7 +89,7 @@ export function pod(object) {
     node: spec.nodeName || '',
     address: status.podIP || '',
     word,
-    told,
+    message,
     level: levelOf(word, status, ready),
     ready,
     readyContainers: states.filter((one) => one.ready).length,
@@ -121,7 +121,7 @@ export function node(object) {
   return {
     ...common('Node', object),
     word: [isReady ? 'Ready' : ready ? 'Not ready' : 'Unknown', ...pressed, spec.unschedulable && 'cordoned'].filter(Boolean).join(', '),
-    told: isReady ? '' : ready?.message || '',
+    message: isReady ? '' : ready?.message || '',
     since: Date.parse(ready?.lastTransitionTime),
     level: !isReady ? 'bad' : pressed.length || spec.unschedulable ? 'warn' : 'ok',
     room: { cpu: quantity(room.cpu), memory: quantity(room.memory), pods: quantity(room.pods) },
@@ -167,7 +167,7 @@ function controller(kind, object, desired, ready) {
     ...common(kind, object),
     desired,
     ready,
-    told: failed?.message || '',
+    message: failed?.message || '',
     reason: failed?.reason || '',
     image: (spec?.containers || []).map((one) => one.image).join(', '),
   }

@@ -33,6 +33,6 @@ export function Events({ view, inside }) {
       <h1>Events <small>${all.length}</small></h1>
       <label><input type="checkbox" checked=${onlyWarnings} onChange=${() => setOnlyWarnings(!onlyWarnings)} /> Only warnings (${warnings.length})</label>
     </div>
-    ${refusal(view, 'events')} ${shown.length ? html`<${EventRows} found=${shown} />` : html`<${Note}>Nothing was told in the last hour.<//>`}
+    ${refusal(view, 'events')} ${shown.length ? html`<${EventRows} found=${shown} />` : html`<${Note}>No events in the last hour.<//>`}
   </div>`
 }

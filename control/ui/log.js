@@ -50,14 +50,14 @@ export function Log({ pods }) {
       asked.set('follow', 'true')
       wire = socket(`${path}?${asked}`, 'binary.k8s.io')
       wire.binaryType = 'arraybuffer'
-      let told = false
+      let received = false
       wire.onmessage = ({ data }) => {
-        told = true
+        received = true
         add(decoder.decode(data, { stream: true }))
       }
       wire.onclose = () => {
         if (stopping.signal.aborted) return
-        if (told) setMessage('The output ended.')
+        if (received) setMessage('The output ended.')
         else asked.delete('follow'), read().catch(fail) // says why it cannot be followed
       }
     }

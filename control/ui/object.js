@@ -104,17 +104,17 @@ function known(view, one) {
 function Summary({ view, parts, object, one, about, pods }) {
   const names = new Set(pods.map((pod) => pod.name))
   const isNode = one.kind === 'Node'
-  const told = events(view).filter(({ about: other, namespace }) => (other.kind === one.kind && other.name === one.name && (other.namespace || '') === one.namespace) || (!isNode && other.kind === 'Pod' && namespace === one.namespace && names.has(other.name)))
+  const ownEvents = events(view).filter(({ about: other, namespace }) => (other.kind === one.kind && other.name === one.name && (other.namespace || '') === one.namespace) || (!isNode && other.kind === 'Pod' && namespace === one.namespace && names.has(other.name)))
   return html`<div class="scroll summary">
     <div>
       <${Why} parts=${parts} object=${object} about=${about} />
       ${one.kind === 'Service' && about && html`<${Section} title="The way to its pods"><${Way} service=${about} /><//>`}
       ${one.kind === 'Pod' && html`<${Containers} pod=${object} />`}
       ${one.kind !== 'Pod' && pods.length > 0 && html`<${Section} title="Pods" note=${pods.length}><div class="table" style=${{ height: Math.min(pods.length + 1, 14) * 30 + 2 }}><${Pods} pods=${pods} /></div><//>`}
-      ${told.length > 0 &&
+      ${ownEvents.length > 0 &&
       html`<${Section} title="Events">
         <ol class="latest">
-          ${told.slice(0, RELATED).map(
+          ${ownEvents.slice(0, RELATED).map(
             (event) => html`<li key=${event.uid}>
               <${Age} since=${event.time} />
               <div><span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> ${event.about.name !== one.name && html`<${Name} one=${event.about} plain />`}${event.count > 1 && html`<span class="faint"> ${event.count} times</span>`}<p>${event.message}</p></div>
@@ -221,11 +221,11 @@ function Yaml({ object, isSecret }) {
   const [copied, setCopied] = useState(false)
   const { kind, apiVersion, metadata, ...rest } = object
   const { managedFields: _, name, namespace, labels, annotations, ...more } = metadata
-  const told = { name, ...(namespace && { namespace }), ...(labels && { labels }), ...(annotations && { annotations }), ...more }
-  const shown = { apiVersion, kind, metadata: told, ...rest }
+  const ordered = { name, ...(namespace && { namespace }), ...(labels && { labels }), ...(annotations && { annotations }), ...more }
+  const shown = { apiVersion, kind, metadata: ordered, ...rest }
   if (!shows) {
     for (const part of ['data', 'stringData']) if (shown[part]) shown[part] = Object.fromEntries(Object.keys(shown[part]).map((name) => [name, '(hidden)']))
-    if (told.annotations) shown.metadata = { ...told, annotations: Object.fromEntries(Object.entries(told.annotations).map(([name, value]) => [name, HIDDEN_ANNOTATIONS.includes(name) ? '(hidden)' : value])) }
+    if (ordered.annotations) shown.metadata = { ...ordered, annotations: Object.fromEntries(Object.entries(ordered.annotations).map(([name, value]) => [name, HIDDEN_ANNOTATIONS.includes(name) ? '(hidden)' : value])) }
   }
   const copy = async () => {
     await navigator.clipboard.writeText(text(shown))

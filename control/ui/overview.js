@@ -45,10 +45,10 @@ function Problems({ found }) {
   return html`<${Section} title="Needs attention">
     <ul class="problems">
       ${shown.map(
-        ({ about, level, what, told, since }) => html`<li key=${`${about.kind}/${about.namespace}/${about.name}`}>
+        ({ about, level, what, message, since }) => html`<li key=${`${about.kind}/${about.namespace}/${about.name}`}>
           <${Mark} level=${level} />
           <span class="who"><span class="faint">${about.kind}</span> <${Name} one=${about} /></span>
-          <span class="what" title=${told}><strong>${what}</strong> ${told}</span>
+          <span class="what" title=${message}><strong>${what}</strong> ${message}</span>
           <${Age} since=${since} />
         </li>`,
       )}

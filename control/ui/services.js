@@ -37,8 +37,8 @@ export function Services({ view, inside }) {
           </ul>
           <span class="way" aria-label="leads to">${target(one)}</span>
           <div class="ends">
-            ${one.told
-              ? html`<span class=${one.level}>${one.told}</span>`
+            ${one.message
+              ? html`<span class=${one.level}>${one.message}</span>`
               : !one.endpoints.length
                 ? html`<span class="faint">${one.type === 'ExternalName' ? '' : 'no selector, no endpoints'}</span>`
                 : html`<${Squares} pods=${one.endpoints.slice(0, 240).map(asPod)} width=${240} /><span class="faint">${one.ready === one.endpoints.length ? plural(one.ready, one.endpoints[0].pod ? 'pod' : 'address') : `${one.ready} of ${one.endpoints.length} ready`}</span>`}
@@ -75,7 +75,7 @@ export function Way({ service }) {
           <span class="faint">${one.node}</span>
         </li>`,
       )}
-      ${service.told && html`<li class=${service.level}>${service.told}</li>`}
+      ${service.message && html`<li class=${service.level}>${service.message}</li>`}
     </ul>
   </div>
   ${service.endpoints.length > DRAWN && html`<p class="note">and ${service.endpoints.length - DRAWN} more</p>`}`

@@ -32,7 +32,7 @@ export function subscribe(listener) {
   return () => listeners.delete(listener)
 }
 
-// Something is to be shown anew.
+// Something is to be rendered again.
 export function changed() {
   due ||= setTimeout(() => {
     due = 0

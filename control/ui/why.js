@@ -22,7 +22,7 @@ export function Why({ parts, object, about }) {
       stopping.abort()
     }
   }, [resourceVersion, at])
-  if (!found) return about?.told && html`<p class=${`why ${about.level}`}>${about.told}</p>`
+  if (!found) return about?.message && html`<p class=${`why ${about.level}`}>${about.message}</p>`
   return html`<section class="why">
     <p><${Mark} level=${LEVELS[found.state] || 'new'} /><span>${found.answer}</span></p>
     <${Findings} found=${found.findings} namespace=${namespace} />

@@ -121,7 +121,7 @@ class ClaimUsage:
         if found.capacity < quantity.units(capacity):
             text = (
                 f'The volume of claim "{claim.name}" can\'t grow to {capacity} while it is mounted: '
-                "it does when its pods are started anew"
+                "it does when its pods are restarted"
             )
             self._events.pod(pod, "FileSystemResizeRequired", text)
 

@@ -138,7 +138,7 @@ def scalar(node: Any) -> Any:
     else:
         return text
     if isinstance(value, float) and not math.isfinite(value):
-        raise _fault(node, f"the number {text} cannot be told in JSON: put quotes around it if it is a text")
+        raise _fault(node, f"the number {text} cannot be represented in JSON: quote it if it is a string")
     return value
 
 

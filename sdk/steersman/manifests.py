@@ -106,7 +106,7 @@ def _json_documents(text: str, repeated: list[str] | None) -> list[Any] | None:
 
 
 def _no_number(word: str) -> Any:
-    raise YamlTextError(f"{word} cannot be told in JSON")
+    raise YamlTextError(f"{word} cannot be represented in JSON")
 
 
 def _after_space(text: str, at: int) -> int:

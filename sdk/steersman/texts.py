@@ -53,7 +53,7 @@ def _why(data: bytes, at: int) -> str:
     line = data.count(b"\n", 0, at) + 1
     place = f"byte 0x{data[at]:02x} in line {line}, column {len(data[start:at].decode(errors='replace')) + 1}"
     if _mostly_utf8(data):
-        return f"{place}, though the rest is: the letter there is damaged, type it anew"
+        return f"{place}, though the rest is: the letter there is damaged, type it again"
     name, codec = _code_page(data)
     letter = data[at : at + 4].decode(codec, "replace")[0]  # no more of it: it may be a secret
     return f'{place}. It looks like {name}, where this is "{letter}": save it as UTF-8'

@@ -166,7 +166,7 @@ class KeyRotation:
                 await self._scan()
                 if set(self._report.on_disk) <= {report.seals_with}:
                     self._report = msgspec.structs.replace(self._report, rewritten=rotation.mod_revision)
-                    log.info("member %s has written its disk anew with key %s", self._name, report.seals_with)
+                    log.info("member %s has rewritten its disk with key %s", self._name, report.seals_with)
                     return
             # A snapshot of this same state was just written with the old key. Reporting that is a write, which advances
             # the state.

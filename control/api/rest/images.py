@@ -243,7 +243,7 @@ class ImageRoutes:
         else:
             found = contents.arriving(identity)
             if found is None:
-                raise RegistryError(404, "BLOB_UPLOAD_UNKNOWN", "the upload is not known, or was given up: begin anew")
+                raise RegistryError(404, "BLOB_UPLOAD_UNKNOWN", "the upload is not known, or was given up: start again")
             arrival = found
         match request.method:
             case "GET":

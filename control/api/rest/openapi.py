@@ -49,14 +49,14 @@ _VALIDATION: Final = (
 _FORCE: Final = ("force", "boolean", "Server-side apply takes over fields that other managers own.")
 _LIST: Final = (
     _PRETTY,
-    ("allowWatchBookmarks", "boolean", "A watch is told from time to time how far it has come."),
+    ("allowWatchBookmarks", "boolean", "A watch receives periodic bookmarks with the revision it has reached."),
     ("continue", "string", "The token of the page before."),
     ("fieldSelector", "string", "Select by fields."),
     ("labelSelector", "string", "Select by labels."),
     ("limit", "integer", "At most so many objects on a page."),
     ("resourceVersion", "string", "Which state is meant; for a watch, after which one."),
     ("resourceVersionMatch", "string", "How resourceVersion is meant: Exact or NotOlderThan."),
-    ("sendInitialEvents", "boolean", "A watch begins with the present state, and says when it was told."),
+    ("sendInitialEvents", "boolean", "A watch begins with the present state, and marks where that ends."),
     ("timeoutSeconds", "integer", "How long a watch lasts."),
     ("watch", "boolean", "Follow changes instead of listing."),
 )

@@ -54,7 +54,7 @@ def _converted(answer: Any, uid: str, documents: list[Document], api_version: st
         raise WebhookError(f"expected response.uid={uid!r}, got {response.get('uid')!r}")
     result = response.get("result") or {}
     if result.get("status") != "Success":
-        raise WebhookError(str(result.get("message") or "it told no reason"))
+        raise WebhookError(str(result.get("message") or "it gave no reason"))
     found = response.get("convertedObjects")
     if not isinstance(found, list) or len(found) != len(documents):
         raise WebhookError(f"expected {len(documents)} converted objects, got {len(found or ())}")

@@ -28,7 +28,7 @@ NOWHERE: Final = Backend()  # requests for it are answered by 500
 Lookup = Callable[[str, str], Any]
 
 
-class Problem(Exception):  # noqa: N818 - it is told to the object's author, and no error here
+class Problem(Exception):  # noqa: N818 - reported to the object's author, not an error here
     """Why something asked for cannot be done, as a condition says it."""
 
     def __init__(self, reason: str, message: str) -> None:

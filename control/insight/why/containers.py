@@ -157,7 +157,7 @@ class _Container:
         text = f"{self.what} ended with exit code {ended.exit_code} ({ended.reason})"
         findings = [Finding(text=f"{text}: {message.strip()}" if message else text, time=ended.finished_at or "")]
         if self.status.restart_count:
-            findings.append(Finding(text=f"it was started anew {several(self.status.restart_count, 'time')}"))
+            findings.append(Finding(text=f"it was restarted {several(self.status.restart_count, 'time')}"))
         previous = self.status.state.terminated is None
         log = LogReference(pod=self.pod.name, container=self.container.name, previous=previous)
         started = ended.reason != "StartError"

@@ -35,7 +35,7 @@ def examine(view: View, job: Job) -> Iterator[Explanation]:
                 grade=Grade.WRONG,
                 state=gave_up if status.failed else "was ended",
                 cause=f"it was not done within {job.spec.active_deadline_seconds} s (activeDeadlineSeconds)",
-                remedy="give it more time, or make it faster; a Job that ended has to be made anew",
+                remedy="give it more time, or make it faster; a Job that ended has to be recreated",
                 findings=(finding,),
             )
         elif trouble is not None:

@@ -88,7 +88,7 @@ CSI_DRIVERS = Resource(
     columns=(
         NAME,
         Column("AttachRequired", "boolean", "Whether its volumes are attached before they are mounted"),
-        Column("PodInfoOnMount", "boolean", "Whether it is told which pod mounts"),
+        Column("PodInfoOnMount", "boolean", "Whether the driver is given pod information on mount"),
         Column("StorageCapacity", "boolean", "Whether it tells how much room there is"),
         Column("TokenRequests", description="Audiences of the tokens that it is given"),
         Column("RequiresRepublish", "boolean", "Whether it is asked again while a pod runs"),

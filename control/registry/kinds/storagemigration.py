@@ -46,7 +46,7 @@ STORAGE_VERSION_MIGRATIONS = Resource(
     default=_default,
     validate=_validate,
     validate_update=_validate_update,
-    columns=(NAME, Column("Resource", description="What is to be stored anew"), AGE),
+    columns=(NAME, Column("Resource", description="The resource to migrate"), AGE),
     row=_row,
     unconditional_update=False,
     status_metadata=(),

@@ -219,7 +219,7 @@ class Follower:
                     self._following.result()
                 continue
             except CompactedAway as error:
-                log.warning("etcd was compacted to revision %d meanwhile: loading the state anew", error.revision)
+                log.warning("etcd was compacted to revision %d meanwhile: reloading the state", error.revision)
                 self.loaded.clear()
                 continue
             except EtcdUnsureError as error:

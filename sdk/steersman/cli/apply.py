@@ -113,7 +113,7 @@ def apply(
 @recursive_option
 @writes("steer-replace", save_config=True)
 @validate_option
-@click.option("--force", is_flag=True, help="Delete the objects, then create them anew.")
+@click.option("--force", is_flag=True, help="Delete the objects, then create them again.")
 @cascade_option
 @grace_option
 @click.option(

@@ -117,7 +117,7 @@ def compose(
 @compose.command()
 @click.argument("services", nargs=-1)
 @click.option("-d", "--detach", is_flag=True, help="Don't show what the services write.")
-@click.option("--build", is_flag=True, help="Build images anew.")
+@click.option("--build", is_flag=True, help="Rebuild images.")
 @click.option("--wait-timeout", default="5m", show_default=True, help="For every service to run.")
 @click.pass_obj
 def up(invocation: _Invocation, services: tuple[str, ...], detach: bool, build: bool, wait_timeout: str) -> None:

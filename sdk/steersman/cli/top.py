@@ -17,7 +17,7 @@ from steersman.types import Node
 
 METRICS: Final = "metrics.k8s.io/v1beta1"
 MEBIBYTE: Final = 1 << 20
-NOT_YET: Final = "metrics not available yet: agents measure every 15 seconds, unless told otherwise"
+NOT_YET: Final = "metrics not available yet: agents measure every 15 seconds by default"
 
 sort_option = click.option("--sort-by", type=click.Choice(["cpu", "memory"]), help="The largest first.")
 headers_option = click.option("--no-headers", is_flag=True, help="No line of column names.")

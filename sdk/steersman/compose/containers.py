@@ -94,7 +94,7 @@ def _security(service: Document, notes: Notes) -> Document:
         if text.isdecimal():
             context[key] = int(text)
         elif text:
-            notes.leave_out(f"a user has to be told by number here, not as {text!r}", "user")
+            notes.leave_out(f"a user has to be given by number here, not as {text!r}", "user")
     if service.get("privileged"):
         context["privileged"] = True
     if service.get("read_only"):

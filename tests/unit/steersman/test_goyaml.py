@@ -74,7 +74,7 @@ def test_a_repeated_key_is_noted_where_notes_are_taken():
         ("```yaml\na: 1\n```\n", "line 1, column 1: a Markdown fence"),
         ("a: 1\n```\n", "line 2, column 1: a Markdown fence"),
         ("a: {{ .Values.a }}\n", "line 1, column 5: a key must be a text. Is this a template"),
-        ("a: .inf", "line 1, column 4: the number .inf cannot be told in JSON"),
+        ("a: .inf", "line 1, column 4: the number .inf cannot be represented in JSON"),
         ("a: &a [*a]", "line 1, column 4: this value contains itself"),
         ("a: 1\n---\nb: 1\n", "one document is wanted, and here are 2"),
         ("a: !!int x", "line 1, column 4: 'x' is no !!int"),

@@ -46,7 +46,7 @@ def other_owner(address: str, links: list[dict[str, str]]) -> str:
     own = next((link for link in links if link["address"] == address), None)
     mac = bytes.fromhex((own or {}).get("mac", "").replace(":", ""))
     if own is None or len(mac) != 6 or not any(mac):
-        return ""  # no interface has it (that is told, too), or one without ARP
+        return ""  # no interface has it (that is reported, too), or one without ARP
     wanted = socket.inet_aton(address)
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0806)) as wire:
         wire.bind((own["name"], 0))

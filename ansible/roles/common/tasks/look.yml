@@ -1,4 +1,4 @@
-# Everything that would go wrong later is told now, with the host's name and the remedy, while nothing is changed yet.
+# Everything that would go wrong later is reported now, with the host's name and the remedy, while nothing is changed yet.
 - name: Read which release is to be installed
   ansible.builtin.set_fact:
     common_release: "{{ lookup('ansible.builtin.pipe', 'tar -xzO --occurrence=1 -f ' ~ (steersman_release | quote) ~ ' ./VERSION').split('\n') }}"

@@ -232,7 +232,7 @@ def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: 
             "spec",
             "pod updates may not change fields other than `spec.containers[*].image`, `spec.initContainers[*].image`, "
             "`spec.activeDeadlineSeconds` (down), `spec.tolerations` (more) and `spec.schedulingGates` (fewer), but these "
-            f"differ: {', '.join(differing)}. Delete the pod and create it anew",
+            f"differ: {', '.join(differing)}. Delete the pod and create it again",
         )
 
 
