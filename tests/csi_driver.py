@@ -221,7 +221,7 @@ class Driver(csi_pb2_grpc.IdentityServicer, csi_pb2_grpc.NodeServicer, registrat
 
 
 def main() -> None:
-    """Serve until told to stop."""
+    """Serve until stopped."""
     parser = argparse.ArgumentParser()
     parser.add_argument("--name", required=True)
     parser.add_argument("--node", required=True)

@@ -9,7 +9,7 @@ from typing import Final
 
 from lab.patience import noise_gauge
 
-GAUGE = "STEERSMAN_TEST_GAUGE"  # measured once: whoever is started by these tests is told by its environment
+GAUGE = "STEERSMAN_TEST_GAUGE"  # measured once: processes that these tests start get it from their environment
 
 
 os.environ.setdefault(GAUGE, f"{noise_gauge():.2f}")

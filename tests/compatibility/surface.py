@@ -60,7 +60,7 @@ def written(entries: Entries) -> str:
 
 
 def main() -> int:
-    """Record anew; answers 1 when something was lost."""
+    """Record again; returns 1 when something was lost."""
     problems = 0
     for name, part in PARTS.items():
         before, now = recorded(name), part.entries()

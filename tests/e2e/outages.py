@@ -40,7 +40,7 @@ from tests.e2e.raised import Lab, deployment, eventually, own_topology, pod, ser
 AGENT, RUNTIME = "node", "containerd"
 ROUNDS = 6  # of killing each agent
 PAUSE_S = 3.0
-PATIENCE_S = 30  # of a visitor for one request: a busy machine is no failure, and the longest wait is told
+PATIENCE_S = 30  # of a visitor for one request: a busy machine is no failure, and the longest wait is shown
 ROOM = 768 << 20  # bytes on the disk of the node that is filled: for what its pods need, and some more
 
 
@@ -65,7 +65,7 @@ class Outages:
         }
 
     def prepare(self) -> None:
-        """What runs throughout: the Service, its visitors, and a container that is told to end."""
+        """What runs throughout: the Service, its visitors, and a container that is asked to end."""
         lab = self.lab
         config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "conf"}, "data": {"greeting": "hello"}}
         self.apply(config, deployment("web", 2 * len(lab.nodes)), service("web"))
@@ -217,7 +217,7 @@ class Outages:
         for number in range(3):
             lab.client.patch("configmaps", "conf", {"data": {"later": str(number)}}, self.namespace)
             time.sleep(PAUSE_S / 3)
-        events = eventually(lambda: self.events("odder", "FailedMount"), "what is wrong is told")
+        events = eventually(lambda: self.events("odder", "FailedMount"), "what is wrong is reported")
         assert "'x' is a file" in events[0], events
         lab.client.delete(Pod, "odd", self.namespace, grace=0)
         lab.client.delete(Pod, "odder", self.namespace, grace=0)

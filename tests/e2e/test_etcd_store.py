@@ -121,7 +121,7 @@ def test_another_member_leads_when_the_leaders_host_is_lost_and_writes_go_on(on_
     def away() -> list[str]:
         return [member.name for member in lab.client.cluster_status().members if not member.reachable]
 
-    eventually(lambda: away() == [old], "the lost member, and no other, is told to be away")
+    eventually(lambda: away() == [old], "the lost member, and no other, is reported as away")
     lab.command("start", old)
     lab.settle()
     kept = json.loads(lab.steer("get", "configmaps", "-o", "json"))["items"]

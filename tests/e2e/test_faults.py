@@ -340,7 +340,7 @@ def test_a_paused_host_is_given_up_and_taken_back(lab: Lab) -> None:
         def missed() -> bool:
             return any(m.name == old and not m.reachable for m in lab.client.cluster_status().members)
 
-        eventually(missed, f"{old} is told to be out of reach")
+        eventually(missed, f"{old} is reported as unreachable")
         lab.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "meanwhile"}, "data": {"n": "1"}})
     finally:
         lab.command("resume", old)

@@ -66,7 +66,7 @@ def test_a_diff_shows_what_changed_and_ends_with_one(lab: Lab, namespace: str, p
     assert "not there at either moment" in lab.run("-n", namespace, "diff", "--from", red, "cm", "nobody").stderr
 
 
-def test_history_tells_who_did_what_and_shows_each_state(lab: Lab, namespace: str, painted: list[int]) -> None:
+def test_history_shows_who_did_what_and_each_state(lab: Lab, namespace: str, painted: list[int]) -> None:
     rows = lab.steer("-n", namespace, "history", "cm", "colour").splitlines()
     assert rows[0].split() == ["REVISION", "TIME", "AGE", "WHO", "CAUSED", "BY", "CHANGED"]
     assert [row.split()[0] for row in rows[1:]] == [str(revision) for revision in painted[::-1]]

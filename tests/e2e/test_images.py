@@ -21,7 +21,7 @@ def built_and_run(lab: Lab, folder: Path, pod: str, version: str) -> str:
     return lab.steer("exec", pod, "--", "cat", "/version").strip()
 
 
-def test_what_is_built_runs_and_what_is_built_anew_replaces_it(lab: Lab, tmp_path: Path) -> None:
+def test_what_is_built_runs_and_what_is_rebuilt_replaces_it(lab: Lab, tmp_path: Path) -> None:
     (tmp_path / "Dockerfile").write_text(DOCKERFILE)
     try:
         assert built_and_run(lab, tmp_path, "hello-1", "one") == "one"

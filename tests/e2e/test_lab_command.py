@@ -68,7 +68,7 @@ def test_down_clears_up_a_lab_that_was_half_raised(small: Lab) -> None:
         assert_nothing_left(small, pids)
 
 
-def test_who_interrupts_the_making_of_a_cluster_is_told_so_and_finds_nothing_left(small: Lab) -> None:
+def test_interrupting_the_creation_of_a_cluster_is_reported_and_leaves_nothing(small: Lab) -> None:
     """As by Ctrl-C in a terminal, which every process of the command's group hears."""
     name = small.topology.name
     # What was started in the background, as these tests may be, hears no interrupt, nor does what it starts.
@@ -138,7 +138,7 @@ def test_a_cluster_is_made_resized_and_deleted_by_the_words_of_the_clouds(small:
     assert name not in kubeconfig.read_text()
 
 
-def test_misuse_is_told_in_a_sentence(small: Lab) -> None:
+def test_misuse_is_reported_in_a_sentence(small: Lab) -> None:
     for arguments, words in (
         (("lab", "up", "--name", "Bad_Name"), "lower-case"),
         (("lab", "up", "--name", small.topology.name, "--control", "2"), "odd"),

@@ -75,7 +75,7 @@ def test_logs_follow_and_name_pods(lab: Lab, guestbook: object) -> None:
         everything = lab.steer("logs", "-l", FRONTENDS, "--prefix", "--tail", "1")
         return set(re.findall(r"\[pod/(frontend-\S+)/frontend\]", everything))
 
-    eventually(lambda: len(named()) == 3, "each line is told with its pod")
+    eventually(lambda: len(named()) == 3, "each line is printed with its pod")
     lab.apply(pod("talker", "echo first; mkfifo /tmp/go; cat /tmp/go; sleep 3600"))
     lab.wait_ready("default", "talker")
     with subprocess.Popen(
@@ -134,7 +134,7 @@ def test_exec_with_a_terminal_is_a_terminal(lab: Lab, guestbook: object) -> None
     os.close(ours)
 
 
-def test_describe_tells_the_pods_story(lab: Lab, guestbook: object) -> None:
+def test_describe_shows_the_pods_story(lab: Lab, guestbook: object) -> None:
     (first, *_) = lab.pods("default", FRONTENDS)
     story = {
         f"Node: {first.spec.node_name}",
@@ -150,7 +150,7 @@ def test_describe_tells_the_pods_story(lab: Lab, guestbook: object) -> None:
         assert not missing, f"{missing} is missing in: {description}"
         return True
 
-    eventually(complete, "all that happened to the pod is told")  # events come a little later than what they are about
+    eventually(complete, "all that happened to the pod is shown")  # events come a little later than what they are about
     description = re.sub(r"\s+", " ", lab.steer("describe", "deploy/frontend"))
     assert "3 desired | 3 updated | 3 total | 3 available | 0 unavailable" in description
     assert first.name in lab.steer("describe", "node", first.spec.node_name)

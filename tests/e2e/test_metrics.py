@@ -45,7 +45,7 @@ def cpu(quantity: str) -> float:
     return int(quantity.removesuffix("n")) / 1e9
 
 
-def test_every_member_tells_the_same_and_sums_agree(lab: Lab, namespace: str, at_member: Read) -> None:
+def test_every_member_reports_the_same_and_sums_agree(lab: Lab, namespace: str, at_member: Read) -> None:
     limits = {"resources": {"limits": {"cpu": "150m", "memory": "64Mi"}}}
     lab.apply(pod("burner", "while :; do :; done", container=limits), namespace=namespace)
     (burner,) = lab.wait_ready(namespace, "burner")
@@ -87,9 +87,9 @@ def test_a_new_leader_knows_what_is_used(lab: Lab, namespace: str, at_member: Re
     eventually(lambda: names() == set(lab.nodes), "all nodes measured")
     before = lab.client.cluster_status()
     lab.steer("cluster", "transfer-leader", next(name for name in lab.members if name != before.leader))
-    # On a busy machine the old one may be elected again at once: it begins anew, too.
+    # On a busy machine the old one may be elected again at once: it starts over, too.
     eventually(lambda: lab.client.cluster_status().term > before.term, "another term")
-    eventually(lambda: names() == set(lab.nodes), "all nodes told by the new leader")
+    eventually(lambda: names() == set(lab.nodes), "all nodes reported by the new leader")
 
 
 def test_pages_need_a_right_and_nodes_need_no_port(lab: Lab, at_member: Read) -> None:

@@ -64,7 +64,7 @@ class MemberProcess:
         self._process: ForkServerProcess | None = None
 
     def argv(self, *more: str) -> list[str]:
-        """What `steer-control` is told."""
+        """The arguments of `steer-control`."""
         return [
             *("run", "--name", self.name),
             *("--data-dir", str(self.data), "--pki-dir", str(self.pki), "--raft-listen", self.raft),

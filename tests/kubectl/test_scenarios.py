@@ -135,7 +135,8 @@ class _Run:
             output, _ = process.communicate()
             text = output.decode(errors="replace")
             pytest.fail(
-                f"line {command.line}: $ {command.script}\nhangs for {COMMAND_S:g} s; it told:\n{text}", pytrace=False
+                f"line {command.line}: $ {command.script}\nhangs for {COMMAND_S:g} s; it printed:\n{text}",
+                pytrace=False,
             )
         return output.decode(errors="replace"), process.returncode
 

@@ -41,7 +41,7 @@ GOOD: dict[str, list[Call]] = {
         create("a", 0, 1), update(AA, "b", 2, 5), update(AA, "c", 2, 5, "conflict"), read(AB, 6, 7),
     ],
     "two creations, one refused": [create("a", 0, 3), create("b", 0, 3, "exists"), read(AA, 4, 5)],
-    "made anew after a deletion": [create("a", 0, 1), delete("a", 2, 3), read(None, 4, 5), create("b", 6, 7),
+    "recreated after a deletion": [create("a", 0, 1), delete("a", 2, 3), read(None, 4, 5), create("b", 6, 7),
      read(("b", "b"), 8, 9)],
     "the deletion of another is refused": [create("a", 0, 1), delete("x", 2, 3, "conflict"), read(AA, 4, 5)],
     "carried out twice": [create("a", 0, 1), patch("b", 2, 3, 1), patch("c", 4, 5), read(AC, 6, 7), read(AB, 8, 9)],

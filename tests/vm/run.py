@@ -1,6 +1,6 @@
 """A cluster of virtual machines, from `vagrant up` to `vagrant destroy`: run by `scripts/check-vm`, within `tests/vm/host`.
 
-Every step is a promise; its verdict is printed with the seconds it took. Nothing here is told by Vagrant alone:
+Every step is a promise; its verdict is printed with the seconds it took. Nothing here relies on Vagrant's word alone:
 machines are asked by SSH, the cluster by `steer` with the configuration that `vagrant up` left. Times are generous,
 because a machine's processor is emulated.
 """
@@ -128,7 +128,7 @@ class Check:
     # --- the promises, in order ---
 
     def settings(self) -> None:
-        """the Vagrantfile is valid, and a wrong setting is told with its name"""
+        """the Vagrantfile is valid, and a wrong setting is reported with its name"""
         subprocess.run(["vagrant", "validate"], cwd=ROOT, env=self.environment, check=True, capture_output=True)
         for setting, value in BAD_SETTINGS.items():
             wrong = {**self.environment, f"STEERSMAN_{setting.upper()}": value}

@@ -103,7 +103,7 @@ async def test_a_hook_has_reached_a_server_that_answers_whatever_it_says() -> No
             assert (await act(hook, target(), any_answer=True)).ok is ok
 
 
-async def test_a_closed_port_is_told_as_the_kubelet_tells_it() -> None:
+async def test_a_closed_port_is_reported_as_the_kubelet_does() -> None:
     async with server([b""], [], reads_request=False) as port:
         pass
     for action in ({"tcpSocket": {"port": port}}, {"httpGet": {"port": port}}):
@@ -147,7 +147,7 @@ async def test_metrics_are_served_and_garbage_is_survived(tmp_path: Path) -> Non
     problem = {"is": ""}
     runtime, clock = FakeRuntime(ManualClock()), ManualClock()
     reader = Reader(runtime, Host(), "none", tmp_path, tmp_path, Size(1, 1 << 30), clock)
-    sources = PageSources("node-1", lambda: problem["is"], lambda: [b'{"secret":"told to nobody here"}'], dict, {})
+    sources = PageSources("node-1", lambda: problem["is"], lambda: [b'{"secret":"shown to nobody here"}'], dict, {})
     listener = MetricsServer(Pages(metrics, reader, sources).public)
     port = await listener.start("127.0.0.1:0")
 

@@ -169,7 +169,7 @@ async def test_pods_run_on_without_a_leader_but_for_those_that_ask_to_be_fenced(
     (left,) = await host.running()
     assert left.key.pod == "stays"
     plane.lead()
-    await until(lambda: _phase(plane, "fenced", "Failed"), "the fence is told")
+    await until(lambda: _phase(plane, "fenced", "Failed"), "the fence is reported")
 
 
 async def test_an_agent_that_starts_without_a_control_plane_goes_on_from_what_was_said_last(
@@ -206,13 +206,13 @@ async def _phase(plane: Any, name: str, phase: str) -> bool:
     return (await plane.pod(name)).status.phase == phase
 
 
-async def test_a_new_leader_gets_everything_told_again(plane: Any, host: Any, until: Any) -> None:
+async def test_a_new_leader_is_sent_everything_again(plane: Any, host: Any, until: Any) -> None:
     await plane.run_pod("web")
     await until(lambda: plane.ready("web"))
     await plane.resign()
     host.runtime.exit((await host.running())[0].id, 4)
     plane.lead()
-    await until(lambda: _restarts(plane, 1), "the restart is told to the new leader")
+    await until(lambda: _restarts(plane, 1), "the restart is reported to the new leader")
 
 
 async def _restarts(plane: Any, count: int) -> bool:
@@ -232,7 +232,7 @@ async def test_conditions_of_others_survive_the_agents_reports(plane: Any, host:
     assert (await plane.pod("web")).condition("DisruptionTarget").status == "True"
 
 
-async def test_what_becomes_of_a_node_is_told_in_its_events(plane: Any, host: Any, until: Any) -> None:
+async def test_what_becomes_of_a_node_is_reported_in_its_events(plane: Any, host: Any, until: Any) -> None:
     await until(lambda: _reasons(plane, {"Starting", "NodeHasSufficientMemory", "NodeReady"}))
     assert await _reasons(plane, {"NodeNotReady"}) is None
 

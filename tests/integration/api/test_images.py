@@ -96,7 +96,7 @@ def test_damaged_content_is_refused(control):
         images.put_blob(WEB, digest_of(b"promised"), 4, (b"sent",))
 
 
-def test_who_may_not_push_is_told(control):
+def test_an_unauthorized_push_is_refused(control):
     with registry(control, user="alice") as images, pytest.raises(ApiError, match='User "alice" cannot get path'):
         images.list()
 

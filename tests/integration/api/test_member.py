@@ -44,11 +44,11 @@ async def test_the_cluster_begins_with_what_every_cluster_has(control):
                 break
 
 
-async def test_a_watch_over_the_wire_tells_of_a_write(control):
+async def test_a_watch_over_the_wire_delivers_a_write(control):
     async with control.client() as client:
         now = (
             await client.list("configmaps")
-        ).revision  # from here on: what a watch begins with is told without its cause
+        ).revision  # from here on: what a watch begins with is sent without its cause
         async with aclosing(client.watch("configmaps", labels="test=watch", revision=now)) as events:
             step = asyncio.ensure_future(anext(events))
             body = {
@@ -200,7 +200,7 @@ async def test_what_does_not_parse_is_refused_by_grpc(control):
         assert refused.value.code() is grpc.StatusCode.UNIMPLEMENTED
 
 
-def test_rest_tells_health_and_version_to_anyone_and_metrics_to_users(control):
+def test_rest_serves_health_and_version_to_anyone_and_metrics_to_users(control):
     member = control.members[0]
     for path in ("/healthz", "/livez", "/readyz"):
         assert member.ask(path) == (200, "ok")
@@ -291,7 +291,7 @@ async def test_the_installers_token_lets_join(control):
         ("abcdef.0123456789abcdef", "n", b"nonsense"),
     ],
 )
-async def test_who_may_not_join_is_told_why(control, token, name, csr):
+async def test_a_refused_join_gives_the_reason(control, token, name, csr):
     with pytest.raises(ApiError) as refused:
         await join(control, token, name, csr)
     assert refused.value.code in (400, 401)
@@ -335,14 +335,14 @@ def test_the_server_shows_the_ca_that_nodes_pin(control):
         (("--pki-dir", "/nonexistent"), "cannot read /nonexistent"),
     ],
 )
-def test_bad_flags_are_told_with_their_remedy(control, changes, message):
+def test_bad_flags_are_reported_with_their_remedy(control, changes, message):
     result = steer_control(*control.members[0].argv(*changes))
     assert result.returncode in (1, 2)
     assert message in result.stderr
     assert "Traceback" not in result.stderr
 
 
-def test_a_port_in_use_is_told(control, tmp_path):
+def test_a_port_in_use_is_reported(control, tmp_path):
     member = control.members[0]
     result = steer_control(*member.argv("--data-dir", str(tmp_path), "--raft-listen", "127.0.0.1:1"))
     assert result.returncode == 1

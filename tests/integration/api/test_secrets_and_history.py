@@ -89,7 +89,7 @@ async def test_secrets_are_on_no_disk_and_keys_rotate_without_a_stop(three: Cont
             assert (await client.get("secrets", "db"))["data"]["password"] == KNOWN
 
 
-async def test_the_past_survives_restarts_and_any_member_tells_it(three: ControlPlane) -> None:
+async def test_the_past_survives_restarts_and_any_member_serves_it(three: ControlPlane) -> None:
     async with three.client() as client:
         revisions = []
         for value in ("1", "2", "3"):

@@ -18,7 +18,7 @@ WEB = {
 }
 
 
-async def test_a_simulation_tells_what_would_be_and_changes_nothing(control: ControlPlane) -> None:
+async def test_a_simulation_shows_what_would_be_and_changes_nothing(control: ControlPlane) -> None:
     async with control.client() as client:
         async with simulate(client) as copy:
             await copy.client.apply(WEB, check=True)

@@ -29,7 +29,7 @@ METHODS = [
     for method in service.methods
     if service.name != "NodeBootstrap"  # on its own port
 ]
-# Which kinds there are and what their fields are, and which revision was the newest when: told to whoever has a certificate.
+# The kinds, their fields, and which revision was the newest when: open to any client with a certificate.
 OPEN = {"Objects.Kinds", "Objects.Schema", "Objects.Moment"}
 AGENTS = {"NodeGateway.Session", "NodeGateway.Stream", "NodeGateway.Renew", "NodeGateway.MeshCertificate"}
 

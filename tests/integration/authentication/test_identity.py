@@ -121,7 +121,7 @@ async def test_an_agent_gets_tokens_for_pods_of_its_own_node_only(world):
     ] == ["n"]
 
 
-async def test_a_review_tells_whose_a_token_is_and_for_whom(world):
+async def test_a_review_reports_whose_a_token_is_and_for_whom(world):
     await namespace(world, "post")
     for_vault = await token(world, "post", audiences=["vault"])
     for audiences, expected in ((["vault", "x"], ["vault"]), (["x"], None), ([], None)):
@@ -153,7 +153,7 @@ async def _known(world: Any, member: int, joining: str) -> Any:
     return user if user != 401 else None
 
 
-async def test_clients_of_the_years_before_are_told_who_they_are(world):
+async def test_clients_of_earlier_years_learn_who_they_are(world):
     for version in ("v1", "v1beta1"):
         body = {"apiVersion": f"authentication.k8s.io/{version}", "kind": "SelfSubjectReview"}
         found = await world.admin.made(f"/apis/authentication.k8s.io/{version}/selfsubjectreviews", body)

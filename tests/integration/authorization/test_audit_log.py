@@ -65,7 +65,7 @@ def test_what_a_stuck_disk_cannot_take_is_counted_and_nobody_waits(tmp_path):
     log.close()
 
 
-def test_a_file_that_cannot_be_opened_is_told_at_once(tmp_path):
+def test_a_file_that_cannot_be_opened_is_reported_at_once(tmp_path):
     (tmp_path / "file").write_text("")
     with pytest.raises(OSError, match="file"):
         AuditLog(str(tmp_path / "file" / "audit.log"), Rotation(), ManualClock())

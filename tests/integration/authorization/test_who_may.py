@@ -230,7 +230,7 @@ async def test_an_agents_certificate_reads_what_its_pods_name(plane):
         assert (done.returncode, why in done.stderr) == (1, True), done.stderr
 
 
-async def test_the_audit_log_tells_of_both_interfaces(plane):
+async def test_the_audit_log_covers_both_interfaces(plane):
     code, _ = plane.members[0].ask("/api/v1/namespaces/default/configmaps/audited", "alice")
     assert code == 403
     body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "audited"}, "data": {"a": "b"}}

@@ -78,7 +78,7 @@ async def test_a_snapshot_is_saved_checked_and_begins_another_cluster(world):
         status = await client.cluster_status()
         assert status.revision > seen + 1_000_000
         assert {member.name for member in status.members} == set(new)
-        with pytest.raises(ApiError) as gone:  # a watcher that saw what the snapshot has not is told so
+        with pytest.raises(ApiError) as gone:  # a watcher that is ahead of the snapshot gets an error
             await anext(client.watch("configmaps", "default", revision=seen))
         assert gone.value.reason == "Expired"
         await write(client, "new")

@@ -209,7 +209,7 @@ async def test_rules_judge_custom_objects(api: Api) -> None:
         assert message in status["message"], status["message"]
 
 
-async def test_only_what_changes_is_judged_anew(api: Api) -> None:
+async def test_only_what_changes_is_validated_again(api: Api) -> None:
     schema = {"type": "object", "properties": {"field": {"type": "string"}, "other": {"type": "string"}}}
     made = await define(api, schema, scope="Cluster")
     path = made.path()

@@ -1,7 +1,7 @@
 """Every kind that is stored goes through the same life: what conformance tests call its API operations.
 
 create three → get → list, in the namespace and in all → watch → patch → update → status by patch and update → delete →
-deletecollection; the watch has told all of it.
+deletecollection; the watch has reported all of it.
 """
 
 from __future__ import annotations

@@ -138,7 +138,7 @@ async def test_a_deletion_answers_the_object_or_a_status_with_its_revision(
     assert (int(found["metadata"]["resourceVersion"]) > before) == written
 
 
-async def test_only_the_old_wish_for_an_end_of_dependents_tells_who_waits(api: Api, namespace: str) -> None:
+async def test_only_orphan_dependents_false_gives_202_for_a_pending_deletion(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/configmaps"
     for held, options, expected in (
         (False, {"orphanDependents": False}, 200),

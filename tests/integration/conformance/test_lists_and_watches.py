@@ -25,7 +25,7 @@ async def next_summary(watch: Watch) -> tuple[str, str, str | None]:
     return found["type"], meta["name"], found["object"].get("data", {}).get("mutation")
 
 
-async def test_watchers_are_told_of_what_their_selectors_match(api: Api, namespace: str) -> None:
+async def test_watchers_receive_what_their_selectors_match(api: Api, namespace: str) -> None:
     maps = f"/api/v1/namespaces/{namespace}/configmaps"
     query = "?watch=1&labelSelector=" + LABEL
     async with (
@@ -46,7 +46,7 @@ async def test_watchers_are_told_of_what_their_selectors_match(api: Api, namespa
         assert [await next_summary(both) for _ in of_a + of_b] == of_a + of_b
 
 
-async def test_a_watch_goes_on_where_another_ended_and_begins_where_it_is_told(api: Api, namespace: str) -> None:
+async def test_a_watch_goes_on_where_another_ended_and_begins_where_it_is_asked_to(api: Api, namespace: str) -> None:
     maps = f"/api/v1/namespaces/{namespace}/configmaps"
     async with api.rest.watch(f"{maps}?watch=1&labelSelector={LABEL}=c") as watch:
         await api.post(maps, {"metadata": {"name": "c", "labels": {LABEL: "c"}}})

@@ -21,7 +21,7 @@ NO_TOKEN = "none-of-ours"
 
 
 def refusal(limit: int, token: str, revision: str, match: str, forgotten: str) -> str:
-    """What a list with these options is told; empty: it is answered."""
+    """The error for a list with these options; empty if it succeeds."""
     if match and not revision:
         return "resourceVersionMatch is forbidden unless resourceVersion is provided"
     if match and token:
@@ -92,7 +92,7 @@ async def test_an_answer_has_a_form_that_was_asked_for(api: Api, path: str, acce
         assert yaml.safe_load(answer.body)["reason"] == "NotAcceptable"  # YAML where that was asked for
 
 
-async def test_a_watched_table_tells_its_columns_once(api: Api, namespace: str) -> None:
+async def test_a_watched_table_sends_its_columns_once(api: Api, namespace: str) -> None:
     path = f"/api/v1/namespaces/{namespace}/services"
     await api.post(path, {"metadata": {"name": "s"}, "spec": {"ports": [{"port": 80}]}})
     for include, kind in (("", "PartialObjectMetadata"), ("Object", "Service"), ("None", None)):
@@ -119,7 +119,7 @@ async def test_a_scale_has_a_table_and_a_selector(api: Api, namespace: str) -> N
     assert (await api.get(f"{path}/rc/scale", Accept=TABLE))["rows"][0]["cells"][0] == "rc"
 
 
-async def test_an_owner_told_twice_is_kept_once(api: Api, namespace: str) -> None:
+async def test_an_owner_given_twice_is_kept_once(api: Api, namespace: str) -> None:
     open_kind = await define(api, {"type": "object", "x-kubernetes-preserve-unknown-fields": True})
     maps = f"/api/v1/namespaces/{namespace}/configmaps"
     owner = await api.post(maps, {"metadata": {"name": "owner"}})

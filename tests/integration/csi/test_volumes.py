@@ -236,7 +236,7 @@ def test_a_block_volume_is_published_as_a_file(node: Any) -> None:
     assert not Path(device.source).exists()
 
 
-def test_an_inline_volume_is_its_pods_own_and_the_driver_is_told_whose(node: Any) -> None:
+def test_an_inline_volume_is_its_pods_own_and_the_driver_learns_whose(node: Any) -> None:
     one = node()
     source = {"csi": {"driver": NAME, "readOnly": True, "nodePublishSecretRef": {"name": "key"}}}
     pod = user("pod", source)

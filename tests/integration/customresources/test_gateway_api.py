@@ -1,4 +1,4 @@
-"""The Gateway API's kinds come with the cluster, and its objects are told what becomes of them."""
+"""The Gateway API's kinds come with the cluster, and its objects get a status."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ async def apply(api: Rest, definition: dict[str, Any], manager: str) -> Answer:
     return await api.ask("PATCH", path, definition, Content_Type="application/apply-patch+yaml")
 
 
-async def test_an_unused_definition_is_created_anew_in_any_version_once(api: Rest) -> None:
+async def test_an_unused_definition_is_recreated_in_any_version_once(api: Rest) -> None:
     await api.until(f"{GROUP}/referencegrants", lambda answer: answer.status == 200)
     made = await api.made(DEFINITIONS, brought("referencegrants", "v1beta1"))
     assert made["status"]["storedVersions"] == ["v1beta1"]

@@ -25,7 +25,7 @@ async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Clu
 
 
 class Adapter:
-    """Knows how many jobs wait, until it is told to fail."""
+    """Knows how many jobs wait, until it is set to fail."""
 
     def __init__(self) -> None:
         self.fails = False
@@ -49,7 +49,7 @@ class Adapter:
         return web.json_response({"kind": "MetricValueList", "items": [item]})
 
 
-async def test_the_autoscaler_decides_by_what_an_adapter_tells(cluster: Cluster, api: Any, webhook: Any) -> None:
+async def test_the_autoscaler_decides_by_what_an_adapter_reports(cluster: Cluster, api: Any, webhook: Any) -> None:
     adapter = Adapter()
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(webhook.folder / "hook.crt", webhook.folder / "hook.key")

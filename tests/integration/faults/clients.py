@@ -1,4 +1,4 @@
-"""Writers that record what they were told, and watchers whose stories must agree.
+"""Writers that record the responses they got, and watchers whose stories must agree.
 
 Every value written is unlike any other, so a read tells which write it saw. What a refusal leaves open is recorded as open: a
 creation that finds the name taken may find its own first try, and a deletion that finds nothing its own work.
@@ -154,7 +154,7 @@ class Watcher:
     def __init__(self, name: str, client: AsyncClient, story: dict[int, Change]) -> None:
         self.name = name
         self.client = client
-        self.story = story  # shared: what any watcher was told of a revision
+        self.story = story  # shared: what any watcher received for a revision
         self.revision = 0
         self.seen: set[int] = set()
         self.began_at = 0
@@ -192,7 +192,7 @@ class Watcher:
                     )
                 continue
             if response.revision < self.revision:
-                raise BrokenPromiseError(f"{self.name} was told revision {response.revision} after {self.revision}")
+                raise BrokenPromiseError(f"{self.name} received revision {response.revision} after {self.revision}")
             for event in events:
                 self._take(event)
             self.revision = response.revision
@@ -202,17 +202,17 @@ class Watcher:
         deleted = event.kind == pb.WatchEvent.DELETED
         if revision <= self.revision or revision in self.seen:
             raise BrokenPromiseError(
-                f"{self.name} was told of revision {revision} twice, or late (it is at {self.revision})"
+                f"{self.name} received revision {revision} twice, or late (it is at {self.revision})"
             )
         if (name in self.shown) != (event.kind != pb.WatchEvent.ADDED):
             raise BrokenPromiseError(
-                f"{self.name} was told {event.kind} of {name} at {revision}, "
+                f"{self.name} received {event.kind} of {name} at {revision}, "
                 f"which it {'knew' if name in self.shown else 'did not know'}"
             )
         others = self.story.setdefault(revision, (name, value, deleted))
         if others != (name, value, deleted):
             raise BrokenPromiseError(
-                f"{self.name} was told {(name, value, deleted)} at revision {revision}, others {others}"
+                f"{self.name} received {(name, value, deleted)} at revision {revision}, others {others}"
             )
         self.seen.add(revision)
         if deleted:
@@ -221,7 +221,7 @@ class Watcher:
             self.shown[name] = value
 
     def missed(self) -> list[int]:
-        """Revisions that others were told of and this one was not, though it went past them."""
+        """Revisions that others received and this one did not, though it went past them."""
         return [
             revision
             for revision in self.story

@@ -7,7 +7,7 @@ follows from the seed; what the members make of it does not, so a seed that fail
 is kept for a look.
 
 Checked: every answer is explained by some order of the calls on its key (linearizable); every acknowledged write was
-told to every watcher, in order, once, and all were told the same; what every member shows in the end is what the
+sent to every watcher, in order, once, and all received the same; what every member shows in the end is what the
 watchers know; no member ended by itself; after healing, everyone serves again within `PATIENCE_S`. And what lasts by
 the clock lasts, whatever became of a member's clock:
 a join token and a service account's token that were made at the start still count, and the past of that moment can be read.
@@ -469,16 +469,16 @@ class Run:
     def check(self, writers: list[Writer], watchers: list[Watcher]) -> None:
         for watcher in watchers:
             if missed := watcher.missed():
-                raise BrokenPromiseError(f"{watcher.name} was not told of {missed[:5]}, which others were")
+                raise BrokenPromiseError(f"{watcher.name} did not receive {missed[:5]}, which others did")
         for writer in writers:
             for revision, (name, value) in writer.acknowledged.items():
                 known = self.story.get(revision)
                 if known is not None and known[:2] != (name, value):
                     raise BrokenPromiseError(
-                        f"{writer.name} was acknowledged {value} at {revision}, where watchers were told {known}"
+                        f"{writer.name} was acknowledged {value} at {revision}, where watchers received {known}"
                     )
                 if known is None and any(watcher.began_at < revision <= watcher.revision for watcher in watchers):
-                    raise BrokenPromiseError(f"{value} was acknowledged at {revision}, and no watcher was told of it")
+                    raise BrokenPromiseError(f"{value} was acknowledged at {revision}, and no watcher received it")
         if problem := self.history.check():
             raise BrokenPromiseError(problem)
 

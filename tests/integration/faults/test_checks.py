@@ -66,18 +66,18 @@ def test_a_watch_that_repeats_invents_or_contradicts_is_noticed(run, watcher, ev
         watcher._take(last)
 
 
-def test_a_watch_that_misses_what_others_were_told_is_noticed(run, watcher):
+def test_a_watch_that_misses_what_others_received_is_noticed(run, watcher):
     run.story[11] = ("k", "a", False)
     watcher.revision = 12
-    with pytest.raises(BrokenPromiseError, match="was not told of"):
+    with pytest.raises(BrokenPromiseError, match="did not receive"):
         run.check([], [watcher])
 
 
-def test_an_acknowledged_write_that_nobody_was_told_of_is_noticed(run, watcher):
+def test_an_acknowledged_write_that_nobody_received_is_noticed(run, watcher):
     watcher.revision = 12
     one = writer(run)
     one.acknowledged[11] = ("k", "a")
-    with pytest.raises(BrokenPromiseError, match="no watcher was told of it"):
+    with pytest.raises(BrokenPromiseError, match="no watcher received it"):
         run.check([one], [watcher])
 
 

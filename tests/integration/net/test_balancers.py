@@ -57,7 +57,7 @@ async def test_an_address_answers_and_moves_only_when_its_host_is_gone(world, cl
         world.ip("link", "set", "eth0", "down", netns=first.netns)
         await world.eventually(lambda: BALANCER in second.network._announcements.held, "the second takes over")
         assert (await reached(world, client))[0] == "pod"
-        await world.eventually(lambda: _neighbour(world, client) == _mac(world, second), "neighbours are told")
+        await world.eventually(lambda: _neighbour(world, client) == _mac(world, second), "neighbours are notified")
 
 
 def _waiting(host: Any) -> str:

@@ -20,7 +20,7 @@ REFUSED_S = 0.4  # a packet that is dropped is waited for so long; the same way 
 
 
 class Cluster:
-    """Pods with labels, and the policies that each host is told."""
+    """Pods with labels, and the policies that each host is sent."""
 
     def __init__(self, world: Any) -> None:
         self.world = world
@@ -32,7 +32,7 @@ class Cluster:
         }
 
     async def pod(self, name: str, host: Any, namespace: str = "default", **labels: str) -> Any:
-        """A pod, told of before it is attached, as an agent is."""
+        """A pod, announced before it is attached, as it is to an agent."""
         attached = host.network.attach
 
         async def attach(uid: str, *args: Any) -> None:

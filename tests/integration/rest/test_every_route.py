@@ -1,5 +1,5 @@
-"""Each route of each kind asks who may, and is told in the audit log: whoever has no rights gets nowhere, and everybody
-sees that they tried.
+"""Each route of each kind is authorized, and recorded in the audit log: a caller without rights gets nowhere, and
+everybody sees that they tried.
 """
 
 from __future__ import annotations

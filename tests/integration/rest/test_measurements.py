@@ -118,7 +118,7 @@ async def test_each_metric_is_discovered(measured: Any) -> None:
     assert (pods["resource"], pods["subresources"][0]["subresource"]) == ("pods", "up")
 
 
-async def test_pods_are_told_one_by_one_by_label_and_all(measured: Any) -> None:
+async def test_pods_are_reported_one_by_one_by_label_and_all(measured: Any) -> None:
     rest, pods = measured.rest(), f"{CUSTOM}/v1beta1/namespaces/default/pods"
     one = (await rest.get(f"{pods}/web.1/up")).json
     assert (one["kind"], one["apiVersion"]) == ("MetricValueList", "custom.metrics.k8s.io/v1beta1")

@@ -193,7 +193,7 @@ async def test_dry_run_changes_nothing(rest: Any, place: str) -> None:
     assert (refused.status, refused.json["details"]["causes"][0]["field"]) == (422, "dryRun")
 
 
-async def test_whoever_asks_for_a_deprecated_version_is_told(rest: Any, place: str) -> None:
+async def test_a_request_for_a_deprecated_version_gets_a_warning(rest: Any, place: str) -> None:
     listed = await rest.get("/api/v1/componentstatuses")
     assert listed.headers["Warning"] == '299 - "v1 ComponentStatus is deprecated in v1.19+"'
     for answer in (

@@ -43,6 +43,6 @@ async def test_events_are_selected_by_who_reported_them(rest: Any, place: str) -
         assert [one["metadata"]["name"] for one in found] == [name]
 
 
-async def test_health_and_times_are_told_as_objectives_want_them(rest: Any) -> None:
+async def test_health_and_times_are_reported_as_objectives_want_them(rest: Any) -> None:
     assert b'kubernetes_healthcheck{name="ping",type="livez"} 1.0' in (await rest.get("/metrics/slis")).body
     assert b"apiserver_request_sli_duration_seconds_bucket{" in (await rest.get("/metrics")).body

@@ -12,7 +12,7 @@ AGGREGATED = "application/json;g=apidiscovery.k8s.io;v={};as=APIGroupDiscoveryLi
 PROTOBUF = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 
 
-async def test_discovery_tells_groups_versions_and_kinds(rest: Any) -> None:
+async def test_discovery_lists_groups_versions_and_kinds(rest: Any) -> None:
     assert (await rest.get("/api")).json["versions"] == ["v1"]
     assert {"/api/v1", "/apis/apps/v1", "/openapi/v3", "/version"} <= set((await rest.get("/")).json["paths"])
     groups = (await rest.get("/apis")).json
@@ -34,7 +34,7 @@ async def test_discovery_tells_groups_versions_and_kinds(rest: Any) -> None:
 
 
 @pytest.mark.parametrize("version", ["v2", "v2beta1"])
-async def test_aggregated_discovery_tells_all_at_once(rest: Any, version: str) -> None:
+async def test_aggregated_discovery_lists_all_at_once(rest: Any, version: str) -> None:
     answer = await rest.get("/apis", Accept=AGGREGATED.format(version))
     assert f"v={version}" in answer.headers["Content-Type"]
     assert answer.json["apiVersion"] == f"apidiscovery.k8s.io/{version}"
@@ -77,7 +77,7 @@ def references(value: Any) -> set[str]:
     return set().union(*(references(one) for one in value)) if isinstance(value, list) else set()
 
 
-async def test_health_is_told_to_everybody_and_in_detail_on_request(cluster: Any) -> None:
+async def test_health_is_reported_to_everybody_and_in_detail_on_request(cluster: Any) -> None:
     nobody = cluster.rest(user="")
     assert (await nobody.get("/livez")).body == b"ok"
     text = (await nobody.get("/readyz?verbose")).body.decode()
@@ -92,7 +92,7 @@ async def test_health_is_told_to_everybody_and_in_detail_on_request(cluster: Any
     assert (await nobody.get("/version")).json["major"] == "1"
 
 
-async def test_who_shows_nothing_is_unauthorized_and_who_may_not_is_told_why(cluster: Any, rest: Any) -> None:
+async def test_no_credentials_is_unauthorized_and_forbidden_gives_the_reason(cluster: Any, rest: Any) -> None:
     nobody = cluster.rest(user="")
     for path in ("/api", "/metrics", "/api/v1/namespaces/default/configmaps", "/openapi/v2"):
         answer = await nobody.get(path)
@@ -139,7 +139,9 @@ async def test_requests_are_counted_under_kubernetes_names(rest, place):
         ("GET", "/api/v1/namespaces?timeout=1", 400, "BadRequest"),
     ],
 )
-async def test_what_there_is_not_is_told_as_status(rest: Any, method: str, path: str, code: int, reason: str) -> None:
+async def test_what_does_not_exist_is_reported_as_status(
+    rest: Any, method: str, path: str, code: int, reason: str
+) -> None:
     answer = await rest.ask(method, path)
     assert (answer.status, answer.json["reason"], answer.json["code"]) == (code, reason, code)
     assert ("Allow" in answer.headers) == (code == 405)

@@ -117,7 +117,7 @@ async def test_a_watch_in_the_shape_of_tables(rest: Any, place: str) -> None:
         assert (event["object"]["kind"], "data" in event["object"]) == ("PartialObjectMetadata", False)
 
 
-async def test_a_forgotten_revision_is_told_as_gone(rest: Any, cluster: Any, place: str) -> None:
+async def test_a_forgotten_revision_is_reported_as_gone(rest: Any, cluster: Any, place: str) -> None:
     path = f"{place}/configmaps"
     await rest.made(path, config_map("a"))
     page = (await rest.get(f"{path}?limit=1")).json

@@ -22,7 +22,7 @@ from node.runtime.interface import (
 from tests.patience import PATIENCE_S
 
 
-async def test_a_container_runs_and_its_output_and_exit_are_told(bench):
+async def test_a_container_runs_and_its_output_and_exit_are_reported(bench):
     container = await bench.ended("sh", "-c", "hostname; echo bad >&2; exit 3")
     assert (container.exit.code, container.exit.reason) == (3, "Error")
     assert await bench.text(container, "stdout") == "pod-1\n"

@@ -11,7 +11,7 @@ from node.runtime.interface import ConnectionChanged, Exited, LogOptions
 from steersman.clock import SystemEntropy
 from tests.patience import PATIENCE_S
 
-# Ten numbered lines a second until TERM, then an exit code that can be told from others.
+# Ten numbered lines a second until TERM, then an exit code that can be told apart from others.
 COUNTER = "trap 'exit 9' TERM; i=0; while :; do i=$((i+1)); echo $i; sleep 0.02; done"
 
 
@@ -143,7 +143,7 @@ async def test_a_cancelled_start_is_finished_and_removed_with_its_pod(bench, con
     assert containerd.ctr("containers", "ls", "-q").stdout == ""
 
 
-async def test_containers_that_end_at_once_are_all_told(bench):
+async def test_containers_that_end_at_once_are_all_reported(bench):
     entropy = SystemEntropy()
     events = bench.runtime.events()
     sandbox = await bench.sandbox()

@@ -97,10 +97,10 @@ async def test_the_pages_tell_a_containers_cpu_memory_network_files_and_volumes(
     (volume,) = pod.volumes
     assert (volume.name, volume.taken.inodes_used) == ("scratch", 3)
     assert 3 << 20 <= volume.taken.used < 4 << 20
-    assert pod.interfaces == [], "a namespace of its own, where only the loopback is, which is not told"
+    assert pod.interfaces == [], "a namespace of its own, where only the loopback is, which is not reported"
 
 
-async def test_a_container_that_ended_is_told_no_more(bench):
+async def test_a_container_that_ended_is_no_longer_reported(bench):
     container = await bench.ended("true")
     sampler = Sampler(bench.runtime, Host(), bench.cgroup, SystemClock(), lambda _: True)
     assert list((await sampler.sample()).pods) == []

@@ -523,7 +523,7 @@ async def test_a_snapshot_is_refused_with_the_command_that_takes_it(
         assert file.stat().st_size > 0
 
 
-async def test_a_full_etcd_is_told_as_such(tmp_path) -> None:
+async def test_a_full_etcd_is_reported_as_such(tmp_path) -> None:
     etcd = EtcdServers(tmp_path, 1, "--quota-backend-bytes", str(2 << 20))
     etcd.start("e0")
     try:

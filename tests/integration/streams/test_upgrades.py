@@ -180,7 +180,7 @@ class SpdyPeer:
         return found
 
 
-async def test_exec_over_websocket_carries_both_ways_and_tells_how_it_ended(served: Served) -> None:
+async def test_exec_over_websocket_carries_both_ways_and_reports_how_it_ended(served: Served) -> None:
     async with websocket(served, "/exec", "v5.channel.k8s.io", "v4.channel.k8s.io") as socket:
         assert socket.protocol == "v5.channel.k8s.io"
         await socket.send_bytes(b"\x00" + b"x" * 3_000_000)
@@ -216,7 +216,7 @@ async def test_a_body_that_follows_an_answer_to_head_is_kept_back() -> None:
     writer.close()
 
 
-async def test_exec_over_spdy_carries_both_ways_and_tells_how_it_ended(served: Served) -> None:
+async def test_exec_over_spdy_carries_both_ways_and_reports_how_it_ended(served: Served) -> None:
     peer = await SpdyPeer.upgrade(served, "/exec", "v4.channel.k8s.io")
     for number, kind in ((1, "error"), (3, "stdin"), (5, "stdout"), (7, "stderr")):
         peer.open(number, streamType=kind)

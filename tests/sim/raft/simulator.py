@@ -640,7 +640,7 @@ class World:
             self.check(known == entry, f"{member.name} applied {entry} at {index}, where {known} was applied before")
         else:
             self.check(
-                index == len(self.committed) + 1, f"{member.name} applied {index}, which nobody was told to commit"
+                index == len(self.committed) + 1, f"{member.name} applied {index}, which nobody was asked to commit"
             )
             self.committed.append(entry)
 

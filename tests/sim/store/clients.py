@@ -1,4 +1,4 @@
-"""Who uses a simulated cluster: writers that record what they were told, and watchers that check what they are told.
+"""The clients of a simulated cluster: writers that record their responses, and watchers that check what they receive.
 
 Each is a real SDK client with a transport of its own over the simulated wire, so retries, fail-over and the resumption of
 watches are the SDK's own. `StoreTail` follows one member's store without the API, as the parts inside a member do.
@@ -235,7 +235,7 @@ class Watching:
         self.name = name
         self.bookmarks = bookmarks
         self.client = make_client(world, name)
-        self.revision = 0  # everything up to it was told
+        self.revision = 0  # everything up to it has arrived
         self.received = 0
         self.began = False  # perhaps at revision 0, before anything was written
         self._shown: dict[str, Document] = {}
@@ -281,7 +281,7 @@ class Watching:
 
     def _changes(self, response: pb.WatchResponse) -> None:
         check, upto = self.world.check, response.revision
-        check(upto >= self.revision, f"{self.name} was told {upto} after {self.revision}")
+        check(upto >= self.revision, f"{self.name} received {upto} after {self.revision}")
         expected = self.world.changes_between(self.revision, upto)
         received = [
             (event.object.revision, event.object.name, event.kind == pb.WatchEvent.DELETED)
@@ -290,13 +290,13 @@ class Watching:
         ]
         check(
             received == expected,
-            f"{self.name} was told {received} from {self.revision} to {upto}; there was {expected}",
+            f"{self.name} received {received} from {self.revision} to {upto}; there was {expected}",
         )
         for event in response.events:
             if event.kind == pb.WatchEvent.BOOKMARK:
                 continue
             known = event.object.name in self._shown
-            check(known == (event.kind != pb.WatchEvent.ADDED), f"{self.name} was told of a wrong kind of change")
+            check(known == (event.kind != pb.WatchEvent.ADDED), f"{self.name} received a wrong kind of change")
             if event.kind == pb.WatchEvent.DELETED:
                 del self._shown[event.object.name]
             else:
@@ -305,11 +305,11 @@ class Watching:
         self.revision = upto
 
     def caught_up(self) -> bool:
-        """Whether everything there was to be told has been told."""
+        """Whether everything there was to receive has arrived."""
         return self.began and not self.world.changes_between(self.revision, len(self.world.changes))
 
     def check_complete(self) -> None:
-        """What was told adds up to what there is."""
+        """What was received adds up to what there is."""
         truth = self.world.objects_at(len(self.world.changes))
         self.world.check(self._shown == truth, f"{self.name} knows {self._shown}; there is {truth}")
 
@@ -336,7 +336,7 @@ class StoreTail:
                     self.world.check(
                         events == expected,
                         (
-                            f"a watch inside {self.member.name} was told {events} from {after} to {batch.revision}; "
+                            f"a watch inside {self.member.name} received {events} from {after} to {batch.revision}; "
                             f"there was {expected}"
                         ),
                     )

@@ -63,8 +63,8 @@ PLANTED: list[tuple[StoreBug, dict[str, float], str]] = [
     (StoreBug.ACK_BEFORE_FSYNC, {"crashiness": 8},
      "without the committed entry|applied another|log ends at|begins after|explains|stopped for good|cannot be trusted"),
     (StoreBug.STALE_READ, {}, "no order of the calls"),
-    (StoreBug.LOST_WATCH_EVENT, {"crashiness": 4}, "was told|began at|did not catch up"),
-    (StoreBug.SPLIT_REVISION, {}, "was told"),
+    (StoreBug.LOST_WATCH_EVENT, {"crashiness": 4}, "received|began at|did not catch up"),
+    (StoreBug.SPLIT_REVISION, {}, "received"),
 ]  # fmt: skip
 
 

@@ -7,10 +7,11 @@ turn slow. Clients write and read a few objects and watch them all the while. Ch
 
 - every member makes the same revisions of the same log, after restarts and snapshots too
 - an acknowledged write is in the log, at the revision that was answered
-- what clients were told of each object is linearizable (`tests.sim.linearizability`)
+- what clients saw of each object is linearizable (`tests.sim.linearizability`)
 - a list shows all objects as of its revision
-- a watch, over all its resumptions at any member, tells every change once, in order, whole revisions at a time, and a
-  bookmark is never ahead of what was told
+- a watch, over all its resumptions at any member, delivers every change once, in order, whole revisions at a time, and
+  a
+  bookmark is never ahead of what was delivered
 - liveness: after healing, clients and watchers get through, and members agree
 """
 

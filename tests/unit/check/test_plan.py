@@ -49,7 +49,7 @@ def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.Captu
     return check
 
 
-def test_a_test_that_fails_once_is_told_and_the_check_passes(checked: Check) -> None:
+def test_a_test_that_fails_once_is_reported_and_the_check_passes(checked: Check) -> None:
     code, (first, second, *unsteady) = checked(TESTS)
     assert code == 0
     assert "1 failed, 1 passed, 1 error" in first

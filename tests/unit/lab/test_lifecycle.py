@@ -184,7 +184,7 @@ def test_the_projects_vagrantfile_takes_the_settings_that_are_written_for_it() -
         (("describe", "other"), "there is no cluster 'other'"),
     ],
 )
-def test_misuse_is_told_in_a_sentence(
+def test_misuse_is_reported_in_a_sentence(
     home: Path, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...], message: str
 ) -> None:
     config.save(ClusterConfig("own", ("192.0.2.1:7443",), home / "ca", home / "crt", home / "key"))

@@ -11,7 +11,7 @@ import pytest
 from lab import network
 
 
-def test_a_command_that_an_interrupt_ended_before_it_began_is_run_anew(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_command_that_an_interrupt_ended_before_it_began_is_run_again(monkeypatch: pytest.MonkeyPatch) -> None:
     codes = iter([-signal.SIGINT, -signal.SIGINT, 0])
 
     def run(argv: list[str], **_: Any) -> subprocess.CompletedProcess[str]:

@@ -90,7 +90,7 @@ async def test_no_session_begins_after_the_end_of_the_leadership_that_it_was_ask
     assert held.nodes == []
 
 
-async def test_agents_are_told_the_members_at_first_and_when_they_change(plane: Plane) -> None:
+async def test_agents_are_sent_the_members_at_first_and_when_they_change(plane: Plane) -> None:
     call = Call("node-1", b'{"metadata": {}}')
     hello = call.incoming[0]
     steps = iter(range(4))

@@ -35,7 +35,7 @@ def test_a_node_hears_of_each_object_once_and_in_its_newest_state() -> None:
     note(state, service("a", 2), service("a", 3), service("c"))
     assert state.note(("Service", "default/b"), None)
     assert sorted(events_after(state, place)) == [("ADDED", "c", 1), ("DELETED", "b", 0), ("MODIFIED", "a", 3)]
-    assert {name for _, name, _ in events_after(state, 0)} == {"a", "c"}, "who knows nothing is not told what is gone"
+    assert {name for _, name, _ in events_after(state, 0)} == {"a", "c"}, "a new agent is not sent deletions"
     assert events_after(state, state.end) == []
 
 

@@ -21,7 +21,7 @@ def test_requests_are_counted_from_a_moment_on_though_lines_are_missing() -> Non
     assert [(answer.began, answer.words) for answer in found.failures] == [(10.5, "wget: can't connect")]
 
 
-def test_a_visitor_that_tells_nothing_is_not_one_without_failures() -> None:
+def test_a_visitor_that_reports_nothing_is_not_one_without_failures() -> None:
     assert requests.since(LINES, 30.0) is None
 
 

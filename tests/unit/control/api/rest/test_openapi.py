@@ -58,7 +58,7 @@ def test_a_document_in_protobuf_says_what_it_says_in_json() -> None:
             "D": {
                 "type": "object",
                 "required": ["a"],
-                "properties": {"a": {"$ref": "#/definitions/E", "description": "told"}},
+                "properties": {"a": {"$ref": "#/definitions/E", "description": "text"}},
                 "x-kubernetes-group-version-kind": [{"kind": "D"}],
             }
         },
@@ -70,7 +70,7 @@ def test_a_document_in_protobuf_says_what_it_says_in_json() -> None:
     assert members[19] == b"a"
     assert dict(fields(members[22]))[1] == b"object"  # type: ignore[arg-type]
     inner = dict(fields(named(members[25], "a")))
-    assert (inner[1], inner[4]) == (b"#/definitions/E", b"told")
+    assert (inner[1], inner[4]) == (b"#/definitions/E", b"text")
     extension = dict(fields(members[31]))  # type: ignore[arg-type]
     assert extension[1] == b"x-kubernetes-group-version-kind"
     assert dict(fields(extension[2]))[2] == b'[{"kind":"D"}]\n'  # type: ignore[arg-type]
