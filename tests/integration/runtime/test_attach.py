@@ -79,17 +79,15 @@ async def test_a_slow_client_holds_the_container_back_and_loses_nothing(bench):
     container = await bench.run("sh", "-c", f"read go; head -c {size} /dev/zero | tr '\\0' x", stdin=True)
     async with await bench.runtime.attach(container.id, stdin=True) as attached:
         await attached.write(b"go\n")
-        output = attached.output()
-        _, first = await anext(output)
         tap = attached._tap
         async with asyncio.timeout(PATIENCE_S):
             while tap.backlog <= TAP_BYTES:  # what is read for the client is bounded
                 await asyncio.sleep(0.01)
         assert tap.backlog <= TAP_BYTES + (64 << 10)
         assert container.running
-        got = len(first)
+        got = 0
         async with asyncio.timeout(PATIENCE_S):
-            async for _, data in output:
+            async for _, data in attached.output():
                 got += len(data)
     assert got == size
 
