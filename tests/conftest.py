@@ -1,4 +1,4 @@
-"""What holds for all tests: no test fails because the machine was slow; a process has one shared lab."""
+"""For all tests: time limits that suit the machine, the order of the tests, and the one lab that a process shares."""
 
 import gc
 import os

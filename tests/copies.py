@@ -1,4 +1,4 @@
-"""`steer` that begins as a copy of one that has imported everything: that costs more than all else that most commands do.
+"""`steer`, forked from a process that has imported everything: for most commands, importing is most of the work.
 
 `quick_steer()` is a program like `steer`. It hands its arguments, environment, folder and streams to a server, which
 forks and is `steer` from there on, and ends with its exit status.
@@ -65,7 +65,7 @@ def _end(server: subprocess.Popen[bytes]) -> None:
 
 
 def serve(listener: socket.socket) -> None:
-    """Fork for each who connects."""
+    """Fork for each client."""
     from steersman.cli.main import COMMANDS, run
 
     for module in set(COMMANDS.values()):

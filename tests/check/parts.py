@@ -18,7 +18,7 @@ class Part:
     usual: what is run when nothing more is said, below `tests/NAME`.
     options: for pytest.
     spread: for pytest-xdist: how many processes run them side by side, and what stays together. Nothing: one process.
-    labs: they raise labs, and mostly wait. All such parts are one run of pytest: each of its processes takes what is
+    labs: they raise labs. All such parts are one run of pytest: each of its processes takes what is
         next of all their tests, so that all end at the same time, however many tests a part gets.
     """
 
@@ -38,11 +38,10 @@ class Part:
 ONE_LOOP = ("-o", "asyncio_default_test_loop_scope=session", "-o", "asyncio_default_fixture_loop_scope=session")
 
 CORES = len(os.sched_getaffinity(0))
-# Twice as many as there are processors. Each raises labs of its own, when a test first needs one: memory is the limit.
-LABS_AT_ONCE = min(8, 2 * CORES)
-# tests/e2e/groups.py says which tests stay together, and in which order.
-IN_GROUPS = ("--dist=loadgroup", "--no-loadscope-reorder")
-ONE_QUEUE = (f"-n{LABS_AT_ONCE}", *IN_GROUPS)
+# Tests with servers wait about half of their time. Each process may have a lab: memory is the limit.
+WORKERS = min(8, 2 * CORES)
+# tests/e2e/groups.py and tests/integration/conftest.py say which tests stay together, and in which order.
+ONE_QUEUE = (f"-n{WORKERS}", "--dist=loadgroup", "--no-loadscope-reorder")
 
 LINT = "lint"
 PARTS = {
@@ -50,7 +49,7 @@ PARTS = {
     for part in (
         Part("unit", spread=(f"-n{CORES // 2}", "--dist=worksteal") if CORES > 3 else ()),
         Part("sim"),
-        Part("integration", True, options=ONE_LOOP, spread=("-n3", *IN_GROUPS)),
+        Part("integration", True, "", ONE_LOOP, ONE_QUEUE),
         # The other plays take half an hour: scripts/check-ansible.
         Part("provisioning", True, "test_site.py", ONE_LOOP, ONE_QUEUE, labs=True),
         Part("e2e", True, "", ONE_LOOP, ONE_QUEUE, labs=True),

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.check.parts import LABS_AT_ONCE, PARTS
+from tests.check.parts import PARTS, WORKERS
 
 TESTS = Path(__file__).parents[1]
 # Modules whose `lab` has three members instead of one.
@@ -23,7 +23,7 @@ LONG = ("test_faults",)
 SHORT = ("test_etcd_store", "test_lab_command", "test_replacement", "test_scale")
 
 ORDER = (*LONG, "kubectl", "provisioning", "three", "e2e", "quick", *SHORT)
-SHARES = max(1, LABS_AT_ONCE // 2)  # how many processes raise the usual lab, and how many kubectl's
+SHARES = max(1, WORKERS // 2)  # how many processes raise the usual lab, and how many kubectl's
 
 
 def arrange(items: list[pytest.Item]) -> None:

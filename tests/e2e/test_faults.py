@@ -86,7 +86,7 @@ class Writer:
         eventually(lambda: len(self.acknowledged) >= wanted, f"{count} more writes acknowledged")
 
     def slow_down(self) -> None:
-        """Once the faults are over: the first ones should meet writes in flight, but a member takes long to start."""
+        """A fault should meet a write in flight; afterwards, leave the CPU to the member that comes back."""
         self._pause_s = 0.05
 
     def stop(self) -> None:

@@ -73,7 +73,7 @@ def test_what_fails_twice_fails_the_check(tests: str, message: str, checked: Che
     assert message in lines[-1]
 
 
-def test_all_that_raises_labs_is_one_queue_with_the_longest_first() -> None:
+def test_all_that_raises_labs_is_one_queue() -> None:
     wanted = {"provisioning": ["tests/provisioning/test_site.py"], "e2e": ["tests/e2e"], "kubectl": ["tests/kubectl"]}
     (run,) = plan.planned(wanted)
     targets = [word for word in run.command if word.startswith("tests/")]

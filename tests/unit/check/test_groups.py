@@ -1,0 +1,42 @@
+"""Tests that share a lab run in few processes, and the long groups start first."""
+
+from __future__ import annotations
+
+from itertools import groupby
+
+import pytest
+
+from tests.e2e import groups
+
+
+class Item:
+    def __init__(self, file: str) -> None:
+        self.path = groups.TESTS / f"{file}.py"
+        self.group = ""
+
+    def add_marker(self, marker: pytest.MarkDecorator) -> None:
+        (self.group,) = marker.args
+
+
+def test_modules_stay_together_and_scenarios_are_spread(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(groups, "SHARES", 2)
+    files = ["unit/test_a", "e2e/test_scale", *["e2e/test_a"] * 3, "e2e/test_b", "e2e/test_c", "e2e/test_history"]
+    files += ["e2e/test_main_job", "e2e/test_faults", *["kubectl/test_a"] * 2, "provisioning/test_site"]
+    items = [Item(file) for file in files]
+    groups.arrange(items)
+    assert [(group, [item.path.stem for item in some]) for group, some in groupby(items, lambda item: item.group)] == [
+        ("", ["test_a"]),
+        ("test_faults", ["test_faults"]),
+        ("kubectl-0", ["test_a"]),
+        ("kubectl-1", ["test_a"]),
+        ("test_site", ["test_site"]),
+        ("three", ["test_history", "test_main_job"]),
+        ("e2e-0", ["test_a"] * 3),
+        ("e2e-1", ["test_b", "test_c"]),
+        ("test_scale", ["test_scale"]),
+    ]
+
+
+def test_every_module_that_is_named_exists() -> None:
+    named = {*groups.THREE_MEMBERS, *groups.MONITORED, *groups.LONG, *groups.SHORT}
+    assert named <= {path.stem for path in (groups.TESTS / "e2e").glob("test_*.py")}
