@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import time
@@ -23,6 +24,8 @@ CLOSING = re.compile(r"^=+ .*(passed|failed|error|no tests ran|skipped|deselecte
 # mount namespace.
 FENCE = ("setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c",
          '"$@"; exit $?', "bash")  # fmt: skip
+# All other runs promise to work without root. Root gives up these capabilities for them, so that it notices when they do not.
+UNPRIVILEGED = ("setpriv", "--bounding-set=-sys_admin,-net_admin,-chown,-mknod")
 
 
 @dataclass(slots=True)
@@ -69,10 +72,10 @@ class Run:
     def start(self) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
         self._outcomes.write_text("")
-        fence = FENCE if self.fenced and os.geteuid() == 0 else ()
+        prefix = (FENCE if self.fenced else UNPRIVILEGED) if os.geteuid() == 0 and shutil.which("setpriv") else ()
         with self.log.open("wb") as log:
             self._process = subprocess.Popen(
-                [*fence, *self.command],
+                [*prefix, *self.command],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

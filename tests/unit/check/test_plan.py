@@ -73,6 +73,13 @@ def test_what_fails_twice_fails_the_check(tests: str, message: str, checked: Che
     assert message in lines[-1]
 
 
+def test_what_must_work_without_root_cannot_mount_even_as_root(checked: Check) -> None:
+    code, _ = checked(
+        "import ctypes\ndef test_it():\n    assert ctypes.CDLL(None).unshare(0x20000) == -1  # CLONE_NEWNS\n"
+    )
+    assert code == 0
+
+
 def test_all_that_raises_labs_is_one_queue() -> None:
     wanted = {"provisioning": ["tests/provisioning/test_site.py"], "e2e": ["tests/e2e"], "kubectl": ["tests/kubectl"]}
     (run,) = plan.planned(wanted)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import heapq
 import itertools
+import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from node import mounts
 from node.addresses import AddressBook
 from node.assignments import Assignments
 from node.events import EventRecorder
@@ -38,6 +40,29 @@ async def settle(rounds: int = 60) -> None:
 async def at_once(function: Callable[..., Any], *args: Any) -> Any:
     """In the place of a thread: `settle` then knows when everything is done."""
     return function(*args)
+
+
+class FakeMounts:
+    """The system calls that mount and unmount, which only root may make."""
+
+    def __init__(self) -> None:
+        self.points: set[Path] = set()
+
+    def mount(self, _source: bytes, target: bytes, *_: object) -> int:
+        self.points.add(Path(os.fsdecode(target)))
+        return 0
+
+    def umount2(self, target: bytes, _flags: int) -> int:
+        self.points.discard(Path(os.fsdecode(target)))
+        return 0
+
+
+@pytest.fixture
+def fake_mounts(monkeypatch: pytest.MonkeyPatch) -> FakeMounts:
+    fake = FakeMounts()
+    monkeypatch.setattr(mounts, "_libc", fake)
+    monkeypatch.setattr(Path, "is_mount", lambda path: path in fake.points)
+    return fake
 
 
 class ManualTime:

@@ -16,7 +16,6 @@ import grpc
 import msgspec
 
 from net.view import NetworkView, PolicyView
-from node import mounts
 from node.agent import Agent, AgentConfig
 from node.environment import Surroundings
 from node.runtime.fake import FakeRuntime
@@ -198,7 +197,6 @@ class Node:
         self.trap.heal()
         self.task.cancel()
         await asyncio.gather(self.task, return_exceptions=True)
-        mounts.unmount(self.agent.config.data_dir / "secrets")
 
     def assign(self, *documents: dict[str, Any], synced: bool = False, gone: bool = False) -> None:
         self.revision += 1

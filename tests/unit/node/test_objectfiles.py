@@ -6,10 +6,9 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
-from node import mounts
 from node.objectfiles import ObjectFiles
 
-from .conftest import at_once, settle
+from .conftest import FakeMounts, at_once, settle
 
 
 async def no_sleep(_: float) -> None:
@@ -32,40 +31,35 @@ def known(root: Path) -> set[tuple[str, str, bytes]]:
     return set(ObjectFiles(root).load())
 
 
-async def test_the_next_agent_knows_what_this_one_received(tmp_path: Path) -> None:
-    try:
-        await keep(tmp_path, ("Service", "default/web", b"1"), ("Node", "node-1", b"2"), whole=False)
-        assert known(tmp_path) == set(), "half a state would take away what is there"
-        await keep(tmp_path, ("Secret", "default/key", b"3"), ("ConfigMap", "default/conf", b"4"))
-        assert known(tmp_path) == {
-            ("Service", "default/web", b"1"),
-            ("Node", "node-1", b"2"),
-            ("Secret", "default/key", b"3"),
-            ("ConfigMap", "default/conf", b"4"),
-        }
-        on_disk = [path for path in (tmp_path / "objects").rglob("*") if path.is_file()]
-        assert not [path for path in on_disk if b"3" in path.read_bytes()], "a Secret's value is on the disk"
-        assert (tmp_path / "secrets").stat().st_mode & 0o777 == 0o700
-        await keep(tmp_path, ("Service", "default/web", None), ("ConfigMap", "default/conf", b"5"))
-        assert known(tmp_path) == {
-            ("Node", "node-1", b"2"),
-            ("Secret", "default/key", b"3"),
-            ("ConfigMap", "default/conf", b"5"),
-        }
-    finally:
-        mounts.unmount(tmp_path / "secrets")
+async def test_the_next_agent_knows_what_this_one_received(tmp_path: Path, fake_mounts: FakeMounts) -> None:
+    await keep(tmp_path, ("Service", "default/web", b"1"), ("Node", "node-1", b"2"), whole=False)
+    assert known(tmp_path) == set(), "half a state would take away what is there"
+    await keep(tmp_path, ("Secret", "default/key", b"3"), ("ConfigMap", "default/conf", b"4"))
+    assert known(tmp_path) == {
+        ("Service", "default/web", b"1"),
+        ("Node", "node-1", b"2"),
+        ("Secret", "default/key", b"3"),
+        ("ConfigMap", "default/conf", b"4"),
+    }
+    on_disk = [path for path in (tmp_path / "objects").rglob("*") if path.is_file()]
+    assert not [path for path in on_disk if b"3" in path.read_bytes()], "a Secret's value is on the disk"
+    assert fake_mounts.points == {tmp_path / "secrets"}
+    assert (tmp_path / "secrets").stat().st_mode & 0o777 == 0o700
+    await keep(tmp_path, ("Service", "default/web", None), ("ConfigMap", "default/conf", b"5"))
+    assert known(tmp_path) == {
+        ("Node", "node-1", b"2"),
+        ("Secret", "default/key", b"3"),
+        ("ConfigMap", "default/conf", b"5"),
+    }
 
 
 async def test_services_are_left_as_they_are_while_a_full_disk_keeps_changes_from_their_files(
-    tmp_path: Path, monkeypatch: Any
+    tmp_path: Path, monkeypatch: Any, fake_mounts: FakeMounts
 ) -> None:
-    try:
-        await keep(tmp_path, ("Service", "default/web", b"1"), ("ConfigMap", "default/conf", b"2"))
-        with monkeypatch.context() as patch:
-            patch.setattr(Path, "write_bytes", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
-            await keep(tmp_path, ("Service", "default/web", b"3"))
-        assert known(tmp_path) == {("ConfigMap", "default/conf", b"2")}
+    await keep(tmp_path, ("Service", "default/web", b"1"), ("ConfigMap", "default/conf", b"2"))
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "write_bytes", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
         await keep(tmp_path, ("Service", "default/web", b"3"))
-        assert ("Service", "default/web", b"3") in known(tmp_path)
-    finally:
-        mounts.unmount(tmp_path / "secrets")
+    assert known(tmp_path) == {("ConfigMap", "default/conf", b"2")}
+    await keep(tmp_path, ("Service", "default/web", b"3"))
+    assert ("Service", "default/web", b"3") in known(tmp_path)

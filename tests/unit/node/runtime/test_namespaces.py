@@ -1,7 +1,7 @@
 from node.runtime.namespaces import Namespaces
 
 
-def test_each_pod_has_users_of_its_own_for_as_long_as_it_is_there(tmp_path):
+def test_each_pod_has_users_of_its_own_for_as_long_as_it_is_there(tmp_path, fake_mounts):
     namespaces, homes = Namespaces(tmp_path), [tmp_path / uid for uid in ("a", "b", "c")]
     for home in homes:
         home.mkdir()
