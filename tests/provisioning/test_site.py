@@ -1,4 +1,4 @@
-"""A cluster on bare hosts by one play: it works, a second run changes nothing, and what is wrong with a host is told
+"""A cluster on bare hosts by one play: it works, a second run changes nothing, and what is wrong with a host is reported
 before it is touched.
 """
 
@@ -17,7 +17,7 @@ HOSTS = (1, 1)
 TAKEN = "172.29.0.50"  # an address that two hosts have
 
 
-def test_what_is_wrong_with_a_host_is_told_before_anything_is_changed(site: Site) -> None:
+def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: Site) -> None:
     control, node = (*site.topology.controls, *site.topology.workers)
     site.on(control, "mkdir -p /etc/steersman && echo 'other 0123456789ab' >/etc/steersman/cluster")
     right = site.inventory

@@ -1,4 +1,4 @@
-"""A real Envoy on this machine's loopback, told by the agent's part what Ingresses ask for; its backends are servers of
+"""A real Envoy on this machine's loopback, configured from Ingresses by the agent's code; its backends are servers of
 the test.
 """
 
@@ -45,7 +45,7 @@ class Node:
         self.start()
 
     def start(self) -> None:
-        """Begin as a new agent does, which knows what the one before was told."""
+        """Begin as a new agent does, which knows what the one before received."""
         tell = lambda reason, message: self.events.append((reason, message))  # noqa: E731
         self.proxy = Proxy(self._folder, "node-1", self.assignments, SystemClock(), tell)
         self._task = asyncio.create_task(self.proxy.run())
