@@ -38,6 +38,7 @@ from steersman.types import Pod
 from tests.e2e.raised import Lab, deployment, eventually, own_topology, pod, service, uptime, visitor
 
 AGENT, RUNTIME = "node", "containerd"
+MORTAL = "sleep 4713000"  # one process that never forks: a child has its parent's command line until it runs its own
 ROUNDS = 6  # of killing each agent
 PAUSE_S = 3.0
 PATIENCE_S = 30  # of a visitor for one request: a busy machine is no failure, and the longest wait is shown
@@ -74,7 +75,7 @@ class Outages:
             script = visitor("http://web/", PATIENCE_S, pause_s=self.pause_s)
             self.apply(pod(f"visitor-{node}", script, node=node, labels={"app": "visitor"}))
         greeting = {"name": "GREETING", "valueFrom": {"configMapKeyRef": {"name": "conf", "key": "greeting"}}}
-        mortal = "echo $GREETING; until [ -e /tmp/end ]; do sleep 0.2; done"
+        mortal = f"echo $GREETING; exec {MORTAL}"
         self.apply(pod("mortal", mortal, node=lab.nodes[0], container={"env": [greeting]}))
         lab.wait_ready(self.namespace, "mortal", *(f"visitor-{node}" for node in lab.nodes))
 
@@ -141,12 +142,10 @@ class Outages:
         for node in (lab.nodes[-1], first):
             lab.kill_process(node, AGENT)
         lab.kill_process(lab.nodes[1 % len(lab.nodes)], RUNTIME)
-        (mortal,) = (pid for pid, line in lab.processes(first).items() if "until [ -e /tmp/end ]" in line)
+        (mortal,) = (pid for pid, line in lab.processes(first).items() if MORTAL in line)
         os.kill(mortal, 9)
         eventually(
-            lambda: [
-                pid for pid, line in lab.processes(first).items() if "until [ -e /tmp/end ]" in line and pid != mortal
-            ],
+            lambda: [pid for pid, line in lab.processes(first).items() if MORTAL in line and pid != mortal],
             "a container that ended is started again without a control plane",
         )
         time.sleep(max(0.0, ends - time.monotonic()))
