@@ -8,8 +8,10 @@ import time
 import traceback
 from collections.abc import Callable
 
-from tests.sim.raft.simulator import Bug, World
-from tests.sim.store.world import StoreBug, StoreWorld
+from tests.sim.raft.bugs import Bug
+from tests.sim.raft.simulator import World
+from tests.sim.store.bugs import StoreBug
+from tests.sim.store.world import StoreWorld
 
 Make = Callable[..., World]
 WORLDS: dict[str, Make] = {

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from control.raft.log import LostEntriesError
-from tests.sim.raft.simulator import Bug, ViolationError, World, run
+from tests.sim.raft.bugs import Bug
+from tests.sim.raft.simulator import ViolationError, World, run
 
 SEEDS = 60  # a sample: scripts/sim runs as many as one likes
 BLOCK = 30

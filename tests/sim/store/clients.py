@@ -23,7 +23,8 @@ from tests.sim.linearizability import Call, Kind, Outcome, State
 from tests.sim.store.wire import Credentials
 
 if TYPE_CHECKING:
-    from tests.sim.store.world import StoreMember, StoreWorld
+    from tests.sim.store.member import StoreMember
+    from tests.sim.store.world import StoreWorld
 
 NAMESPACE = "default"
 CALL_S = 2.0  # how long a caller waits: longer than an election, shorter than many faults

@@ -10,7 +10,8 @@ import pytest
 
 from control.raft.interface import RaftError
 from tests.sim.raft.simulator import ViolationError
-from tests.sim.store.world import StoreBug, StoreWorld, run
+from tests.sim.store.bugs import StoreBug
+from tests.sim.store.world import StoreWorld, run
 
 SEEDS = 20  # a sample: scripts/sim runs as many as one likes
 BLOCK = 10
