@@ -7,7 +7,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import grpc
-import grpc.aio
 import pytest
 
 from control.raft import transport_pb2 as pb
@@ -98,20 +97,15 @@ async def test_a_new_member_gets_a_snapshot_through_the_wire_and_votes(raft_lab:
     assert gone not in {member.name for member in joined.status().members}
 
 
-async def refused(lab: Lab, tls: TlsFiles, batch: pb.Batch) -> grpc.aio.AioRpcError:
+async def refused(lab: Lab, tls: TlsFiles, batch: pb.Batch) -> grpc.RpcError:
+    """Through the blocking client: the asynchronous one loses a refusal that arrives while it writes."""
     options = [("grpc.ssl_target_name_override", "control-1")]
-    async with grpc.aio.secure_channel(
-        lab.addresses["control-1"], channel_credentials(tls), options=options
-    ) as channel:
-        call = rpc.RaftTransportStub(channel).Deliver()
-        try:
-            while True:
-                await call.write(batch)
-        except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
-            pass
-        with pytest.raises(grpc.aio.AioRpcError) as error:
-            await call
-        return error.value
+    with (
+        grpc.secure_channel(lab.addresses["control-1"], channel_credentials(tls), options=options) as channel,
+        pytest.raises(grpc.RpcError) as error,
+    ):
+        await asyncio.to_thread(rpc.RaftTransportStub(channel).Deliver, iter([batch]), timeout=PATIENCE_S)
+    return error.value
 
 
 async def test_only_members_of_this_cluster_are_heard(raft_lab: Lab) -> None:
