@@ -8,13 +8,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, Self
 
+PAUSE_S = 0.05  # between a visitor's requests
+
 
 def uptime() -> float:
     """The machine's clock that every namespace shares: what pods read from /proc/uptime."""
     return float(Path("/proc/uptime").read_text().split()[0])
 
 
-def visitor(url: str, timeout_s: int = 2, at_once: int = 1, pause_s: float = 0.05) -> str:
+def visitor(url: str, timeout_s: int = 2, at_once: int = 1, pause_s: float = PAUSE_S) -> str:
     """A script that requests a URL in `at_once` endless loops, with a pause after each request. Each answer is a line:
 
     ok|FAILED  uptime at its end  uptime at its beginning  requests so far  failures so far  the answer's first line

@@ -48,7 +48,7 @@ ROOM = 768 << 20  # bytes on the disk of the node that is filled: for what its p
 class Outages:
     """One run on a raised lab."""
 
-    def __init__(self, lab: Lab, away_s: float, namespace: str = "default", pause_s: float = 0.05) -> None:
+    def __init__(self, lab: Lab, away_s: float, namespace: str = "default", pause_s: float = requests.PAUSE_S) -> None:
         self.lab = lab
         self.pause_s = pause_s  # of a visitor between its requests, each of which starts half a dozen processes
         self.namespace = namespace
@@ -66,7 +66,7 @@ class Outages:
         }
 
     def prepare(self) -> None:
-        """What runs throughout: the Service, its visitors, and a container that is asked to end."""
+        """What runs throughout: the Service, its visitors, and a container that will be killed."""
         lab = self.lab
         config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "conf"}, "data": {"greeting": "hello"}}
         self.apply(config, deployment("web", 2 * len(lab.nodes)), service("web"))
