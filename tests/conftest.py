@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from hypothesis import settings
 
-from tests.e2e import groups
+from tests import groups
 from tests.patience import TEST_S
 
 settings.register_profile("steersman", deadline=None)
@@ -24,7 +24,7 @@ def pytest_collection() -> Iterator[None]:
         return (yield)
     finally:
         gc.freeze()
-        gc.set_threshold(10_000)  # as in a member
+        gc.set_threshold(10_000)  # Python's 700 spend much time on the many objects of large tests
         gc.enable()
 
 

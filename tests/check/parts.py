@@ -40,7 +40,7 @@ ONE_LOOP = ("-o", "asyncio_default_test_loop_scope=session", "-o", "asyncio_defa
 CORES = len(os.sched_getaffinity(0))
 # Tests with servers wait about half of their time. Each process may have a lab: memory is the limit.
 WORKERS = min(8, 2 * CORES)
-# tests/e2e/groups.py and tests/integration/conftest.py say which tests stay together, and in which order.
+# tests/groups.py says which tests stay together, and in which order.
 ONE_QUEUE = (f"-n{WORKERS}", "--dist=loadgroup", "--no-loadscope-reorder")
 
 LINT = "lint"

@@ -16,9 +16,9 @@ from contextlib import contextmanager
 import pytest
 
 from steersman.clock import SystemEntropy
-from tests.e2e.groups import THREE_MEMBERS
 from tests.e2e.labs import STORE, Shared, assert_nothing_left, raised
 from tests.e2e.raised import Lab
+from tests.groups import THREE_MEMBERS
 
 EMBEDDED_ONLY = (  # about the members' own disks and logs
     "test_secrets_are_on_no_disk_and_their_key_can_be_changed",

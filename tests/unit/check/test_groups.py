@@ -6,7 +6,7 @@ from itertools import groupby
 
 import pytest
 
-from tests.e2e import groups
+from tests import groups
 
 
 class Item:
@@ -37,6 +37,14 @@ def test_modules_stay_together_and_scenarios_are_spread(monkeypatch: pytest.Monk
     ]
 
 
+def test_integration_tests_that_share_servers_stay_together() -> None:
+    files = ["api/test_a", "api/test_b", "net/test_a", "rest/test_a", "rest/test_b", "runtime/test_a"]
+    items = [Item(f"integration/{file}") for file in files]
+    groups.arrange(items)
+    assert [item.group for item in items] == ["runtime", "api-test_a", "api-test_b", "net-test_a", "rest", "rest"]
+
+
 def test_every_module_that_is_named_exists() -> None:
     named = {*groups.THREE_MEMBERS, *groups.MONITORED, *groups.LONG, *groups.SHORT}
     assert named <= {path.stem for path in (groups.TESTS / "e2e").glob("test_*.py")}
+    assert all((groups.TESTS / "integration" / name).is_dir() for name in (*groups.LONG_FOLDERS, *groups.SHARING))

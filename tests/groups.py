@@ -1,7 +1,8 @@
-"""Which tests that need a lab run in one process, and in which order the processes take these groups.
+"""Which tests run together in one process, and in which order the processes take these groups.
 
-Raising a lab costs as much as ten tests, and an idle lab takes a tenth of a core. So a shared lab is raised in few
-processes, and the long groups start first; the short ones, which have labs of their own anyway, fill the end.
+Tests that share servers stay together. The long groups start first, so that all processes end at about the same time.
+Raising a lab costs as much as ten tests, and an idle lab takes a tenth of a core, so a shared lab is raised in few
+processes. The short groups, which have labs of their own anyway, fill the end.
 """
 
 from __future__ import annotations
@@ -13,7 +14,13 @@ import pytest
 
 from tests.check.parts import PARTS, WORKERS
 
-TESTS = Path(__file__).parents[1]
+TESTS = Path(__file__).parent
+
+# Folders of `integration`, the longest first.
+LONG_FOLDERS = ("runtime", "faults", "cluster", "store", "api")
+# The modules of these folders share servers, which only one process should start. Elsewhere each module is a group.
+SHARING = ("clients", "conformance", "rest", "runtime")
+
 # Modules whose `lab` has three members instead of one.
 THREE_MEMBERS = ("test_clients", "test_history", "test_identity", "test_main_job", "test_metrics", "test_refusals")
 # Modules that use the lab `quick`.
@@ -25,10 +32,31 @@ SHORT = ("test_etcd_store", "test_lab_command", "test_replacement", "test_scale"
 ORDER = (*LONG, "kubectl", "provisioning", "three", "e2e", "quick", *SHORT)
 SHARES = max(1, WORKERS // 2)  # how many processes raise the usual lab, and how many kubectl's
 
+Place = tuple[int, str]  # in the queue, and the name of the group
+
 
 def arrange(items: list[pytest.Item]) -> None:
-    """Put each test that needs a lab into its group, and sort the groups."""
-    places: dict[pytest.Item, tuple[int, str]] = {}
+    """Put each test that needs servers or a lab into its group, and sort the groups. Other tests stay where they are."""
+    places = _integration(items) | _labs(items)
+    for item, (_, group) in places.items():
+        item.add_marker(pytest.mark.xdist_group(group))
+    ordered = iter(sorted(places, key=places.__getitem__))
+    items[:] = [next(ordered) if item in places else item for item in items]
+
+
+def _integration(items: list[pytest.Item]) -> dict[pytest.Item, Place]:
+    places: dict[pytest.Item, Place] = {}
+    root = TESTS / "integration"
+    for item in items:
+        if item.path.is_relative_to(root):
+            folder = item.path.relative_to(root).parts[0]
+            rank = LONG_FOLDERS.index(folder) if folder in LONG_FOLDERS else len(LONG_FOLDERS)
+            places[item] = (rank, folder if folder in SHARING else f"{folder}-{item.path.stem}")
+    return places
+
+
+def _labs(items: list[pytest.Item]) -> dict[pytest.Item, Place]:
+    places: dict[pytest.Item, Place] = {}
     shares: dict[object, int] = {}
     sizes: dict[str, Counter[int]] = {}
     for item in items:
@@ -44,10 +72,8 @@ def arrange(items: list[pytest.Item]) -> None:
             share = shares.setdefault(together, min(range(SHARES), key=size.__getitem__))
             size[share] += 1
             group = f"{kind}-{share}"
-        item.add_marker(pytest.mark.xdist_group(group))
         places[item] = (ORDER.index(kind), group)
-    ordered = iter(sorted(places, key=places.__getitem__))
-    items[:] = [next(ordered) if item in places else item for item in items]
+    return places
 
 
 def _kind(folder: str, module: str) -> str:
