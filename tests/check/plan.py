@@ -46,6 +46,10 @@ def main(words: list[str]) -> int:
         wanted[name].append(target)
     began = time.monotonic()
     say(f"the noise gauge says {os.environ[GAUGE]} s; all output is in {FOLDER}/")
+    if any(PARTS[name].labs for name in wanted if name != LINT):
+        from tests.claims import clear_abandoned
+
+        clear_abandoned()  # here, because a run cannot see the processes and network namespaces outside its own
     done: list[Run] = []
     for stage in STAGES:
         runs = planned({name: wanted[name] for name in stage if name in wanted})

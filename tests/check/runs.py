@@ -1,4 +1,4 @@
-"""Run pytest, several processes side by side, tell how far they are, and try again alone what failed."""
+"""Run pytest, several processes side by side, and report their progress and their failures."""
 
 from __future__ import annotations
 
@@ -19,13 +19,15 @@ PROGRESS_EVERY_S = 15.0
 FAREWELL_S = 30.0
 MOST_UNSTEADY = 20  # more failures than these have a cause, and are not tried again
 CLOSING = re.compile(r"^=+ .*(passed|failed|error|no tests ran|skipped|deselected).* =+$")
+# A run ends with the check, even when the check is killed.
+ENDS_WITH_PARENT = ("setpriv", "--pdeathsig", "KILL")
 # What the tests started ends with them, however they end: they are alone in a process namespace, whose end is the end
-# of all in it. Bash is the process 1 that collects the dead; mounts, and with them network namespaces, go with the
-# mount namespace.
-FENCE = ("setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c",
-         '"$@"; exit $?', "bash")  # fmt: skip
+# of all in it. Bash is the process 1 that collects the dead. Mounts go with the mount namespace, and so do network
+# namespaces and their names.
+FENCE = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c",
+         'mount -t tmpfs -o X-mount.mkdir netns /run/netns || exit 70; "$@"; exit $?', "bash")  # fmt: skip
 # All other runs promise to work without root. Root gives up these capabilities for them, so that it notices when they do not.
-UNPRIVILEGED = ("setpriv", "--bounding-set=-sys_admin,-net_admin,-chown,-mknod")
+UNPRIVILEGED = "--bounding-set=-sys_admin,-net_admin,-chown,-mknod"
 
 
 @dataclass(slots=True)
@@ -69,13 +71,19 @@ class Run:
     def _outcomes(self) -> Path:
         return self.folder / f"{self.name}.jsonl"
 
+    def _prefix(self) -> tuple[str, ...]:
+        if self.fenced:
+            return (*ENDS_WITH_PARENT, *FENCE)
+        if not shutil.which("setpriv"):  # these runs need nothing but Python
+            return ()
+        return (*ENDS_WITH_PARENT, UNPRIVILEGED) if os.geteuid() == 0 else ENDS_WITH_PARENT
+
     def start(self) -> None:
         self.folder.mkdir(parents=True, exist_ok=True)
         self._outcomes.write_text("")
-        prefix = (FENCE if self.fenced else UNPRIVILEGED) if os.geteuid() == 0 and shutil.which("setpriv") else ()
         with self.log.open("wb") as log:
             self._process = subprocess.Popen(
-                [*prefix, *self.command],
+                [*self._prefix(), *self.command],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -90,7 +98,7 @@ class Run:
         self._began = time.monotonic()
 
     def look(self) -> bool:
-        """Read what happened since; answers whether it goes on."""
+        """Read the new outcomes. Returns whether the process still runs."""
         assert self._process is not None
         self.code = self._process.poll()
         with self._outcomes.open() as file:
@@ -135,7 +143,7 @@ class Run:
         return self.code not in (0, 1) or (self.code == 1 and not self.failures)
 
     def stop(self) -> None:
-        """End it, with all that it started; who was interrupted from the terminal may clean up before."""
+        """End it and all that it started. After Ctrl-C it first gets time to clean up."""
         if self._process is not None:
             try:
                 self._process.wait(FAREWELL_S)

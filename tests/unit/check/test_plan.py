@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import os
+import select
+import shutil
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -9,6 +14,7 @@ import pytest
 
 from tests.check import plan
 from tests.check.parts import ROOT
+from tests.patience import PATIENCE_S
 
 Check = Callable[[str], tuple[int, list[str]]]
 
@@ -78,6 +84,19 @@ def test_what_must_work_without_root_cannot_mount_even_as_root(checked: Check) -
         "import ctypes\ndef test_it():\n    assert ctypes.CDLL(None).unshare(0x20000) == -1  # CLONE_NEWNS\n"
     )
     assert code == 0
+
+
+@pytest.mark.skipif(not shutil.which("setpriv"), reason="util-linux is not installed")
+def test_a_run_ends_when_the_check_is_killed(tmp_path: Path) -> None:
+    pipe = tmp_path / "pipe"  # the run holds it open, so its reader sees the run begin and end
+    os.mkfifo(pipe)
+    start = (
+        "from pathlib import Path; from tests.check.runs import Run, together;"
+        f"together([Run('endless', ('sh', '-c', 'exec sleep 3600 > {pipe}'), Path('{tmp_path}'))], 0)"
+    )
+    with subprocess.Popen([sys.executable, "-c", start], cwd=ROOT) as check, pipe.open() as reader:
+        check.kill()
+        assert select.select([reader], [], [], PATIENCE_S)[0], "the run goes on"
 
 
 def test_all_that_raises_labs_is_one_queue() -> None:
