@@ -39,7 +39,7 @@ from steersman.networkpolicies import (
     Party,
     Policy,
     Ports,
-    judge,
+    evaluate,
     read,
 )
 from steersman.types import Namespace
@@ -211,10 +211,10 @@ class PolicySnapshot:
         at = NUMBERS[protocol], port, destination
         return (
             source.pod not in self.local
-            or judge(self.policies, EGRESS, source, destination, at, self._labels_of).allowed
+            or evaluate(self.policies, EGRESS, source, destination, at, self._labels_of).allowed
         ) and (
             destination.pod not in self.local
-            or judge(self.policies, INGRESS, destination, source, at, self._labels_of).allowed
+            or evaluate(self.policies, INGRESS, destination, source, at, self._labels_of).allowed
         )
 
     def _labels_of(self, namespace: str) -> Mapping[str, str]:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from control.api.virtual import SubresourceAction, Virtual
 
 GRANTING: Final = frozenset((certificates.GROUP, rbac.GROUP))  # groups with kinds that hand out rights
-PLACES: Final = 10_000  # namespaces in the cache; above this it is cleared, which also drops deleted ones
+CACHED_NAMESPACES: Final = 10_000  # above this the cache is cleared, which also drops deleted ones
 
 INDEXED_AT_ONCE = 200  # objects: about 2 ms
 
@@ -99,7 +99,7 @@ class ApiContext:
         return index
 
     @cached_property
-    def _places(self) -> dict[str, tuple[KeyValue, Document]]:
+    def _namespaces(self) -> dict[str, tuple[KeyValue, Document]]:
         """The most recently decoded namespaces, cached because every write of a namespaced object reads one."""
         return {}
 
@@ -107,13 +107,13 @@ class ApiContext:
         """A namespace as this member has it, without waiting: its state and its document, which nobody may change."""
         kv = self.store.peek(NAMESPACES.key("", name))
         if kv is None:
-            self._places.pop(name, None)
+            self._namespaces.pop(name, None)
             return None
-        known = self._places.get(name)
+        known = self._namespaces.get(name)
         if known is None or known[0] is not kv:
-            if len(self._places) >= PLACES:
-                self._places.clear()
-            known = self._places[name] = kv, decode_stored(kv.value)
+            if len(self._namespaces) >= CACHED_NAMESPACES:
+                self._namespaces.clear()
+            known = self._namespaces[name] = kv, decode_stored(kv.value)
         return known
 
     def time(self) -> Context:

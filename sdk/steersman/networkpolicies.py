@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final
 
+from steersman import deprecation
 from steersman.selectors import EVERYTHING, NOTHING, Selector, from_label_selector
 from steersman.types.networking import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 
@@ -191,7 +192,7 @@ def decide(
         subject, other = (source, destination) if direction == EGRESS else (destination, source)
         if not subject.pod:
             continue
-        found = judge(policies, direction, subject, other, (protocol, port, destination), labels_of)
+        found = evaluate(policies, direction, subject, other, (protocol, port, destination), labels_of)
         if not found.allowed:
             return found
         if found.direction:
@@ -199,7 +200,7 @@ def decide(
     return decision
 
 
-def judge(
+def evaluate(
     policies: Collection[Policy],
     direction: str,
     subject: Party,
@@ -218,6 +219,9 @@ def judge(
                 return Decision(True, direction, policy.key, number)
         keeper = keeper or policy.key
     return Decision(False, direction, keeper) if keeper else Decision(True)
+
+
+judge = deprecation.renamed("judge", evaluate)
 
 
 def _names(rule: Rule, other: Party, labels_of: NamespaceLabels) -> bool:

@@ -425,6 +425,7 @@ steersman.networkpolicies.Ports: 'class (protocol, first=0, last=65535, name='''
 steersman.networkpolicies.Rule: 'class (peers=None, ports=None)'
 steersman.networkpolicies.Selector: steersman.selectors.Selector
 steersman.networkpolicies.decide: '(policies, source, destination, protocol, port, labels_of)'
+steersman.networkpolicies.evaluate: '(policies, direction, subject, other, at, labels_of)'
 steersman.networkpolicies.from_label_selector: steersman.selectors.from_label_selector
 steersman.networkpolicies.judge: '(policies, direction, subject, other, at, labels_of)'
 steersman.networkpolicies.opens: '(rule, protocol, port, destination)'

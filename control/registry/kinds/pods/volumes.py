@@ -233,15 +233,15 @@ def _projected(source: Source, path: str, errors: ErrorList) -> None:
         where = at(f"{path}.sources", index)
         for kind, projected in projection.items():
             _validate_projection(kind, projected, f"{where}.{kind}", path, errors)
-            for place in _places(kind, projected):
-                if place in taken:
-                    errors.invalid(path, place, "conflicting duplicate paths")
-                taken.add(place)
+            for file in _file_paths(kind, projected):
+                if file in taken:
+                    errors.invalid(path, file, "conflicting duplicate paths")
+                taken.add(file)
         if len(projection) > 1:
             errors.forbidden(where, "may not specify more than 1 volume type per source")
 
 
-def _places(kind: str, source: Source) -> list[str]:
+def _file_paths(kind: str, source: Source) -> list[str]:
     """Where a source puts its files. (A token's path may be taken twice, as Kubernetes has it.)"""
     if kind == "podCertificate":
         return [
