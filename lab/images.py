@@ -183,7 +183,9 @@ def busybox_files(busybox: Path = BUSYBOX_PATH) -> list[File]:
         *(File(f"/bin/{applet}", link="busybox") for applet in applets),
         File(
             "/etc/passwd",
-            b"root:x:0:0:root:/root:/bin/sh\nwww-data:x:33:33:www:/var/www:/bin/false\nnobody:x:65534:65534:nobody:/:/bin/false\n",
+            b"root:x:0:0:root:/root:/bin/sh\n"
+            b"www-data:x:33:33:www:/var/www:/bin/false\n"
+            b"nobody:x:65534:65534:nobody:/:/bin/false\n",
         ),
         File("/etc/group", b"root:x:0:\nwheel:x:10:root\nwww-data:x:33:\nnobody:x:65534:\n"),
         *(File(path, directory=True) for path in ("/dev", "/proc", "/sys", "/usr/bin", "/var/www")),

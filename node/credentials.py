@@ -96,7 +96,7 @@ def _chain(host: str, port: int) -> list[bytes]:
     ):
         # Public as get_unverified_chain from Python 3.13 on, where it gives DER; before, objects of the private module.
         public = getattr(secured, "get_unverified_chain", None)
-        chain = public() if public is not None else secured._sslobj.get_unverified_chain()  # type: ignore[attr-defined]  # noqa: SLF001
+        chain = (public or secured._sslobj.get_unverified_chain)()  # type: ignore[attr-defined]  # noqa: SLF001
         return [
             entry if isinstance(entry, bytes) else ssl.PEM_cert_to_DER_cert(entry.public_bytes())
             for entry in chain or ()

@@ -22,9 +22,11 @@ if [ -e /etc/systemd/system/$shared ]; then
   rm /etc/systemd/system/$shared
 fi
 # Pods' volumes and namespaces are mounts; the deepest go first.
-awk -v data="$data/" 'index($5, data) == 1 { print $5 }' /proc/self/mountinfo | sort -r | while read -r mount; do umount --lazy "$mount"; done
+awk -v data="$data/" 'index($5, data) == 1 { print $5 }' /proc/self/mountinfo | sort -r |
+  while read -r mount; do umount --lazy "$mount"; done
 ! mountpoint --quiet /var/log/pods || umount --lazy /var/log/pods
-losetup --list --noheadings --output NAME,BACK-FILE | awk -v data="$data/" 'index($2, data) == 1 { print $1 }' | xargs -r -n 1 losetup --detach
+losetup --list --noheadings --output NAME,BACK-FILE | awk -v data="$data/" 'index($2, data) == 1 { print $1 }' |
+  xargs -r -n 1 losetup --detach
 for link in /sys/class/net/st-*; do
   [ ! -e "$link" ] || ip link delete "${link##*/}"
 done

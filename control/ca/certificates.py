@@ -312,7 +312,8 @@ def server_names(certificate_pem: bytes) -> list[str]:
 
 def public_bytes(key: object) -> bytes:
     """A public key's DER, to compare keys by."""
-    return key.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)  # type: ignore[attr-defined]
+    public_format = serialization.PublicFormat.SubjectPublicKeyInfo
+    return key.public_bytes(serialization.Encoding.DER, public_format)  # type: ignore[attr-defined]
 
 
 def _requested_key(csr_pem: bytes) -> ec.EllipticCurvePublicKey | rsa.RSAPublicKey:

@@ -324,7 +324,9 @@ class _NodeGateway(node_pb2_grpc.NodeGatewayServicer):
 
         return cast(node_pb2.JoinResponse, await unary("Renew", context, gateway.clock, renew))
 
-    async def AccountToken(self, request: node_pb2.AccountTokenRequest, context: Any) -> node_pb2.AccountTokenResponse:  # noqa: N802
+    async def AccountToken(  # noqa: N802
+        self, request: node_pb2.AccountTokenRequest, context: Any
+    ) -> node_pb2.AccountTokenResponse:
         gateway = self._gateway
 
         async def answer() -> node_pb2.AccountTokenResponse:
@@ -332,7 +334,9 @@ class _NodeGateway(node_pb2_grpc.NodeGatewayServicer):
 
         return cast(node_pb2.AccountTokenResponse, await unary("AccountToken", context, gateway.clock, answer))
 
-    async def MeshCertificate(self, request: node_pb2.MeshCertificateRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802
+    async def MeshCertificate(  # noqa: N802
+        self, request: node_pb2.MeshCertificateRequest, context: Any
+    ) -> node_pb2.JoinResponse:
         gateway = self._gateway
 
         async def answer() -> node_pb2.JoinResponse:

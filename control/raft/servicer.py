@@ -54,7 +54,7 @@ class Servicer(rpc.RaftTransportServicer):
         except _RefusedError as refused:
             await stream.refuse(str(refused))
 
-    async def Deliver(self, request_iterator: AsyncIterator[pb.Batch], context: Context) -> pb.Delivered:  # noqa: N802 - gRPC's name
+    async def Deliver(self, request_iterator: AsyncIterator[pb.Batch], context: Context) -> pb.Delivered:  # noqa: N802
         names = _common_names(context)
         try:
             async for batch in request_iterator:

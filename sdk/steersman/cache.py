@@ -288,7 +288,8 @@ class Cache(Generic[K]):
                 try:
                     subscriber(old, new)
                 except Exception:
-                    log.exception("a change of %s %s was not taken in", self.kind.KIND, (new or old).key)  # type: ignore[union-attr]
+                    key = (new or old).key  # type: ignore[union-attr]
+                    log.exception("a change of %s %s was not taken in", self.kind.KIND, key)
 
 
 def _labelled(namespace: str, labels: Mapping[str, str]) -> list[str]:

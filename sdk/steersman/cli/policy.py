@@ -73,7 +73,8 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
     refused, forecast = session.run(work)
     done = "tried" if dry_run else "applied"
     if output == "json":
-        print_json({"name": name, "done": done, "functions": document["spec"]["functions"], "refused": dict(refused)})  # type: ignore[index]
+        functions = document["spec"]["functions"]  # type: ignore[index]
+        print_json({"name": name, "done": done, "functions": functions, "refused": dict(refused)})
         return
     print_line(f"pythonpolicy.steersman.io/{name} {done}")
     for reason, count in refused.most_common():

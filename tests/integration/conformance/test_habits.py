@@ -96,7 +96,7 @@ async def test_events_own_nothing(api: Api, namespace: str) -> None:
     assert (await api.delete(f"{path}/e", {"propagationPolicy": "Foreground"}))["status"] == "Success"
 
 
-NORMAL, ORPHAN, FOREGROUND = {}, {"propagationPolicy": "Orphan"}, {"propagationPolicy": "Foreground"}  # type: ignore[var-annotated]
+NORMAL, ORPHAN, FOREGROUND = {}, {"propagationPolicy": "Orphan"}, {"propagationPolicy": "Foreground"}
 
 
 @pytest.mark.parametrize(

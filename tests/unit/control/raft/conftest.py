@@ -34,7 +34,7 @@ class TurningLoop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         return self._turns.now
 
-    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
+    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
         future = self.create_future()
 
         def resolve(setter: Callable[[Any], None], outcome: Any) -> None:

@@ -35,7 +35,7 @@ class Cluster:
 
 async def meant(words: str, *, unnamed: bool = False, **options: Any) -> list[tuple[str, str]]:
     session = Session(namespace="shop")
-    found = await chosen(session, Cluster(), tuple(words.split()), {**NOTHING, **options}, unnamed=unnamed)  # type: ignore[arg-type]
+    found = await chosen(session, Cluster(), tuple(words.split()), {**NOTHING, **options}, unnamed=unnamed)
     return [(f"{target.info.plural}/{name}", place) for target, place in found for name in target.names]
 
 

@@ -108,7 +108,7 @@ class World:
 
         history = History(self._state)
         source = StateSource(history, self._index, may, self._state.revision, lambda: self._state.revision)
-        source.is_listening = lambda _namespace, pod, port, local: self.ports.get((pod, port, local))  # type: ignore[method-assign]
+        source.is_listening = lambda _namespace, pod, port, local: self.ports.get((pod, port, local))
         return View(source, REGISTRY, self.now)
 
     def why(self, kind: str, name: str, namespace: str = "default", **options: Any) -> Answer:
