@@ -129,6 +129,7 @@ async def test_an_images_volumes_are_apart_from_its_layer_and_hold_what_the_imag
         security=Security(read_only_root=True),
     )
     await bench.printed(container, "Read-only")
+    await bench.printed(container, "written")  # stdout and stderr are two pipes: either may reach the log first
     assert await bench.text(container, "stdout") == "kept\n640\nwritten\n"
     assert (bench.directory / "own" / "x").exists()
     home = bench.directory / "containers" / container.id
