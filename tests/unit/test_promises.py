@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = {page for place in ("*.md", "*/*.md", "docs/*/*.md", "examples/*/*.md") for page in ROOT.glob(place)}
+PAGES = {page for place in ("*.md", "[!.]*/*.md", "docs/*/*.md", "examples/*/*.md") for page in ROOT.glob(place)}
 
 
 @cache
