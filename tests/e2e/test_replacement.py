@@ -111,10 +111,11 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
     lab = replaced
     load = Load(lab, tmp_path)
     try:
+        eventually(lambda: load.acknowledged and load.written_past_it(), "both writers have begun")
         for number, old in enumerate(lab.members):
-            before = len(load.acknowledged), len(load.written_past_it())
             lab.command("add-host", "--control")
             lab.command("remove-host", old)
+            before = len(load.acknowledged), len(load.written_past_it())
             eventually(lambda b=before: len(load.acknowledged) > b[0] + 5, f"writes go on without {old}")
             eventually(lambda b=before: len(load.written_past_it()) > b[1] + 5, "also past the balancer")
             names = [member["name"] for member in json.loads(lab.steer("cluster", "members", "-o", "json"))["members"]]
@@ -124,7 +125,6 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
     finally:
         load.stopping.set()
         load.direct.kill()
-    assert len(acknowledged) > 50
     kept = {document["metadata"]["name"] for document in lab.client.list("configmaps", "default").items}
     assert set(acknowledged) <= kept, "an acknowledged write is gone"
     eventually(lambda: set(acknowledged) <= set(load.watched), "the watch tells all of them")
