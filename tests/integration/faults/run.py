@@ -234,13 +234,21 @@ class Run:
         await self.last()
 
     async def clock_jumps(self, host: Host) -> None:
-        host.set_clock(self.dice.choice(CLOCK_JUMPS_S))
+        await self.jump(host, self.dice.choice(CLOCK_JUMPS_S))
         await self.tokens_count(host)
         await self.last()
         if self.dice.random() < 0.5:  # from one wrong time to another
-            host.set_clock(self.dice.choice(CLOCK_JUMPS_S))
+            await self.jump(host, self.dice.choice(CLOCK_JUMPS_S))
             await self.last()
         host.set_clock(0.0)
+
+    async def jump(self, host: Host, ahead_s: float) -> None:
+        """Set the clock of a member that answers. One that is still starting would believe it (docs/store.md)."""
+        process = host.process
+        with contextlib.suppress(aiohttp.ClientError, TimeoutError):
+            await self.ask(host, "/livez")
+            if host.process is process:
+                host.set_clock(ahead_s)
 
     async def hand_over(self, host: Host) -> None:
         client = self.client()
