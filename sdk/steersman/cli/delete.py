@@ -126,7 +126,7 @@ async def _gone(client: AsyncClient, target: Target, name: str, namespace: str, 
 @cascade_option
 @click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the objects are gone.")
 @click.option("--timeout", type=DURATION, default=0.0, help="How long to wait, as 90s or 5m; 0: as long as it takes.")
-@click.option("--ignore-not-found", is_flag=True, help="A missing object is no error.")
+@click.option("--ignore-not-found", is_flag=True, help="A missing object is no error, as with --all and selectors.")
 @dry_run_option(client=False)
 @output_option()
 @click.pass_obj
@@ -150,7 +150,7 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
         force,
         options["wait"],
         options["timeout"],
-        options["ignore_not_found"],
+        any(options[name] for name in ("ignore_not_found", "everything", "selector", "field_selector")),
         options["dry_run"] == "server",
         options["output"],
     )
