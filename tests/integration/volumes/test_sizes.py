@@ -6,6 +6,7 @@ import errno
 import os
 import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -55,7 +56,8 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
         mounts.unmount(place)
     for image in tmp_path.rglob("*.img"):
         for device in run("losetup", "-j", str(image), "-n", "-O", "NAME").split():
-            run("losetup", "-d", device)
+            with suppress(OSError):  # the kernel frees an unmounted one by itself, perhaps just now
+                run("losetup", "-d", device)
 
 
 def fill(path: Path) -> int:
