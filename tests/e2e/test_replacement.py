@@ -114,6 +114,12 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
         eventually(lambda: load.acknowledged and load.written_past_it(), "both writers have begun")
         for number, old in enumerate(lab.members):
             lab.command("add-host", "--control")
+            # The direct writer knows only `old` until it asks again, which it does before every tenth write.
+            known = len(load.written_past_it()) + 1  # one write may be under way
+            eventually(
+                lambda n=known: any(name.endswith("0") for name in load.written_past_it()[n:]),
+                "the direct writer has asked who the members are",
+            )
             lab.command("remove-host", old)
             before = len(load.acknowledged), len(load.written_past_it())
             eventually(lambda b=before: len(load.acknowledged) > b[0] + 5, f"writes go on without {old}")
