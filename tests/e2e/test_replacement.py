@@ -127,10 +127,12 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
             names = [member["name"] for member in json.loads(lab.steer("cluster", "members", "-o", "json"))["members"]]
             assert f"control-{len(lab.members) + 1 + number}" in names
             assert old not in names
+        eventually(lambda: len(load.acknowledged) + len(load.written_past_it()) > 50, "enough writes are acknowledged")
         acknowledged = load.end()
     finally:
         load.stopping.set()
         load.direct.kill()
+    assert len(acknowledged) > 50
     kept = {document["metadata"]["name"] for document in lab.client.list("configmaps", "default").items}
     assert set(acknowledged) <= kept, "an acknowledged write is gone"
     eventually(lambda: set(acknowledged) <= set(load.watched), "the watch tells all of them")
