@@ -45,6 +45,7 @@ from lab.topology import (
     LabError,
     Topology,
 )
+from node.volumes import diskimage
 from steersman import config as configuration
 from steersman import kubeconfig
 from steersman.client import AsyncClient
@@ -340,14 +341,7 @@ def _unmount_below(directory: Path) -> None:
 def _detach_below(directory: Path) -> None:
     """Free the loop devices of block volumes: they are the machine's, and outlive the hosts."""
     for image in directory.glob("hosts/*/state/volumes/*.img"):
-        found = subprocess.run(
-            ["losetup", "--associated", image, "--noheadings", "--output", "NAME"],
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        for device in found.stdout.split():
-            subprocess.run(["losetup", "--detach", device], capture_output=True, check=False)
+        diskimage.detach(image)
 
 
 async def status(topology: Topology) -> dict[str, Any]:

@@ -25,8 +25,9 @@ fi
 awk -v data="$data/" 'index($5, data) == 1 { print $5 }' /proc/self/mountinfo | sort -r |
   while read -r mount; do umount --lazy "$mount"; done
 ! mountpoint --quiet /var/log/pods || umount --lazy /var/log/pods
-losetup --list --noheadings --output NAME,BACK-FILE | awk -v data="$data/" 'index($2, data) == 1 { print $1 }' |
-  xargs -r -n 1 losetup --detach
+# The loop devices of block volumes. Those of mounted volumes go by themselves, perhaps just now.
+losetup --list --noheadings --output NAME,AUTOCLEAR,BACK-FILE |
+  awk -v data="$data/" '$2 == 0 && index($3, data) == 1 { print $1 }' | xargs -r -n 1 losetup --detach
 for link in /sys/class/net/st-*; do
   [ ! -e "$link" ] || ip link delete "${link##*/}"
 done

@@ -15,7 +15,7 @@ import struct
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 from node import mounts as kernel
 from node.commands import run
@@ -23,12 +23,9 @@ from node.commands import run
 CONTROL: Final = Path("/dev/loop-control")
 MEBIBYTE: Final = 1 << 20
 BLOCK: Final = 4096
-LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO, LOOP_CONFIGURE, LOOP_CTL_GET_FREE = (
-    0x4C05,
-    0x4C08,
-    0x4C0A,
-    0x4C82,
-)  # linux/loop.h
+# From linux/loop.h.
+LOOP_CLR_FD, LOOP_GET_STATUS64, LOOP_SET_DIRECT_IO = 0x4C01, 0x4C05, 0x4C08
+LOOP_CONFIGURE, LOOP_CTL_GET_FREE = 0x4C0A, 0x4C82
 LOOP_CONFIG: Final = struct.Struct("=I56xI240x")  # loop_config: the image's descriptor, …, flags, …
 AUTOCLEAR, DIRECT_IO = 4, 16  # such flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
@@ -78,9 +75,8 @@ def mount(image: Path, place: Path, size: int) -> None:
         disk = os.statvfs(place)
         if not disk.f_flag & os.ST_RDONLY and (_holds(disk, size) or _may_grow_mounted()):
             return
-        kernel.unmount(
-            place
-        )  # an error made it read only, or it can't grow: once nobody has it mounted, both can be fixed
+        # An error made it read only, or it can't grow: once nobody has it mounted, both can be fixed.
+        kernel.unmount(place)
     place.mkdir(exist_ok=True)
     if _device(image):  # it may go at any moment, and be another image's then: `mount` knows how to take it
         run("mount", "-t", "ext4", "-o", "loop,discard", str(image), str(place))
@@ -151,17 +147,25 @@ def attach(image: Path) -> Path:
     return Path(device)
 
 
+def detach(image: Path) -> None:
+    """Free the loop device of an image, if it has one, as soon as nobody uses it. Raises OSError."""
+    for device in _open_devices(image):
+        fcntl.ioctl(device, LOOP_CLR_FD)
+
+
 def _device(image: Path) -> str:
     """The loop device that an image has; "" for none."""
+    return next((device.name for device in _open_devices(image)), "")
+
+
+def _open_devices(image: Path) -> Iterator[BinaryIO]:
+    """The loop devices of an image. While one is open, the kernel does not free it and give it to another image."""
     found = image.stat()
-    for device in Path("/dev").glob("loop[0-9]*"):
-        with suppress(OSError), device.open("rb") as file:  # most have no image
-            if LOOP_INFO.unpack(fcntl.ioctl(file, LOOP_GET_STATUS64, bytes(LOOP_INFO.size))) == (
-                found.st_dev,
-                found.st_ino,
-            ):
-                return str(device)
-    return ""
+    for path in Path("/dev").glob("loop[0-9]*"):
+        with suppress(OSError), path.open("rb") as device:  # most have no image
+            shown = LOOP_INFO.unpack(fcntl.ioctl(device, LOOP_GET_STATUS64, bytes(LOOP_INFO.size)))
+            if shown == (found.st_dev, found.st_ino):
+                yield device
 
 
 def _write_through(device: str) -> None:
@@ -193,9 +197,7 @@ def grow(image: Path, size: int, place: Path | None) -> None:
 def remove(image: Path, place: Path) -> None:
     """Delete an image and the directory where it was mounted. Raises OSError."""
     kernel.unmount(place)
-    if device := _device(image):
-        with suppress(OSError):  # a mounted one is gone by now
-            run("losetup", "--detach", device)
+    detach(image)
     image.unlink()
     with suppress(FileNotFoundError):
         place.rmdir()
