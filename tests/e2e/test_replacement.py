@@ -18,6 +18,7 @@ from tests.e2e.raised import ROOT, Lab, eventually
 from tests.kubectl.versions import chosen
 
 # A program that was given the first members' own addresses and outlives them: it asks now and then who they are.
+# It prints what was acknowledged; the members that it knows, and its errors, go to stderr.
 WRITER = """
 import asyncio, itertools, sys
 from steersman import AsyncClient
@@ -29,7 +30,7 @@ async def main():
             name = f"direct-{number}"
             try:
                 if number % 10 == 0:
-                    await client.sync_members(timeout=2.0)
+                    print("members:", *await client.sync_members(timeout=2.0), file=sys.stderr, flush=True)
                 body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
                 await client.create(body, timeout=5.0)
                 print(name, flush=True)
@@ -54,15 +55,15 @@ class Load:
         files = {"ca": str(pki / "ca.crt"), "certificate": str(pki / "admin.crt"), "key": str(pki / "admin.key")}
         config = folder / "direct.yaml"
         config.write_text(json.dumps({"current": "direct", "clusters": {"direct": {"members": addresses, **files}}}))
-        with (folder / "direct").open("wb") as out:
+        self._direct_log, self._direct_errors = folder / "direct", folder / "direct-errors"
+        with self._direct_log.open("wb") as out, self._direct_errors.open("wb") as errors:
             self.direct = subprocess.Popen(
                 lab.switch_argv(sys.executable, "-c", WRITER),
                 stdout=out,
-                stderr=subprocess.DEVNULL,
+                stderr=errors,
                 env={**lab.environment, "STEERSMAN_CONFIG": str(config)},
                 cwd=ROOT,
             )
-        self._direct_log = folder / "direct"
         self._threads = [threading.Thread(target=work, daemon=True) for work in (self._write, self._watch)]
         for thread in self._threads:
             thread.start()
@@ -89,6 +90,13 @@ class Load:
     def written_past_it(self) -> list[str]:
         return self._direct_log.read_text().split()
 
+    def direct_stderr(self) -> list[str]:
+        return self._direct_errors.read_text().splitlines()
+
+    def known_members(self) -> list[str]:
+        """The addresses that the direct writer uses by now."""
+        return next((line.split()[1:] for line in reversed(self.direct_stderr()) if line.startswith("members:")), [])
+
     def end(self) -> list[str]:
         """Stop writing; everything that was acknowledged."""
         self.stopping.set()
@@ -114,12 +122,7 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
         eventually(lambda: load.acknowledged and load.written_past_it(), "both writers have begun")
         for number, old in enumerate(lab.members):
             lab.command("add-host", "--control")
-            # The direct writer knows only `old` until it asks again, which it does before every tenth write.
-            known = len(load.written_past_it()) + 1  # one write may be under way
-            eventually(
-                lambda n=known: any(name.endswith("0") for name in load.written_past_it()[n:]),
-                "the direct writer has asked who the members are",
-            )
+            eventually(lambda: len(load.known_members()) > len(lab.members), "the direct writer knows the new member")
             lab.command("remove-host", old)
             before = len(load.acknowledged), len(load.written_past_it())
             eventually(lambda b=before: len(load.acknowledged) > b[0] + 5, f"writes go on without {old}")
@@ -132,6 +135,7 @@ def test_replacing_every_member_of_a_lab_under_load_loses_nothing_and_everyone_f
     finally:
         load.stopping.set()
         load.direct.kill()
+        print("the direct writer:", *load.direct_stderr()[-20:], sep="\n")  # shown with a failure
     assert len(acknowledged) > 50
     kept = {document["metadata"]["name"] for document in lab.client.list("configmaps", "default").items}
     assert set(acknowledged) <= kept, "an acknowledged write is gone"
