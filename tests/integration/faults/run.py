@@ -234,7 +234,9 @@ class Run:
         await self.last()
 
     async def clock_jumps(self, host: Host) -> None:
-        await self.jump(host, self.dice.choice(CLOCK_JUMPS_S))
+        if not await self.jump(host, self.dice.choice(CLOCK_JUMPS_S)):
+            self.faults["clock_jumps"] -= 1  # it did not happen
+            return
         await self.tokens_count(host)
         await self.last()
         if self.dice.random() < 0.5:  # from one wrong time to another
@@ -242,13 +244,15 @@ class Run:
             await self.last()
         host.set_clock(0.0)
 
-    async def jump(self, host: Host, ahead_s: float) -> None:
-        """Set the clock of a member that answers. One that is still starting would believe it (docs/store.md)."""
+    async def jump(self, host: Host, ahead_s: float) -> bool:
+        """Set a member's clock if it answers, and say whether it did. One still starting would believe it (docs/store.md)."""
         process = host.process
         with contextlib.suppress(aiohttp.ClientError, TimeoutError):
             await self.ask(host, "/livez")
             if host.process is process:
                 host.set_clock(ahead_s)
+                return True
+        return False
 
     async def hand_over(self, host: Host) -> None:
         client = self.client()
