@@ -1,11 +1,15 @@
-"""How long tests wait for what must come true: longer on a slow machine. No test promises speed by it: what is fast is
-measured in `bench`.
+"""How tests wait for what must come true, and how long: longer on a slow machine. No test promises speed by it: what is fast
+is measured in `bench`.
 """
 
 from __future__ import annotations
 
+import asyncio
+import inspect
 import os
-from typing import Final
+import time
+from collections.abc import Callable
+from typing import Any, Final
 
 from lab.patience import noise_gauge
 
@@ -19,3 +23,30 @@ PATIENCE_S: Final = 120.0 + 120.0 * min(float(os.environ[GAUGE]), 5.0)
 
 # One test may have several such waits one after the other. What takes longer hangs, and is ended.
 TEST_S: Final = 6 * PATIENCE_S
+
+POLL_S: Final = 0.02
+
+
+def wait_until(condition: Callable[[], Any], what: str | Callable[[], str] = "the condition") -> Any:
+    """Ask until the answer is true, and return it. `what` is for the failure; a function may fetch logs then."""
+    deadline = time.monotonic() + PATIENCE_S
+    while not (answer := condition()):
+        assert time.monotonic() < deadline, f"not within {PATIENCE_S:g} s: {what() if callable(what) else what}"
+        time.sleep(POLL_S)
+    return answer
+
+
+async def until(condition: Callable[[], Any], what: str = "the condition") -> Any:
+    """The same in an event loop; the condition may be a coroutine function."""
+    try:
+        async with asyncio.timeout(PATIENCE_S):
+            while True:
+                answer = condition()
+                if inspect.isawaitable(answer):
+                    answer = await answer
+                if answer:
+                    return answer
+                await asyncio.sleep(POLL_S)
+    except TimeoutError as error:
+        error.add_note(f"while waiting for: {what}")
+        raise

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import ssl
-import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,7 +15,7 @@ from steersman import AsyncClient
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.transport import GrpcTransport, credentials
 from tests.integration.processes import MemberProcess
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, wait_until
 from tests.ports import free_ports
 
 TOKEN = "abcdef.0123456789abcdef"
@@ -77,7 +76,7 @@ class ControlPlane:
         for member in self.members:
             if not member.runs:
                 member.start()
-        until(lambda: all(member.ready() for member in self.members), self.logs)
+        wait_until(lambda: all(member.ready() for member in self.members), self.logs)
 
     def stop(self) -> None:
         for member in self.members:
@@ -91,15 +90,6 @@ class ControlPlane:
         return AsyncClient(
             GrpcTransport([member.grpc for member in members or self.members], found), namespace=self.namespace
         )
-
-
-def until(condition, details=lambda: "", seconds: float = PATIENCE_S) -> None:
-    """Wait for a condition of another process, which can only be polled."""
-    end = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > end:
-            raise AssertionError(f"not within {seconds:g} s: {details()}")
-        time.sleep(0.02)
 
 
 @pytest.fixture(scope="module")

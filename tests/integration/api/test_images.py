@@ -11,7 +11,7 @@ from steersman.config import ClusterConfig
 from steersman.errors import ApiError
 from steersman.images.reference import parse
 from steersman.images.registry import Registry
-from tests.integration.api.conftest import until
+from tests.patience import wait_until
 
 OCI = "application/vnd.oci.image.manifest.v1+json"
 WEB = parse("web:v1")
@@ -66,7 +66,7 @@ def test_an_image_outlives_the_member_that_took_it(three):
             assert images.manifest(WEB)[1] == digest
     three.members[1].end()
     for member in (three.members[0], three.members[2]):
-        until(member.ready)
+        wait_until(member.ready)
         with registry(three, member) as images:
             assert layer_of(images, WEB) == layer
     three.start()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import base64
 import ssl
 from typing import Any
@@ -19,7 +18,7 @@ from control.identity import Caller
 from steersman import ApiError
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import objects_pb2_grpc
-from tests.patience import PATIENCE_S
+from tests.patience import until
 
 REVIEW = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview"}
 REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
@@ -40,13 +39,6 @@ async def _refused(world: Any, member: int, shown: str) -> bool:
 async def token(world: Any, name: str, account: str = "default", **spec: Any) -> str:
     path = f"/api/v1/namespaces/{name}/serviceaccounts/{account}/token"
     return (await world.admin.made(path, {"spec": spec}))["status"]["token"]
-
-
-async def until(found: Any) -> Any:
-    async with asyncio.timeout(PATIENCE_S):
-        while not (value := await found()):
-            await asyncio.sleep(0.02)
-    return value
 
 
 async def _leader(world: Any) -> Any:

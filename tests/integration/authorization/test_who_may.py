@@ -19,9 +19,9 @@ from control.ca import files
 from steersman import ApiError
 from steersman.clock import SystemClock
 from tests.copies import quick_steer
-from tests.integration.api.conftest import ControlPlane, until
+from tests.integration.api.conftest import ControlPlane
 from tests.kubectl.versions import chosen
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, wait_until
 
 POLICY = """
 apiVersion: audit.k8s.io/v1
@@ -238,7 +238,7 @@ async def test_the_audit_log_covers_both_interfaces(plane):
     async with plane.client("admin") as client:
         await client.create(body)
         await client.create(secret)
-    until(lambda: len([one for one in plane.logged() if one.get("objectRef", {}).get("name") == "audited"]) == 3)
+    wait_until(lambda: len([one for one in plane.logged() if one.get("objectRef", {}).get("name") == "audited"]) == 3)
     refused, created, hidden = (one for one in plane.logged() if one.get("objectRef", {}).get("name") == "audited")
     assert (refused["responseStatus"]["code"], refused["user"]["username"], refused["verb"]) == (403, "alice", "get")
     assert refused["annotations"]["authorization.k8s.io/decision"] == "forbid"

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 from tests.check.parts import ROOT
-from tests.patience import PATIENCE_S
+from tests.patience import wait_until
 
 CHECK = """
 from pathlib import Path
@@ -30,13 +29,7 @@ def test_what_a_killed_check_started_ends_with_it(tmp_path: Path) -> None:
                 continue
         return any(command[0] == b"tail" and str(file).encode() in command for command in commands)
 
-    def until(there: bool) -> None:
-        end = time.monotonic() + PATIENCE_S
-        while runs() is not there:
-            assert time.monotonic() < end
-            time.sleep(0.05)
-
     with subprocess.Popen([sys.executable, "-c", CHECK.format(file=file, folder=tmp_path)], cwd=ROOT) as check:
-        until(there=True)
+        wait_until(runs, "the run has begun")
         check.kill()
-    until(there=False)
+    wait_until(lambda: not runs(), "the run has ended")

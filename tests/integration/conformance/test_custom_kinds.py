@@ -8,19 +8,11 @@ from typing import Any
 
 from tests.integration.conformance.conftest import APPLY, JSON_PATCH, Api, unique
 from tests.integration.conformance.custom import CRDS, Definition, define, definition, drop, version
+from tests.integration.conformance.objects import until
 from tests.patience import PATIENCE_S
 
 OPEN = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
 AGGREGATED = "application/json;v=v2;g=apidiscovery.k8s.io;as=APIGroupDiscoveryList"
-
-
-async def until(api: Api, path: str, holds: Callable[[int, Any], bool]) -> Any:
-    async with asyncio.timeout(PATIENCE_S):
-        while True:
-            answer = await api.rest.get(path)
-            if holds(answer.status, answer.json):
-                return answer.json
-            await asyncio.sleep(0.01)
 
 
 async def test_definitions_are_listed_and_deleted_by_label(api: Api) -> None:

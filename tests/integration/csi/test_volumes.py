@@ -28,7 +28,7 @@ from steersman.csivolumes import attachment_name
 from steersman.types import Pod
 from steersman.types.core import Secret
 from tests.csi_driver import EVERYTHING, Driver, Trouble
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 NAME = "files.example.com"
 
@@ -339,10 +339,10 @@ async def test_drivers_come_go_and_restart_as_their_sockets_do(tmp_path: Path, r
     )
     running = asyncio.ensure_future(registration.run())
     try:
-        await eventually(lambda: reported == [[]])
+        await until(lambda: reported == [[]])
         driver = Driver(NAME, tmp_path, node="here", max_volumes=3, topology={"example.com/zone": "a"})
         await in_thread(driver.serve, tmp_path / "csi.sock", registry)
-        await eventually(lambda: reported[-1] == [NAME])
+        await until(lambda: reported[-1] == [NAME])
         (found,) = drivers.all()
         assert (found.node_id, found.max_volumes, found.topology) == ("here", 3, {"example.com/zone": "a"})
         assert await in_thread(driver.registered.wait, PATIENCE_S)
@@ -351,24 +351,18 @@ async def test_drivers_come_go_and_restart_as_their_sockets_do(tmp_path: Path, r
         assert drivers.get(NAME).max_volumes == 5
         await in_thread(driver.stop)
         (registry / f"{NAME}-reg.sock").unlink(missing_ok=True)
-        await eventually(lambda: reported[-1] == [])
+        await until(lambda: reported[-1] == [])
         with pytest.raises(ConfigError, match=f"driver name {NAME} not found in the list of registered CSI drivers"):
             drivers.get(NAME)
         again = Driver(NAME, tmp_path, node="")
         await in_thread(again.serve, tmp_path / "csi.sock", registry)
-        await eventually(lambda: "does not say what it calls this node" in again.refusal)
+        await until(lambda: "does not say what it calls this node" in again.refusal)
         again.node = "there"
-        await eventually(lambda: reported[-1] == [NAME])
+        await until(lambda: reported[-1] == [NAME])
         await in_thread(again.stop)
     finally:
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
-
-
-async def eventually(condition: Callable[[], Any]) -> None:
-    async with asyncio.timeout(PATIENCE_S):
-        while not condition():
-            await asyncio.sleep(0.01)
 
 
 async def _soon(_seconds: float) -> None:

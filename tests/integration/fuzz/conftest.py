@@ -5,7 +5,6 @@ from __future__ import annotations
 import http.client
 import json
 import ssl
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,7 +14,7 @@ import pytest
 from control.ca import files
 from steersman.clock import SystemClock
 from tests.integration.processes import MemberProcess
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, wait_until
 
 
 class RestMember:
@@ -78,10 +77,7 @@ class RestMember:
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestMember]:
     running = RestMember(tmp_path_factory.mktemp("fuzz"))
     try:
-        end = time.monotonic() + PATIENCE_S
-        while not running.ready():
-            assert time.monotonic() < end, running.process.text()[-4000:]
-            time.sleep(0.05)
+        wait_until(running.ready, lambda: running.process.text()[-4000:])
         yield running
     finally:
         running.stop()

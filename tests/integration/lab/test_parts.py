@@ -7,8 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -17,22 +16,13 @@ import pytest
 from lab import cgroups, hosts, images, network, registry_images
 from lab.balancer import write_routes
 from lab.topology import REGISTRY_ADDRESS, REGISTRY_PORT, LabError
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, wait_until
 from tests.ports import free_ports
 
 REGISTRY_URL = f"http://{REGISTRY_ADDRESS}:{REGISTRY_PORT}/v2/"
-POLL_S = 0.02
 
 # hosts outlive who started them: nobody holds on to their process objects
 pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
-
-
-def until(condition: Callable[[], Any], what: str, within: float = PATIENCE_S) -> Any:
-    deadline = time.monotonic() + within
-    while not (found := condition()):
-        assert time.monotonic() < deadline, f"not within {within:g} s: {what}"
-        time.sleep(POLL_S)
-    return found
 
 
 def runs(pid: int) -> bool:
@@ -52,7 +42,7 @@ def answers(parts: Any, namespace: str = "", url: str = REGISTRY_URL) -> bool:
 
 def test_a_host_is_a_machine_of_its_own_and_restarts_what_ends(parts: Any) -> None:
     t, host = parts.topology, parts.registry
-    until(lambda: answers(parts), "the registry answers")
+    wait_until(lambda: answers(parts), "the registry answers")
     output = subprocess.run(
         hosts.enter_argv(t, host, ["sh", "-c", "hostname; ls /run; cat /etc/hosts; ls /proc | grep -c '^[0-9]'"]),
         check=True,
@@ -64,14 +54,14 @@ def test_a_host_is_a_machine_of_its_own_and_restarts_what_ends(parts: Any) -> No
     assert int(output.split()[-1]) < 10, "it sees its own processes only"
     before = hosts.services(t, host)["registry"]
     os.kill(before, signal.SIGKILL)
-    until(lambda: hosts.services(t, host).get("registry", before) != before, "the registry was started again")
-    until(lambda: answers(parts), "it answers again")
+    wait_until(lambda: hosts.services(t, host).get("registry", before) != before, "the registry was started again")
+    wait_until(lambda: answers(parts), "it answers again")
     assert "signal SIGKILL" in (t.host_directory(host) / "log" / "registry.log").read_text()
 
 
 def test_a_killed_host_keeps_its_disk_and_nothing_else(parts: Any) -> None:
     t, host = parts.topology, parts.registry
-    until(lambda: answers(parts), "the registry answers")
+    wait_until(lambda: answers(parts), "the registry answers")
     image = images.build([[images.File("/hello", b"hello")]], command=("/hello",))
     registry_images.in_thread(lambda: registry_images.push_all(t, [("greetings/hello", "v1", image)])).result(
         PATIENCE_S
@@ -86,20 +76,20 @@ def test_a_killed_host_keeps_its_disk_and_nothing_else(parts: Any) -> None:
     hosts.boot(t, host, {})
     with pytest.raises(LabError, match="running already"):
         hosts.boot(t, host, {})
-    until(lambda: answers(parts), "the registry answers again")
+    wait_until(lambda: answers(parts), "the registry answers again")
     argv = ["ip", "netns", "exec", t.switch, "curl", "-s", "-H", f"Accept: {images.MANIFEST_TYPE}", manifest]
     assert subprocess.run(argv, check=True, capture_output=True).stdout == image.manifest.data
 
 
 def test_a_paused_host_stands_still_with_its_connections_open(parts: Any) -> None:
     t, host = parts.topology, parts.registry
-    until(lambda: answers(parts), "the registry answers")
+    wait_until(lambda: answers(parts), "the registry answers")
     hosts.pause(t, host, paused=True)
     assert hosts.state(t, host) == "paused"
     assert not answers(parts)
     hosts.pause(t, host, paused=False)
     assert hosts.state(t, host) == "running"
-    until(lambda: answers(parts), "the registry answers again")
+    wait_until(lambda: answers(parts), "the registry answers again")
     hosts.pause(t, host, paused=True)
     hosts.kill(t, host)  # a frozen one dies as well
     assert hosts.state(t, host) == "off"
@@ -108,15 +98,15 @@ def test_a_paused_host_stands_still_with_its_connections_open(parts: Any) -> Non
 @pytest.mark.parametrize(("receiver", "sender"), [("registry", "node-1"), ("node-1", "registry")])
 def test_a_cut_loses_packets_one_way_until_it_is_healed(parts: Any, receiver: str, sender: str) -> None:
     t = parts.topology
-    until(lambda: answers(parts), "the registry answers")
+    wait_until(lambda: answers(parts), "the registry answers")
     network.cut(t, receiver, sender)
     assert not answers(parts)
-    until(lambda: answers(parts, t.switch), "others are not cut off")
+    wait_until(lambda: answers(parts, t.switch), "others are not cut off")
     network.cut(t, "registry", "api")
     assert not answers(parts, t.switch)
     assert network.heal(t) == len({receiver, "registry"})
-    until(lambda: answers(parts), "the registry answers again")
-    until(lambda: answers(parts, t.switch), "and others")
+    wait_until(lambda: answers(parts), "the registry answers again")
+    wait_until(lambda: answers(parts, t.switch), "and others")
     assert network.heal(t) == 0
 
 
@@ -138,7 +128,7 @@ def unused_port() -> int:
 def test_the_balancer_passes_over_members_that_are_not_there_and_follows_who_they_are(
     parts: Any, balancer_port: int, tmp_path: Path
 ) -> None:
-    until(lambda: answers(parts), "the registry answers")
+    wait_until(lambda: answers(parts), "the registry answers")
     address = ("127.0.0.1", balancer_port)
 
     def fetch() -> bytes:
@@ -153,13 +143,13 @@ def test_the_balancer_passes_over_members_that_are_not_there_and_follows_who_the
         except OSError:
             return b""
 
-    until(fetch, "the balancer listens")
+    wait_until(fetch, "the balancer listens")
     for _ in range(4):
-        until(lambda: fetch().startswith(b"HTTP/1.0 200 OK"), "whichever member's turn it is, one answers")
+        wait_until(lambda: fetch().startswith(b"HTTP/1.0 200 OK"), "whichever member's turn it is, one answers")
     routes = tmp_path / "routes.json"
     write_routes(routes, {f"127.0.0.1:{balancer_port}": ["172.29.0.200:1"]})
-    until(lambda: fetch() == b"", "who is not in the file any more is not asked")
+    wait_until(lambda: fetch() == b"", "who is not in the file any more is not asked")
     write_routes(routes, {f"127.0.0.1:{balancer_port}": [f"{REGISTRY_ADDRESS}:{REGISTRY_PORT}"]})
-    until(fetch, "who is in it is")
+    wait_until(fetch, "who is in it is")
     hosts.kill(parts.topology, parts.registry)
     assert fetch() == b"", "with nobody there the connection is closed, not left hanging"

@@ -60,19 +60,6 @@ async def in_netns(netns: str, job: Any, *args: Any) -> Any:
     return await asyncio.to_thread(inside, netns, job, *args)
 
 
-async def eventually(condition: Any, what: str, timeout: float = PATIENCE_S) -> Any:
-    """Wait until `condition()` (which may be a coroutine function) is true."""
-    async with asyncio.timeout(timeout):
-        while True:
-            found = condition()
-            if asyncio.iscoroutine(found):
-                found = await found
-            if found:
-                return found
-            await asyncio.sleep(0.05)
-    raise AssertionError(what)
-
-
 class Pod:
     def __init__(self, name: str, host: Host, netns: str, address: str) -> None:
         self.uid, self.name, self.host, self.netns, self.address = name, name, host, netns, address
@@ -110,7 +97,6 @@ class World:
 
     ip = staticmethod(ip)
     in_netns = staticmethod(in_netns)
-    eventually = staticmethod(eventually)
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder

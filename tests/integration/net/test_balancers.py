@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.integration.net.packets import answering, tcp
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 CLIENT, BALANCER = "172.29.77.9", "172.29.77.200"
 
@@ -37,7 +37,7 @@ async def reached(world: Any, client: str, port: int = 80) -> list[str]:
         with contextlib.suppress(OSError):
             return await world.in_netns(client, tcp, BALANCER, port)
 
-    return await world.eventually(found, "the load balancer answers")
+    return await until(found, "the load balancer answers")
 
 
 async def test_an_address_answers_and_moves_only_when_its_host_is_gone(world, client):
@@ -51,13 +51,13 @@ async def test_an_address_answers_and_moves_only_when_its_host_is_gone(world, cl
 
         balanced(world, second, [pod])  # the control plane does not hear from the first, which lives
         await second.network.sync(world.view)
-        assert "another host's" in await world.eventually(lambda: _waiting(second), "it asks first")
+        assert "another host's" in await until(lambda: _waiting(second), "it asks first")
         assert _neighbour(world, client) == _mac(world, first)
 
         world.ip("link", "set", "eth0", "down", netns=first.netns)
-        await world.eventually(lambda: BALANCER in second.network._announcements.held, "the second takes over")
+        await until(lambda: BALANCER in second.network._announcements.held, "the second takes over")
         assert (await reached(world, client))[0] == "pod"
-        await world.eventually(lambda: _neighbour(world, client) == _mac(world, second), "neighbours are notified")
+        await until(lambda: _neighbour(world, client) == _mac(world, second), "neighbours are notified")
 
 
 def _waiting(host: Any) -> str:

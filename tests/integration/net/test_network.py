@@ -20,7 +20,7 @@ from dnslib import QTYPE, DNSRecord
 from net.links import NetworkError
 from net.plan import pod_link
 from tests.integration.net.packets import answering, tcp, udp
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 
 def ask(name: str, kind: str = "A") -> DNSRecord:
@@ -180,7 +180,7 @@ async def test_tcp_client_of_a_dead_endpoint_gets_another_at_its_next_try_and_op
 
         trying = asyncio.create_task(world.in_netns(client.netns, patiently))
         in_flight = ["ip", "netns", "exec", world.hosts[0].netns, "conntrack", "-L", "-p", "tcp", "--state", "SYN_SENT"]
-        await world.eventually(
+        await until(
             lambda: b"10.96.0.29" in subprocess.run(in_flight, check=True, capture_output=True).stdout,
             "no SYN was sent",
         )
@@ -330,23 +330,23 @@ async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_
             answers.append([str(found.rdata) for found in ask("web.default.svc.cluster.local").rr])
 
     visitor = asyncio.create_task(world.in_netns(pod.netns, visit))
-    await world.eventually(lambda: answers, "the first answer")
+    await until(lambda: answers, "the first answer")
     first = dns_servers(host)
 
     await host.network.stop()  # the agent ends
     before = len(answers)
-    await world.eventually(lambda: len(answers) > before + 10, "answers while no agent runs")
+    await until(lambda: len(answers) > before + 10, "answers while no agent runs")
 
     host.network = host.make_network(upstream_dns=("192.0.2.53",))  # the next one wants other settings
     await host.network.sync(world.view)
     await host.network.start(host.pod_cidr)
-    await world.eventually(lambda: len(dns_servers(host)) == 1 and not dns_servers(host) & first, "another server")
+    await until(lambda: len(dns_servers(host)) == 1 and not dns_servers(host) & first, "another server")
 
     (pid,) = dns_servers(host)
     os.kill(int(pid), signal.SIGKILL)
-    await world.eventually(lambda: dns_servers(host) - {pid}, "a server after one that was killed")
+    await until(lambda: dns_servers(host) - {pid}, "a server after one that was killed")
     before = len(answers)
-    await world.eventually(lambda: len(answers) > before + 10, "answers of that one")
+    await until(lambda: len(answers) > before + 10, "answers of that one")
     stopping.set()
     await visitor
     assert all(answer == ["10.96.0.27"] for answer in answers)
@@ -361,7 +361,7 @@ async def test_a_dns_server_makes_room_for_an_agent_that_answers_names_itself(wo
     await host.network.stop()
     assert (await world.in_netns(host.netns, ask, "kubernetes.default.svc.cluster.local")).questions
     lock.write_text("")  # as agents of version 0.1 leave it
-    await world.eventually(lambda: not dns_servers(host), "it ends")
+    await until(lambda: not dns_servers(host), "it ends")
 
 
 async def test_what_is_changed_by_hand_is_put_right_by_itself(world):
@@ -392,7 +392,7 @@ async def test_what_is_changed_by_hand_is_put_right_by_itself(world):
         assert await all_well()
         for number, harm in enumerate(damage):
             await asyncio.to_thread(harm)
-            await world.eventually(all_well, f"damage {number} was not put right")
+            await until(all_well, f"damage {number} was not put right")
     await host.network.repair()
     assert await host.network.repair() == 0
 

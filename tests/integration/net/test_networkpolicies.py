@@ -14,7 +14,7 @@ from net.view import PolicyView
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
 from tests.integration.net.packets import answering, tcp, udp
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 REFUSED_S = 0.4  # a packet that is dropped is waited for so long; the same way was open a moment before
 
@@ -176,8 +176,8 @@ async def test_a_policy_ends_the_open_connections_that_it_forbids_and_no_others(
             return True
         return False
 
-    await world.eventually(lambda: ended(near), "the forbidden connection ends")
-    await world.eventually(lambda: ended(near_server), "for its server, too")
+    await until(lambda: ended(near), "the forbidden connection ends")
+    await until(lambda: ended(near_server), "for its server, too")
     far.send(b"hello")
     far_server.settimeout(PATIENCE_S)
     assert far_server.recv(5) == b"hello"

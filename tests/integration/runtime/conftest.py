@@ -7,7 +7,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -19,16 +18,8 @@ from node.runtime.cgroups import Cgroups
 from node.runtime.interface import ContainerKey, ContainerSpec, Exited, Image, LogOptions, Sandbox, SandboxSpec
 from node.runtime.runtime import ContainerdRuntime
 from steersman.clock import SystemEntropy
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, wait_until
 from tests.ports import free_ports
-
-
-def wait_until(condition, seconds=PATIENCE_S):
-    """Wait for a condition of the world outside this process."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, "condition did not come true"
-        time.sleep(0.01)
 
 
 @dataclass

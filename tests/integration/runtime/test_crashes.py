@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from node.runtime.interface import SandboxSpec
-from tests.integration.runtime.test_restarts import until
+from tests.patience import until
 
 PODS = 6
 

@@ -9,7 +9,7 @@ import pytest
 
 from node.runtime.interface import ConnectionChanged, Exited, LogOptions
 from steersman.clock import SystemEntropy
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 # Ten numbered lines a second until TERM, then an exit code that can be told apart from others.
 COUNTER = "trap 'exit 9' TERM; i=0; while :; do i=$((i+1)); echo $i; sleep 0.02; done"
@@ -26,12 +26,6 @@ async def numbers(runtime, container, until=None):
 
 def gone(pid):
     return not Path(f"/proc/{pid}").exists()
-
-
-async def until(condition):
-    async with asyncio.timeout(PATIENCE_S):
-        while not condition():
-            await asyncio.sleep(0.01)
 
 
 async def test_a_new_agent_adopts_what_runs_and_no_line_is_missing(bench):

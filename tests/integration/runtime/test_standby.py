@@ -12,8 +12,7 @@ import pytest
 
 from node.runtime import standby
 from node.runtime.logs import PIPE_BYTES
-from tests.integration.runtime.conftest import wait_until
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, wait_until
 
 AGENT = """
 import signal, sys

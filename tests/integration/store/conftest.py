@@ -1,6 +1,5 @@
 """A real etcd on loopback, with mutual TLS, for the tests of the etcd backend."""
 
-import asyncio
 import contextlib
 import os
 import shutil
@@ -14,7 +13,6 @@ import pytest
 from control.ca import files
 from control.store.etcd.address import EtcdAddress, EtcdTls
 from steersman.clock import SystemClock, SystemEntropy
-from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
 ETCD = shutil.which("etcd")
@@ -98,11 +96,3 @@ def three_etcds(tmp_path: Path) -> Iterator[EtcdServers]:
         servers.start(name)
     yield servers
     servers.stop()
-
-
-async def until(found):
-    """Wait until `found()` is true, and answer what it found. Raises TimeoutError."""
-    async with asyncio.timeout(PATIENCE_S):
-        while not (answer := found()):
-            await asyncio.sleep(0.01)
-    return answer

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import socket
 import subprocess
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
@@ -13,7 +13,7 @@ from control.raft.node import RaftConfig, TlsFiles
 from control.store.embedded import EmbeddedStore, open_embedded
 from control.store.interface import Committed, Delete, NoLeaderError, Put, StoreError, StoreFullError, Txn
 from steersman.clock import SystemClock, SystemEntropy
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import StoreConformance, collect, commit
 
 NAMES = ("m0", "m1", "m2")
@@ -95,14 +95,6 @@ class Cluster:
 
     async def leader(self) -> EmbeddedStore:
         return await until(lambda: next((store for store in self.stores.values() if store.is_leader), None))
-
-
-async def until(found: Callable):
-    """Wait until `found()` is true, and answer what it found. Raises TimeoutError."""
-    async with asyncio.timeout(PATIENCE_S):
-        while not (answer := found()):
-            await asyncio.sleep(0.01)
-    return answer
 
 
 @pytest.fixture

@@ -29,8 +29,8 @@ from control.store.interface import (
     Txn,
 )
 from steersman.clock import SystemClock, SystemEntropy
-from tests.integration.store.conftest import EtcdServers, until
-from tests.patience import PATIENCE_S
+from tests.integration.store.conftest import EtcdServers
+from tests.patience import PATIENCE_S, until
 from tests.unit.control.store.conformance import DOCUMENT, SPLICE, WEB, StoreConformance, collect, commit
 
 LEASE_S = election.LEASE_S

@@ -6,7 +6,6 @@ import errno
 import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +20,7 @@ from node.volumes.local import LocalPlugin
 from node.volumes.plugin import Use
 from steersman.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from steersman.types import Pod
+from tests.patience import wait_until
 
 MIB = 1 << 20
 
@@ -55,9 +55,7 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
     for place in mounts.mounts_below(tmp_path):
         mounts.unmount(place)
     for image in tmp_path.rglob("*.img"):
-        for device in run("losetup", "-j", str(image), "-n", "-O", "NAME").split():
-            with suppress(OSError):  # the kernel frees an unmounted one by itself, perhaps just now
-                run("losetup", "-d", device)
+        diskimage.detach(image)
 
 
 def fill(path: Path) -> int:
@@ -173,6 +171,22 @@ def test_a_block_volume_is_a_device_that_grows(disk: Disk) -> None:
         assert file.seek(0, os.SEEK_END) == 8 * MIB
         file.seek(0)
         assert file.read(4) == b"kept"
+
+
+def test_a_block_volume_that_is_deleted_frees_its_device_and_no_other(disk: Disk) -> None:
+    use, other = disk.use("4Mi", volumeMode="Block"), disk.folder / "other.img"
+    assert use.volume is not None
+    disk.plugin.set_up(use)
+    diskimage.create(other, MIB, formatted=False)
+    diskimage.attach(other)
+
+    def attached() -> list[str]:
+        images = run("losetup", "--list", "--noheadings", "--output", "BACK-FILE").splitlines()
+        return [image.strip() for image in images if image.startswith(f"{disk.folder}/")]
+
+    assert len(attached()) == 2
+    provisioned.delete(use.volume, disk.notes)
+    wait_until(lambda: attached() == [str(other)], "the device is free")  # whoever looks at it just now holds it
 
 
 def test_directories_of_before_images_go_on(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
