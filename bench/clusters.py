@@ -254,9 +254,8 @@ class Etcd(Cluster):
             for name, file in (("cert-file", "member.crt"), ("key-file", "member.key"), ("trusted-ca-file", "ca.crt"))
         ]
         client = f"https://{self.address(member)}"
-        ours = {
-            field.name: cast(float, field.default) for field in dataclasses.fields(RaftConfig)
-        }  # the same time-outs
+        # It gets the same time-outs as ours.
+        ours = {field.name: cast(float, field.default) for field in dataclasses.fields(RaftConfig)}
         heartbeat = int(ours["tick_s"] * ours["heartbeat_ticks"] * 1000)
         election = int(ours["tick_s"] * ours["election_ticks"] * 1000)
         return [

@@ -22,9 +22,8 @@ from steersman.errors import DETAILS_KEY, ApiError
 
 log = logging.getLogger("control.rpc")
 
-Metadata = Sequence[
-    tuple[str, Any]
-]  # of a call: keys in lower case; values are strings or, for keys that end with -bin, bytes
+# A call's metadata: keys in lower case; values are strings or, for keys that end with -bin, bytes.
+Metadata = Sequence[tuple[str, Any]]
 
 AUTHORIZATION_KEY: Final = "authorization"  # metadata: "Bearer " and a token
 LEADER_KEY: Final = "steersman-leader"  # trailing metadata: the gRPC address of the member that leads

@@ -24,10 +24,8 @@ from steersman.clock import SystemClock
 
 ETC: Final = Path(host_init.ENVIRONMENT_FILE).parent  # as a host sees the folder `etc` of its own
 SLOW_DISK: Final = Path(__file__).with_name("slowdisk")
-FAKETIME: Final = {
-    "DONT_FAKE_MONOTONIC": "1",
-    "FAKETIME_CACHE_DURATION": "1",
-}  # a clock that is set leaves the time since the boot alone
+# A clock that is set leaves the time since the boot alone.
+FAKETIME: Final = {"DONT_FAKE_MONOTONIC": "1", "FAKETIME_CACHE_DURATION": "1"}
 ROOM: Final = 128 << 20  # bytes that a host's small disk has beside what it holds: a log grows by whole segments
 LARGEST: Final = 1 << 30  # bytes of a host's state that are copied into memory for that
 LOOK_S: Final = 0.05

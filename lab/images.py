@@ -31,9 +31,8 @@ CONFIG_TYPE = "application/vnd.oci.image.config.v1+json"
 LAYER_TYPE = "application/vnd.oci.image.layer.v1.tar+gzip"
 PUSH_TIMEOUT_S = 30.0
 
-Connect: TypeAlias = Callable[
-    [str, int], socket.socket
-]  # dials host, port; for registries in another network namespace
+# Dials host, port; for registries in another network namespace.
+Connect: TypeAlias = Callable[[str, int], socket.socket]
 
 
 @dataclass(frozen=True, slots=True)

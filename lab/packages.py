@@ -21,11 +21,8 @@ PROGRAMS: Final = {  # program -> the package that has it
 }
 BUSYBOX: Final = "busybox-static"  # the lab's images are made of its program
 BUSYBOX_PATH: Final = Path("/bin/busybox")
-ROOTS_PATH: Final = (
-    "/usr/local/sbin",
-    "/usr/sbin",
-    "/sbin",
-)  # where some of the programs are; `su` may leave it out
+# Where some of the programs are; `su` may leave it out.
+ROOTS_PATH: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 INTERPRETER: Final = 3  # PT_INTERP: the entry of an ELF file that names its loader
 
 

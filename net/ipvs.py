@@ -115,9 +115,8 @@ def commands(server: VirtualServer, old: Held | None, new: Held | None) -> Itera
         stay = f" -p {new.seconds}" if new.seconds else ""
         yield f"{'-A' if old is None else '-E'} {server} -s rr{stay}"
     before = old.weights if old is not None else {}
-    for place, weight in sorted(
-        new.weights.items(), key=lambda item: -item[1]
-    ):  # new ones first, so that there is always an endpoint
+    for place, weight in sorted(new.weights.items(), key=lambda item: -item[1]):
+        # New ones first, so that there is always an endpoint.
         if before.get(place) != weight:
             yield f"{'-e' if place in before else '-a'} {server} -r {place} -m -w {weight}"
     yield from (f"-d {server} -r {place}" for place in before if place not in new.weights)

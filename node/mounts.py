@@ -63,9 +63,8 @@ def mount_idmapped(source: str | Path, target: str | Path, user_namespace: str |
 
     Raises OSError: EINVAL when its file system cannot do that.
     """
-    tree = _libc.syscall(
-        SYS_OPEN_TREE, -100, os.fsencode(source), OPEN_TREE_CLONE | os.O_CLOEXEC | AT_RECURSIVE
-    )  # -100: AT_FDCWD
+    # -100 is AT_FDCWD.
+    tree = _libc.syscall(SYS_OPEN_TREE, -100, os.fsencode(source), OPEN_TREE_CLONE | os.O_CLOEXEC | AT_RECURSIVE)
     if tree < 0:
         raise _failed(f"open {source}")
     try:

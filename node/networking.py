@@ -127,9 +127,8 @@ class Networking:
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None:
         if self._network is None:
             raise RuntimeError("the pod network is not set up yet")
-        await self._network.apply_policies(
-            self._policies()
-        )  # they came before the pod, and apply from its first packet on
+        # The policies came before the pod, and apply from its first packet on.
+        await self._network.apply_policies(self._policies())
         await self._network.attach(pod_uid, netns_path, ip, ports)
         self._link(ip, netns_path)
 

@@ -64,9 +64,8 @@ class Reporter:
         self._node_flight = b""
         self._drivers: node_pb2.CSIDrivers | None = None
         self._grown: dict[str, node_pb2.GrownClaim] = {}  # by uid
-        self.on_node_acknowledged: Callable[[bytes], None] = lambda _: (
-            None
-        )  # the control plane has this status of the node
+        # The control plane has this status of the node.
+        self.on_node_acknowledged: Callable[[bytes], None] = lambda _: None
 
     # --- changes to report ---
 

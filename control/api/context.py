@@ -72,9 +72,8 @@ class ApiContext:
     root_ca: str = ""  # PEM, published in every namespace; empty: namespaces are made without it and without an account
     dynamic_admission: list[DynamicAdmission] = field(default_factory=list)  # one in a member, none in most tests
     virtuals: dict[str, Virtual] = field(default_factory=dict)  # by `Resource.prefix`; see `virtual`
-    actions: dict[tuple[str, str], SubresourceAction] = field(
-        default_factory=dict
-    )  # by `Resource.qualified`, subresource
+    # By `Resource.qualified`, subresource.
+    actions: dict[tuple[str, str], SubresourceAction] = field(default_factory=dict)
 
     @cached_property
     def authorizer(self) -> Authorizer:

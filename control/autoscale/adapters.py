@@ -22,10 +22,8 @@ from steersman.selectors import Selector
 
 CUSTOM: Final = "custom.metrics.k8s.io"
 EXTERNAL: Final = "external.metrics.k8s.io"
-VERSIONS: Final[Mapping[str, tuple[str, ...]]] = {
-    CUSTOM: ("v1beta2", "v1beta1"),
-    EXTERNAL: ("v1beta1",),
-}  # the best first
+# The versions of each group, the best first.
+VERSIONS: Final[Mapping[str, tuple[str, ...]]] = {CUSTOM: ("v1beta2", "v1beta1"), EXTERNAL: ("v1beta1",)}
 WINDOW: Final = dt.timedelta(minutes=1)  # where an adapter reports none
 
 # Group, versions, and what follows them in the path -> HTTP's status and the body; None: no other server has the group.

@@ -104,9 +104,8 @@ def decide(
     `still_counted`).
     """
     low, high = bounds
-    if (
-        current > high or current < low
-    ):  # the bounds were changed, or somebody scaled by hand: at once, whatever was measured
+    if current > high or current < low:
+        # The bounds were changed, or somebody scaled by hand: at once, whatever was measured.
         stable = ("SucceededRescale", "the number of pods is brought within the bounds")
         many = current > high
         words = ("TooManyReplicas", "more than the maximum") if many else ("TooFewReplicas", "less than the minimum")

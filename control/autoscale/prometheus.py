@@ -43,9 +43,8 @@ CONNECT_S: Final = 2.0  # a host that is off answers nothing: all autoscalers of
 ANSWER_BYTES: Final = 8 << 20  # of one query; more is a query that forgot to sum
 WINDOW: Final = dt.timedelta(minutes=1)  # what a series is taken to be averaged over: queries say it themselves
 
-Fetch = Callable[
-    [str, Mapping[str, str]], Awaitable[bytes]
-]  # URL and query parameters -> body; raises OSError, TimeoutError
+# URL and query parameters -> body; raises OSError, TimeoutError.
+Fetch = Callable[[str, Mapping[str, str]], Awaitable[bytes]]
 
 
 class ConfigurationError(ValueError):

@@ -20,9 +20,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-CPU_INITIALIZATION: Final = dt.timedelta(
-    minutes=5
-)  # after a pod's start its CPU counts only while it is ready throughout
+# After a pod's start its CPU counts only while it is ready throughout.
+CPU_INITIALIZATION: Final = dt.timedelta(minutes=5)
 INITIAL_READINESS_DELAY: Final = dt.timedelta(seconds=30)  # not ready so soon after its start: not ready *yet*
 
 
@@ -248,9 +247,8 @@ def _weigh(
 ) -> tuple[int, str]:
     """The number of pods, given what is measured and what must be assumed of the silent ones; and why."""
     ratio = ratio_of(used)
-    unready = (
-        groups.unready if ratio > 1.0 else frozenset[str]()
-    )  # while scaling down they are as they are: not counted
+    # While scaling down, pods that are not ready are not counted.
+    unready = groups.unready if ratio > 1.0 else frozenset[str]()
     if not unready and not groups.missing:
         if tolerances.cover(ratio):
             return current, f"within tolerance ({ratio:.2f})"

@@ -27,9 +27,8 @@ log = logging.getLogger("control.ca.tokens")
 PREFIX: Final = "/bootstrap/tokens/"
 DEFAULT_TTL_S: Final = 24 * 3600
 MAX_TTL_S: Final = 10 * 365 * 24 * 3600
-INSTALLERS_TTL_S: Final = (
-    365 * 24 * 3600
-)  # for a token in a file: it is stored beside the CA's key, so anyone who can read one has the other
+# For a token in a file: it is stored beside the CA's key, so anyone who can read one has the other.
+INSTALLERS_TTL_S: Final = 365 * 24 * 3600
 UNLIMITED: Final = -1
 ID_LENGTH, SECRET_LENGTH = 6, 16
 RACES: Final = 16  # lost compare-and-puts before giving up: so many nodes at once with one token

@@ -34,9 +34,8 @@ class ResourceAttributes:
     name: str = ""
 
 
-Authorize = Callable[
-    [ResourceAttributes, str], str | None
-]  # the check and a verb: None when it is allowed, else why not
+# The check and a verb: None when it is allowed, else why not.
+Authorize = Callable[[ResourceAttributes, str], str | None]
 
 
 @dataclass(frozen=True, slots=True)

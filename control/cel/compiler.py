@@ -70,9 +70,8 @@ _COMPREHENSIONS: Final = frozenset(
         *("transformList", "transformMap", "transformMapEntry"),
     )
 )
-_FILTERING: Final = frozenset(
-    ("map", "transformList", "transformMap", "transformMapEntry")
-)  # if they are given a condition, too
+# Macros that also filter, if they are given a condition.
+_FILTERING: Final = frozenset(("map", "transformList", "transformMap", "transformMapEntry"))
 _ORDERED: Final = frozenset(("int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes", "dyn"))
 _ONE_VARIABLE = 2  # arguments of a comprehension over one variable
 

@@ -44,9 +44,8 @@ PENDING_S: Final = 24 * 3600.0  # how long an undecided request is kept
 SLACK_S: Final = 1.0  # several that expire together go in one batch
 APPROVED, DENIED, FAILED = "Approved", "Denied", "Failed"
 
-Sign = Callable[
-    [bytes, Sequence[str], float], bytes
-]  # request, usages, seconds -> certificate; raises CertificateError
+# Request, usages, seconds -> certificate; raises CertificateError.
+Sign = Callable[[bytes, Sequence[str], float], bytes]
 
 
 class Condition(PartView, frozen=True):

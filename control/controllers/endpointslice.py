@@ -40,10 +40,8 @@ SERVICE_LABEL = "kubernetes.io/service-name"
 MANAGED_BY_LABEL = "endpointslice.kubernetes.io/managed-by"
 MANAGED_BY = "endpointslice-controller.k8s.io"
 HEADLESS_LABEL = "service.kubernetes.io/headless"
-CONTROL_PLANE = (
-    "node-role.kubernetes.io/control-plane",
-    "node-role.kubernetes.io/master",
-)  # labels of nodes without pods
+# Labels of nodes without pods.
+CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 GENERATED_BASE_MAX = 57  # a slice's name ends in "-" and five more characters
 
 Group = tuple[str, tuple[EndpointPort, ...]]  # address type and ports: what all endpoints of a slice share

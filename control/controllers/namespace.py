@@ -174,9 +174,8 @@ class NamespaceController(Controller[str, View]):
             if one.cache.skip is None
             for obj in one.cache.list(key)
         ]
-        to_list = (
-            [one for one in kinds if one.cache.skip is not None] if found else kinds
-        )  # the last look lists all kinds live
+        # The last look lists all kinds live.
+        to_list = [one for one in kinds if one.cache.skip is not None] if found else kinds
         try:
             for one in to_list:
                 listed = await self._client.list(one.cache.kind, key, limit=ROUND_MAX)

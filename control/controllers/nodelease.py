@@ -52,9 +52,8 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         plan.add(Create(document, NAMESPACE), f"node {node.name} has no lease")
         return plan.result()
     renewed = lease.spec.renew_time
-    if (
-        not renewed or (last_heartbeat - parse_time(renewed)).total_seconds() > RENEW_S / 2
-    ):  # half: looks come a little early
+    if not renewed or (last_heartbeat - parse_time(renewed)).total_seconds() > RENEW_S / 2:
+        # Half of the interval, because this check may come a little early.
         patch = Patch(Lease, node.name, {"spec": spec}, NAMESPACE, uid=lease.uid)
         plan.add(patch, f"node {node.name} was heard from since its lease was renewed")
     return plan.result()

@@ -356,9 +356,8 @@ class PersistentVolumeController(Controller[Key, View]):
             held = volume.spec.claim_ref
             claim = self._claims.get(held.namespace, held.name) if held is not None else None
             if held is not None and held.uid and (claim is None or claim.uid != held.uid):
-                claim = await self._newest_claim(
-                    held.namespace, held.name
-                )  # data safety depends on it, so a stale cache will not do
+                # Data safety depends on it, so a stale cache will not do.
+                claim = await self._newest_claim(held.namespace, held.name)
             return View(claim, volume, node=self._nodes.get("", node_of(volume)), of_claim=False)
         claim = self._claims.get(namespace, name)
         if claim is None:

@@ -235,9 +235,8 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         history, refused = self._history.get(autoscaler.uid), ""
         if failure is not None and failure.verb == "patch":
             refused = failure.message
-            history = (
-                replace(history, changes=history.changes[:-1]) if history is not None else None
-            )  # the last scaling did not happen
+            # The last scaling did not happen.
+            history = replace(history, changes=history.changes[:-1]) if history is not None else None
         view = View(autoscaler, None, history=history, refused=refused, sync_s=self._sync_s)
         target = autoscaler.spec.scale_target_ref
         try:

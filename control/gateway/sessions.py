@@ -250,9 +250,8 @@ class Sessions:
         while (message := await context.read()) is not grpc.aio.EOF:
             match message.WhichOneof("message"):
                 case "heartbeat":
-                    if why := self._take_heartbeat(
-                        session
-                    ):  # a new Hello says what the node is, its Ready condition too
+                    if why := self._take_heartbeat(session):
+                        # A new Hello says what the node is, its Ready condition too.
                         session.end(ApiError("ServiceUnavailable", why, retry_after=1))
                         return
                     ack = node_pb2.HeartbeatAck(

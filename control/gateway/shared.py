@@ -18,9 +18,8 @@ from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 
 Mark = tuple[str, str]  # kind, key
-PART_BYTES: Final = (
-    1 << 18
-)  # in one message: compressed within a few milliseconds, and heartbeats get through between two
+# So much in one message is compressed within a few milliseconds, and heartbeats get through between two.
+PART_BYTES: Final = 1 << 18
 FASTEST: Final = 1  # of zlib's levels: documents of one kind are so alike that the others save little more
 MANY_GONE: Final = (
     1_000  # deletions that are kept for sessions that may not have heard of them, before checking which sessions have

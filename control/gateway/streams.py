@@ -39,13 +39,8 @@ LOOK_S = 0.05  # between looks for a session, or a leader
 OPEN_TIMEOUT_S = 10.0  # for the agent to dial back: a busy node takes a moment, a dead one's session ends sooner
 QUEUED = 16  # frames per direction, up to 32 KiB each
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
-METHODS = {
-    "exec": "Exec",
-    "attach": "Attach",
-    "dial": "PortForward",
-    "logs": "Logs",
-    "page": "NodePage",
-}  # by the first frame
+# The method's name, by the kind of the first frame.
+METHODS = {"exec": "Exec", "attach": "Attach", "dial": "PortForward", "logs": "Logs", "page": "NodePage"}
 
 
 class Bridge:

@@ -7,9 +7,8 @@ from typing import Final
 
 CONTROLLER: Final = "steersman.io/ingress"
 CLASS: Final = "steersman"  # the class that every cluster begins with
-ADOPTED: Final = frozenset(
-    (CLASS, "nginx")
-)  # served without an IngressClass of that name; with one, its controller does
+# Served without an IngressClass of that name; with one, its controller does.
+ADOPTED: Final = frozenset((CLASS, "nginx"))
 CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"  # what ingressClassName was before 1.18
 
 

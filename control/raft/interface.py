@@ -134,9 +134,8 @@ class RaftConfig:
     data_dir: Path  # its own folder; the log and snapshots are kept in `data_dir / "raft"`
     listen: str = ""  # host:port for the other members
     advertise: str = ""  # host:port where they find it; empty: as `members` says, else `listen`
-    members: dict[
-        str, str
-    ]  # name -> host:port of the first membership; ignored when data_dir already has a log; empty: wait to be added
+    # Name -> host:port of the first membership; ignored when data_dir already has a log; empty: wait to be added.
+    members: dict[str, str]
     tls: TlsFiles | None = None  # None only with a transport of one's own (tests)
     cluster_id: str = ""  # empty: derived from the first membership
 
@@ -154,6 +153,5 @@ class RaftConfig:
     snapshot_bytes: int = 64 * MIB  # likewise by size: bounds the disk and the memory that the log takes
     trailing_entries: int = 5_000  # kept behind a snapshot so that a member that was away shortly needs no snapshot
     trailing_bytes: int = 8 * MIB
-    segment_bytes: int = (
-        16 * MIB
-    )  # of the log on disk, reserved in advance: a full disk shows at rotation, not in the middle of a write
+    # A segment of the log on disk is reserved in advance: a full disk shows at rotation, not in the middle of a write.
+    segment_bytes: int = 16 * MIB

@@ -57,12 +57,12 @@ class RaftMetrics:
         self.disk_failures = Counter(
             "steersman_raft_disk_failures", "Writes or syncs of the log that failed", registry=registry
         )
-        self.barriers = Counter(
-            "steersman_raft_barriers", "Read points asked for here", ["result"], registry=registry
-        )  # confirmed, refused
+        # Results: confirmed, refused.
+        self.barriers = Counter("steersman_raft_barriers", "Read points asked for here", ["result"], registry=registry)
+        # Actions: written, failed, sent, installed.
         self.snapshots = Counter(
             "steersman_raft_snapshots", "Snapshots, by what was done", ["action"], registry=registry
-        )  # written, failed, sent, installed
+        )
         self.snapshot_bytes = Gauge(
             "steersman_raft_snapshot_bytes", "Size of the newest own snapshot", registry=registry
         )

@@ -66,9 +66,8 @@ def apply_patch(
             raise bad_request(f"patch format {patch_type!r} is unknown: use {JSON}, {MERGE} or {STRATEGIC}")
     if not isinstance(result, dict):
         raise _invalid_patch(patch, "the patch makes something of the object that is no object")
-    if (
-        patch_type != STRATEGIC
-    ):  # which reads a patch as the kind's own, whatever it calls itself; Ansible's k8s_scale relies on it
+    # A strategic patch is read as the kind's own, whatever it calls itself; Ansible's k8s_scale relies on it.
+    if patch_type != STRATEGIC:
         _check_type(resource, result)
     result["apiVersion"], result["kind"] = resource.api_version, resource.kind
     if not isinstance(result.setdefault("metadata", {}), dict):
@@ -115,9 +114,8 @@ def three_way_apply(
     Raises:
         ApiError: 400, the manifest does not fit the schema.
     """
-    warnings = resource.normalize_and_default(
-        codec.copy(manifest), mode
-    )  # refuse what is wrong with the manifest itself
+    # Refuse what is wrong with the manifest itself.
+    warnings = resource.normalize_and_default(codec.copy(manifest), mode)
     wanted = codec.copy(manifest)
     wanted["metadata"] = wanted.get("metadata") or {}
     annotations = dict(wanted["metadata"].get("annotations") or {})

@@ -11,9 +11,8 @@ from steersman.errors import ApiError, bad_request, too_large
 
 OPERATIONS_MAX: Final = 10_000  # of one JSON patch: Kubernetes' limit
 INDEX_DIGITS_MAX: Final = 9  # more than any list's length has
-COPIED_MAX: Final = (
-    2 * DOCUMENT_LIMIT
-)  # bytes that "copy" operations of one patch may add, which could double at each step
+# Bytes that "copy" operations of one patch may add, which could double at each step.
+COPIED_MAX: Final = 2 * DOCUMENT_LIMIT
 
 
 class PatchError(ValueError):

@@ -48,9 +48,8 @@ class NodeTable:
         self.resources: dict[str, int] = {name: index for index, name in enumerate(BASIC)}
         self.allocatable: Amounts = np.zeros((len(BASIC), FIRST_ROWS), np.int64)
         self.used: Amounts = np.zeros((len(BASIC), FIRST_ROWS), np.int64)
-        self.nonzero_requested: Amounts = np.zeros(
-            (2, FIRST_ROWS), np.int64
-        )  # cpu and memory with defaults for no request
+        # CPU and memory, with defaults where nothing is requested.
+        self.nonzero_requested: Amounts = np.zeros((2, FIRST_ROWS), np.int64)
         self.alive: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.unschedulable: Mask = np.zeros(FIRST_ROWS, np.bool_)
         self.marks: Marks = np.zeros(FIRST_ROWS, np.uint32)  # breaks ties; depends on the nodes' names alone

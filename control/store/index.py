@@ -102,9 +102,8 @@ class Index:
     def __init__(self, read: Callable[[str], KeyValue | None], keys: Callable[[str], Iterable[str]]) -> None:
         self._read = read
         self._keys = keys
-        self._resources = {
-            "/core/pods/": _ResourceIndex()
-        }  # of the resources that are looked up; pods always are, by node
+        # The indexes of the resources that are looked up; pods always are, by node.
+        self._resources = {"/core/pods/": _ResourceIndex()}
 
     def mark(self, key: str) -> None:
         """Note that `key` was written or removed."""

@@ -19,9 +19,8 @@ from control.store.interface import StoreError
 FORMAT = (
     1  # raise it, and control.raft.format.FORMAT, when the meaning of the bytes changes; keep reading the older ones
 )
-CHUNK = (
-    256 * 1024
-)  # bytes of records per chunk: large enough to amortise a message, small enough not to delay heartbeats
+# Bytes of records per chunk: large enough to amortise a message, small enough not to delay heartbeats.
+CHUNK = 256 * 1024
 HEADER, RECORDS, TRAILER = b"H", b"R", b"T"
 
 Record = tuple[str, bytes, int, int, bool, str, int, int]

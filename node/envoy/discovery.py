@@ -29,9 +29,8 @@ BUILT: Final = (LISTENERS, ROUTES)
 TABLES_MAX: Final = 64 << 10  # bytes of routes after which a response ends: Envoy reads all of it before it uses any
 
 Change = tuple[str, Resource | None]  # a name, and its new value
-Answered = Callable[
-    [str, Mapping[str, str], str], None
-]  # type, versions by name, why Envoy refuses them; "": it took them
+# Type, versions by name, why Envoy refuses them; "": it took them.
+Answered = Callable[[str, Mapping[str, str], str], None]
 
 
 @dataclass(slots=True)

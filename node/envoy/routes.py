@@ -72,9 +72,8 @@ def _routes(route: Route) -> Iterator[route_pb2.Route]:
         made.direct_response.CopyFrom(_answer(500))
     else:
         made.route.CopyFrom(_action(route))
-        made.stat_prefix = route.name.replace(
-            ".", "_"
-        )  # counts what backends answer, and is half of what a route costs
+        # Counts what backends answer, and is half of what a route costs.
+        made.stat_prefix = route.name.replace(".", "_")
     yield made
 
 

@@ -478,9 +478,8 @@ class ContainerWorker:
         local.state = terminated
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
         local.done = not renewing and not self._restarts(terminated.exit_code)
-        local.ready = (
-            self.init and local.done and terminated.exit_code == 0
-        )  # an init container is ready when it succeeded
+        # An init container is ready when it succeeded.
+        local.ready = self.init and local.done and terminated.exit_code == 0
         local.started = False
         local.crashes = 0 if renewing else backoff.crashes_after(local.crashes, ran)
         termination.forget_old_logs(self._host, self._key())

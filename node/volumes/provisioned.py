@@ -39,9 +39,8 @@ log = logging.getLogger(__name__)
 
 RETRY_S: Final = 10.0  # after a directory could not be deleted
 IMAGE: Final = "image"  # a note's text, where the data is in one
-_turns: defaultdict[str, threading.Lock] = defaultdict(
-    threading.Lock
-)  # by volume: several of its pods may begin at once
+# By volume: several of its pods may begin at once.
+_turns: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
 
 
 def _path(volume: PersistentVolume) -> Path:

@@ -21,16 +21,8 @@ IGNORED: Final = frozenset(
         f"metadata.annotations[{LAST_APPLIED}]",
     )
 )
-NAMES: Final = (
-    "name",
-    "type",
-    "uid",
-    "key",
-    "mountPath",
-    "containerPort",
-    "port",
-    "ip",
-)  # of list items, the first that fits
+# Fields that name the items of a list; the first that fits is used.
+NAMES: Final = ("name", "type", "uid", "key", "mountPath", "containerPort", "port", "ip")
 
 
 class _Absent:

@@ -31,15 +31,12 @@ from steersman.v1 import cluster_pb2 as pb
 
 FORMAT: Final = 1  # raise it when the meaning of the bytes changes, and keep reading the older ones
 MAGIC: Final = b"STEERSNAPSHOT\n"
-ETCD_MARK, ETCD_MARK_AT = (
-    (0xED0CDAED).to_bytes(4, "little"),
-    16,
-)  # of the first page of a bbolt file, which etcd's snapshots are
+# The mark on the first page of a bbolt file, which etcd's snapshots are, and its offset.
+ETCD_MARK, ETCD_MARK_AT = ((0xED0CDAED).to_bytes(4, "little"), 16)
 FRAME: Final = struct.Struct("<cII")
 HEADER, CHUNK, TRAILER = b"H", b"C", b"T"
-MAX_FRAME_BYTES: Final = (
-    64 << 20
-)  # a chunk holds 256 KiB of records, and one record at least: the largest object fits many times
+# A chunk holds 256 KiB of records, and one record at least: the largest object fits many times.
+MAX_FRAME_BYTES: Final = 64 << 20
 
 
 class SnapshotFileError(Exception):

@@ -26,16 +26,8 @@ from tests.copies import quick_steer
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
-__all__ = (
-    "BUSYBOX",
-    "FRONTEND",
-    "Document",
-    "deployment",
-    "pod",
-    "service",
-    "uptime",
-    "visitor",
-)  # of others, for tests
+# Imported here for the tests.
+__all__ = ("BUSYBOX", "FRONTEND", "Document", "deployment", "pod", "service", "uptime", "visitor")
 
 ROOT = Path(__file__).resolve().parents[2]
 STEER = Path(sys.executable).with_name("steer")

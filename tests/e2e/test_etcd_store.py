@@ -17,13 +17,8 @@ from tests.kubectl.test_scenarios import play
 from tests.kubectl.versions import chosen
 
 FOLDER = ROOT / "tests" / "kubectl" / "scenarios" / "verbs"
-SCENARIOS = (
-    "apply-serverside",
-    "create-secrets",
-    "delete-finalizers",
-    "get-watch",
-    "patch",
-)  # what a store could do otherwise
+# What a store could do otherwise.
+SCENARIOS = ("apply-serverside", "create-secrets", "delete-finalizers", "get-watch", "patch")
 
 
 @pytest.fixture(scope="module")

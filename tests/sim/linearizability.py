@@ -140,9 +140,8 @@ def _search(calls: Sequence[Call], initial: State) -> tuple[bool, int]:
             if begun[position].start <= first_end:
                 fits, after = step(state, begun[position])
                 if fits and after == state and required >> position & 1:
-                    following = [
-                        (0.0, position, state)
-                    ]  # it changes nothing: if it may come now, it need not come later
+                    # It changes nothing: if it may come now, it need not come later.
+                    following = [(0.0, position, state)]
                     break
                 if fits and after != state:
                     following.append((begun[position].end, position, after))

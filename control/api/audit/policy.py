@@ -158,9 +158,8 @@ class Policy:
         return SILENT
 
 
-EVERYTHING_BRIEFLY: Final = Policy(
-    (Rule(METADATA),), frozenset((RECEIVED,))
-)  # used when logging is enabled without a policy
+# Used when logging is enabled without a policy.
+EVERYTHING_BRIEFLY: Final = Policy((Rule(METADATA),), frozenset((RECEIVED,)))
 
 
 def read_policy(text: str) -> Policy:

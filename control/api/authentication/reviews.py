@@ -56,9 +56,8 @@ def user_info(caller: Caller) -> dict[str, Any]:
     if caller.uid:
         info["uid"] = caller.uid
     if caller.groups:
-        info["groups"] = sorted(
-            caller.groups, key=lambda group: (group == AUTHENTICATED, group)
-        )  # Kubernetes adds it last
+        # Kubernetes adds system:authenticated last.
+        info["groups"] = sorted(caller.groups, key=lambda group: (group == AUTHENTICATED, group))
     if caller.extra:
         info["extra"] = {name: list(values) for name, values in sorted(caller.extra.items())}
     return info

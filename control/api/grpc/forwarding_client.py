@@ -29,12 +29,10 @@ from control.identity import Caller
 from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 
-CALL_BYTES: Final = (
-    256 << 10
-)  # a request larger than this goes alone, as a unary call: small ones must not wait behind it
-MESSAGE_BYTES: Final = (
-    1 << 20
-)  # what is gathered into one message: parsing it holds up the leader's loop for under a ms
+# A request larger than this goes alone, as a unary call: small ones must not wait behind it.
+CALL_BYTES: Final = 256 << 10
+# What is gathered into one message: parsing it holds up the leader's loop for under a ms.
+MESSAGE_BYTES: Final = 1 << 20
 CONNECT_TIMEOUT_S: Final = 2.0
 # While calls are in flight, the next message waits for responses, for this many calls, or for this long. With 64
 # clients this cut the messages to a fifth and the members' processor time per write by more than a tenth; under

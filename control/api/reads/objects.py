@@ -65,10 +65,8 @@ class ObjectReader:
     def __init__(self, context: ApiContext) -> None:
         self._context = context
         self.history = HistoryReader(context)
-        self._kinds: tuple[Sequence[Resource], pb.KindsResponse] = (
-            (),
-            pb.KindsResponse(),
-        )  # as last answered, and of what
+        # The resources that the last answer was made of, and that answer.
+        self._kinds: tuple[Sequence[Resource], pb.KindsResponse] = ((), pb.KindsResponse())
 
     async def get(self, request: pb.GetRequest, caller: Caller) -> pb.ObjectResponse:
         """Read one object, now or as of a revision."""

@@ -232,9 +232,8 @@ class ImageRoutes:
             if mounted and await self._registry.has(mounted):
                 await contents.touch(mounted)
                 return _created(name, mounted)
-            declared_size = request.query.get(
-                "size", ""
-            )  # by `steer`, so that a refusal comes before the content is sent
+            # `steer` declares the size, so that a refusal comes before the content is sent.
+            declared_size = request.query.get("size", "")
             arrival = await contents.arrival(
                 int(declared_size) if declared_size.isdecimal() else request.content_length or 0
             )

@@ -44,12 +44,8 @@ from steersman.errors import REASONS, ApiError, bad_request
 log = logging.getLogger("control.webhooks")
 
 PREFIX: Final = "/admissionregistration.k8s.io/"
-VOLATILE: Final = (
-    "uid",
-    "creationTimestamp",
-    "managedFields",
-    "resourceVersion",
-)  # differ each time a write is planned
+# Fields that differ each time a write is planned.
+VOLATILE: Final = ("uid", "creationTimestamp", "managedFields", "resourceVersion")
 _LABELS: Final = ("name", "operation", "type")
 _METRIC: Final = "apiserver_admission_webhook"
 REQUESTS = Counter(f"{_METRIC}_request", "Questions to webhooks by the code of their answers", (*_LABELS, "code"))

@@ -175,9 +175,8 @@ def _patched_scale(scale: Document, patch: bytes, format_name: str, mode: str) -
     patched = json_patch(scale, value) if format_name == "json" else merge_patch(scale, value)
     if not isinstance(patched, dict):
         raise bad_request("the patch makes something of the Scale that is no object")
-    if (
-        format_name == "strategic"
-    ):  # which reads a patch as a Scale, whatever it calls itself; Ansible's k8s_scale relies on it
+    if format_name == "strategic":
+        # Such a patch is read as a Scale, whatever it calls itself; Ansible's k8s_scale relies on it.
         patched = {**patched, "apiVersion": scale["apiVersion"], "kind": scale["kind"]}
     return patched
 

@@ -93,9 +93,8 @@ def _validate_stateful_set(document: Document, errors: ErrorList) -> None:
     if spec.get("serviceName"):
         errors.format("spec.serviceName", spec["serviceName"], formats.dns_label(spec["serviceName"]))
     validate_pod_owner(spec, "statefulset", errors)
-    if not document["metadata"].get(
-        "resourceVersion"
-    ):  # they cannot be corrected later, and must not block other changes
+    if not document["metadata"].get("resourceVersion"):
+        # Only at creation: claim templates cannot be corrected later, and must not block other changes.
         for index, claim in enumerate(spec.get("volumeClaimTemplates", ())):
             where = at("spec.volumeClaimTemplates", index)
             if not claim.get("metadata", {}).get("name"):

@@ -72,10 +72,8 @@ _OPERATION: Final = types.Type(
 )
 _CONSTRUCTS: Final = {"Object": _OBJECT, "JSONPatch": _OPERATION}
 _CHANGES: Final = {"ApplyConfiguration": _OBJECT, "JSONPatch": types.list_of(_OPERATION)}
-PATCHES: Final[Mapping[str, str]] = {
-    "ApplyConfiguration": "applyConfiguration",
-    "JSONPatch": "jsonPatch",
-}  # their fields
+# The field that holds each type of patch.
+PATCHES: Final[Mapping[str, str]] = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
 
 
 @lru_cache(2048)

@@ -65,9 +65,8 @@ log = logging.getLogger("control.store.etcd")
 
 MAX_IN_FLIGHT: Final = 128  # transactions under way: etcd groups what comes together, more only wait there
 MAX_TXN_BYTES: Final = 1_400_000  # etcd takes 1.5 MiB by default (--max-request-bytes), headers included
-QUOTA_BYTES: Final = (
-    1 << 30
-)  # of live keys and values; etcd's file may hold twice that by default, history and waste included
+# The quota of live keys and values; etcd's file may hold twice that by default, history and waste included.
+QUOTA_BYTES: Final = 1 << 30
 PATIENCE_S: Final = 6.0  # a write waits this long for an etcd that elects or restarts; less than clients' time-outs
 CONFIRM_S: Final = 5.0  # likewise a barrier
 RETRY_S: Final = 0.1

@@ -10,16 +10,8 @@ from typing import Final
 
 import click
 
-GLOBAL: Final = (
-    "-n",
-    "--namespace",
-    "--cluster",
-    "--config",
-    "--request-timeout",
-    "--as",
-    "--as-group",
-    "--as-uid",
-)  # options of `steer` itself, all with a value
+# Options of `steer` itself, all with a value.
+GLOBAL: Final = ("-n", "--namespace", "--cluster", "--config", "--request-timeout", "--as", "--as-group", "--as-uid")
 
 
 def reorder_arguments(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:

@@ -117,9 +117,8 @@ async def _spec(
         if not namespaced and namespace:
             click.echo(f"Warning: resource '{found.plural}' is not namespace scoped\n", err=True)
         plural = found.plural
-        if (
-            slash and not subresource and rest not in found.subresources
-        ):  # pods/log is a subresource, pods/web an object
+        if slash and not subresource and rest not in found.subresources:
+            # `pods/log` is a subresource, `pods/web` an object.
             slash, name = "", name or rest
     attributes = {
         "verb": verb,

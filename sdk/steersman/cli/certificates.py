@@ -13,10 +13,8 @@ from steersman.client import AsyncClient
 from steersman.clock import SystemClock, rfc3339
 
 RESOURCE: Final = "certificatesigningrequests"
-DECISIONS: Final = {
-    "approve": ("Approved", "Denied"),
-    "deny": ("Denied", "Approved"),
-}  # condition, and what excludes it
+# Condition, and what excludes it.
+DECISIONS: Final = {"approve": ("Approved", "Denied"), "deny": ("Denied", "Approved")}
 
 
 @click.group(cls=LazyGroup)

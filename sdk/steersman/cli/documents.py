@@ -22,12 +22,8 @@ from steersman.texts import read_text
 
 Document = dict[str, Any]
 PLAIN: Final = ("json", "name", "yaml")
-TEMPLATES: Final = (
-    "custom-columns",
-    "go-template",
-    "jsonpath",
-    "jsonpath-as-json",
-)  # followed by = and what to show
+# Formats that are followed by = and what to show.
+TEMPLATES: Final = ("custom-columns", "go-template", "jsonpath", "jsonpath-as-json")
 _FROM_FILES: Final = {
     "custom-columns-file": "custom-columns",
     "go-template-file": "go-template",

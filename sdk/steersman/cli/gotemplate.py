@@ -251,9 +251,8 @@ def _operand(rest: list[Token]) -> Evaluate:
             inner = _command(rest, inner)
         if not rest or rest.pop(0) != ("sign", ")"):
             raise GoTemplateError("unclosed left paren")
-        if (
-            rest and rest[0][0] == "path" and len(rest[0][1]) > 1 and rest[0][1].startswith(".")
-        ):  # (index .items 0).metadata
+        if rest and rest[0][0] == "path" and len(rest[0][1]) > 1 and rest[0][1].startswith("."):
+            # As in `(index .items 0).metadata`.
             return _below(inner, rest.pop(0)[1])
         return inner
     if kind == "text":

@@ -31,13 +31,8 @@ PAGE: Final = "/ui/"  # its files say nothing of the cluster: they need no key
 SESSION: Final = "/ui/session"  # POST with the code: returns the key
 READ: Final = ("", "log", "scale", "status")  # subresources that only read by GET; exec and similar ones act
 SUBPROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # how pages send a token where they cannot set headers
-OWN: Final = (
-    "authorization",
-    "connection",
-    "cookie",
-    "host",
-    "sec-websocket-protocol",
-)  # headers that are not passed on
+# Headers that are not passed on.
+OWN: Final = ("authorization", "connection", "cookie", "host", "sec-websocket-protocol")
 CODE_LENGTH: Final = 32
 HEAD_S: Final = 10.0  # for a request to be sent
 CONNECT_S: Final = 10.0

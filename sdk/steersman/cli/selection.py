@@ -12,14 +12,8 @@ from steersman.cli.options import F
 from steersman.cli.session import Session, Target, namespace_for, targets
 from steersman.client import AsyncClient
 
-CHOICES = (
-    "files",
-    "recursive",
-    "selector",
-    "field_selector",
-    "all_namespaces",
-    "everything",
-)  # what `choices` are handed on as
+# What `choices` are handed on as.
+CHOICES = ("files", "recursive", "selector", "field_selector", "all_namespaces", "everything")
 Chosen = list[tuple[Target, str]]  # each with one name, and its namespace
 
 all_option = click.option("--all", "everything", is_flag=True, help="All objects of the type in the namespace.")

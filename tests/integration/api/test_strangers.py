@@ -40,10 +40,8 @@ def plausible(method: MethodDescriptor) -> Message:
     fields = method.input_type.fields_by_name
     for holder in (request, request.list if "list" in fields else request):
         if "type" in holder.DESCRIPTOR.fields_by_name:
-            holder.type.kind, holder.type.api_version = (
-                "Deployment",
-                "apps/v1",
-            )  # agents may delete pods, if they are theirs
+            # Agents may delete pods, if they are theirs.
+            holder.type.kind, holder.type.api_version = ("Deployment", "apps/v1")
         if "namespace" in holder.DESCRIPTOR.fields_by_name:
             holder.namespace = "default"
     if "name" in fields:

@@ -21,9 +21,8 @@ from control.ca import files
 from steersman.clock import SystemClock
 
 NETWORK = "10.77.0."
-DISK_BYTES = (
-    320 << 20
-)  # the log to a snapshot and a little more, a segment in reserve, two snapshots: room, until it is filled
+# The log to a snapshot and a little more, a segment in reserve, two snapshots: room, until it is filled.
+DISK_BYTES = 320 << 20
 CLIENT = 1  # last octet; the members' are 11, 12, 13
 
 

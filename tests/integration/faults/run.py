@@ -48,12 +48,8 @@ LEAST_FAULTS = 8  # however long they take on a slow machine
 LEAST_WRITES = 50  # more than these are acknowledged meanwhile
 CHECK_S = 30.0  # for calls that must succeed once everything is healed
 LONGEST_FAULT_S = 4.0
-CLOCK_JUMPS_S = (
-    3 * 3600.0,
-    -3 * 3600.0,
-    30 * 86_400.0,
-    -120.0,
-)  # past what tokens and history live; certificates, too, for some
+# Past what tokens and history live; certificates, too, for some.
+CLOCK_JUMPS_S = (3 * 3600.0, -3 * 3600.0, 30 * 86_400.0, -120.0)
 
 
 class Run:

@@ -90,9 +90,8 @@ async def test_service_without_endpoints_refuses_at_once(world):
         for address in ("10.96.0.22", "10.96.77.77"):
             with pytest.raises(ConnectionRefusedError):
                 await world.in_netns(netns, tcp, address, 80)
-        with pytest.raises(
-            (ConnectionRefusedError, PermissionError)
-        ):  # the host's own send fails before the ICMP comes
+        with pytest.raises((ConnectionRefusedError, PermissionError)):
+            # The host's own send fails before the ICMP comes.
             await world.in_netns(netns, udp, "10.96.0.23", 80)
     world.endpoints("empty", [server], 8080)
     await world.sync()

@@ -12,9 +12,8 @@ THREE = ("control-1", "control-2", "control-3")
 
 async def led_by_the_fourth(lab: Lab, *, without: str) -> None:
     """Three members, one of which is away while a fourth comes, votes and leads."""
-    lab.adjust = lambda config: replace(
-        config, max_append_bytes=100
-    )  # so that an old membership is in force for a moment
+    # So that an old membership is in force for a moment.
+    lab.adjust = lambda config: replace(config, max_append_bytes=100)
     for name in THREE:
         await lab.start(name)
     leader = await lab.leader()

@@ -27,11 +27,8 @@ HELD: Final = 64 << 10  # bytes that wait for a reader before the transport is p
 UNANSWERED: Final = 8  # retransmissions by the kernel, each after twice the delay: most of a minute
 RESET: Final = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
 LISTEN_S: Final = 5.0  # between checks of that state
-KEEPALIVE: Final = (
-    (socket.TCP_KEEPIDLE, 30),
-    (socket.TCP_KEEPINTVL, 10),
-    (socket.TCP_KEEPCNT, 3),
-)  # seconds, seconds, tries
+# The first two are seconds, the last is a number of tries.
+KEEPALIVE: Final = ((socket.TCP_KEEPIDLE, 30), (socket.TCP_KEEPINTVL, 10), (socket.TCP_KEEPCNT, 3))
 MAX_MESSAGE: Final = 8 << 20  # bytes of one WebSocket message: some clients send a whole standard input as one
 
 T = TypeVar("T")

@@ -131,12 +131,8 @@ async def _events(client: AsyncClient, page: Page, document: Document, now: dt.d
     except ApiError as error:
         page.put("Events", f"<cannot be read: {error}>")
         return
-    own = (
-        None,
-        "",
-        meta.get("uid"),
-        meta["name"],
-    )  # events of nodes have their name for a uid, as the kubelet writes them
+    # Events of nodes have their name for a uid, as the kubelet writes them.
+    own = (None, "", meta.get("uid"), meta["name"])
     mine = [event for event in found if event["involvedObject"].get("uid") in own]
     if not mine:
         page.put("Events", "<none>")

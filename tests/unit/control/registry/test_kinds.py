@@ -168,9 +168,8 @@ def test_a_plain_manifest_is_taken_shown_and_kept_by_an_update(client: Any, kind
     assert cells[0] == "a"
     _, again, _ = client.decode(manifest(kind))
     if "finalizers" in stored["metadata"]:
-        again["metadata"]["finalizers"] = stored["metadata"][
-            "finalizers"
-        ]  # a client that leaves them out takes them away
+        # A client that leaves them out takes them away.
+        again["metadata"]["finalizers"] = stored["metadata"]["finalizers"]
     again["metadata"]["resourceVersion"] = stored["metadata"]["resourceVersion"]
     if kind != "Job":  # its selector was made for it
         prepare_update(resource, again, stored, client.context)

@@ -56,9 +56,8 @@ async def test_a_volume_on_the_disk_counts_by_what_it_takes(node, pod):
 
 
 async def test_a_container_over_its_limit_is_evicted(node, pod):
-    worker = await node.start(
-        pod(containers=[{"name": "main", "image": "busybox", **LIMITED}])
-    )  # its layer takes 4 KiB
+    # Its layer takes 4 KiB.
+    worker = await node.start(pod(containers=[{"name": "main", "image": "busybox", **LIMITED}]))
     await node.time.advance(11)
     await node.until(lambda: worker.torn_down)
     status = worker.status()

@@ -100,9 +100,8 @@ async def test_handlers_ask(people, api):
         with pytest.raises(ApiError) as error:
             await refused
         assert error.value.reason == "Forbidden"
-    listed = await client.list(
-        "configmaps", "default", fields="metadata.name=mine"
-    )  # a list of one name is a read of it
+    # A list of one name is a read of it.
+    listed = await client.list("configmaps", "default", fields="metadata.name=mine")
     assert [item["metadata"]["name"] for item in listed] == ["mine"]
 
 
