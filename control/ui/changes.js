@@ -14,7 +14,12 @@ export function Changes() {
   const asked = new URLSearchParams({ limit: SHOWN, namespace: store.namespace })
   useEffect(() => {
     let left = false
-    const look = () => document.hidden || get(`/changes?${asked}`).then((all) => left || setFound(all), () => {})
+    const look = () =>
+      document.hidden ||
+      get(`/changes?${asked}`).then(
+        (all) => left || setFound(all),
+        () => {},
+      )
     look()
     const looking = setInterval(look, EVERY_MS)
     return () => {
@@ -31,7 +36,11 @@ export function Changes() {
         ${shown.map(
           (one) => html`<li key=${one.revision}>
             <${Age} since=${Date.parse(one.time)} />
-            ${one.object ? html`<a class="name" href=${hrefOfText(one.object, store.namespace || 'default')} title=${one.text}>${one.text}</a>` : html`<span class="name" title=${one.text}>${one.text}</span>`}
+            ${one.object
+              ? html`<a class="name" href=${hrefOfText(one.object, store.namespace || 'default')} title=${one.text}>
+                  ${one.text}
+                </a>`
+              : html`<span class="name" title=${one.text}>${one.text}</span>`}
           </li>`,
         )}
       </ol>

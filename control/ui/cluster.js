@@ -22,12 +22,16 @@ export const keyOf = ({ kind, namespace, name }) => `${kind}/${namespace}/${name
 
 export const podsByNode = (view) =>
   view.derive('podsByNode', ['pods'], () => {
-    const found = grouped(view.list('pods').filter((pod) => !pod.ended), (pod) => pod.node)
+    const found = grouped(
+      view.list('pods').filter((pod) => !pod.ended),
+      (pod) => pod.node,
+    )
     for (const pods of found.values()) pods.sort((a, b) => a.workload.localeCompare(b.workload) || byName(a, b))
     return found
   })
 
-export const podsByWorkload = (view) => view.derive('podsByWorkload', ['pods'], () => grouped(view.list('pods').sort(byName), (pod) => pod.workload))
+export const podsByWorkload = (view) =>
+  view.derive('podsByWorkload', ['pods'], () => grouped(view.list('pods').sort(byName), (pod) => pod.workload))
 
 const sum = (pods, what) => pods.reduce((total, pod) => total + (pod.ended ? 0 : pod.asked[what]), 0)
 
@@ -47,8 +51,16 @@ export const workloads = (view) =>
   view.derive('workloads', ['pods', 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs'], () => {
     const pods = new Map(podsByWorkload(view))
     const found = []
-    const jobs = grouped(view.list('jobs'), (job) => (job.owner?.kind === 'CronJob' ? `CronJob/${job.namespace}/${job.owner.name}` : ''))
-    for (const one of [...view.list('deployments'), ...view.list('statefulSets'), ...view.list('daemonSets'), ...(jobs.get('') || []), ...view.list('cronJobs')]) {
+    const jobs = grouped(view.list('jobs'), (job) =>
+      job.owner?.kind === 'CronJob' ? `CronJob/${job.namespace}/${job.owner.name}` : '',
+    )
+    for (const one of [
+      ...view.list('deployments'),
+      ...view.list('statefulSets'),
+      ...view.list('daemonSets'),
+      ...(jobs.get('') || []),
+      ...view.list('cronJobs'),
+    ]) {
       const key = keyOf(one)
       let own = pods.get(key) || []
       pods.delete(key)
@@ -61,7 +73,22 @@ export const workloads = (view) =>
     for (const [key, own] of pods) {
       const [kind, namespace, name] = key.split('/')
       const owner = own[0].owner
-      found.push({ kind, namespace, name, key, owner: null, apiVersion: owner?.apiVersion, pods: own, ready: own.filter((pod) => pod.ready).length, desired: own.filter((pod) => !pod.ended).length, created: Math.min(...own.map((pod) => pod.created)), image: own[0].image, labels: own[0].labels, message: '', alone: kind === 'Pod' })
+      found.push({
+        kind,
+        namespace,
+        name,
+        key,
+        owner: null,
+        apiVersion: owner?.apiVersion,
+        pods: own,
+        ready: own.filter((pod) => pod.ready).length,
+        desired: own.filter((pod) => !pod.ended).length,
+        created: Math.min(...own.map((pod) => pod.created)),
+        image: own[0].image,
+        labels: own[0].labels,
+        message: '',
+        alone: kind === 'Pod',
+      })
     }
     for (const one of found) one.level = levelOf(one)
     return found.sort(byName)
@@ -71,7 +98,8 @@ function levelOf({ kind, pods, message, desired, ready, ended }) {
   if (message) return 'bad'
   if (ended) return 'done'
   const levels = pods.filter((pod) => !pod.deleting).map((pod) => pod.level)
-  if (kind === 'Job' || kind === 'CronJob') return levels.length ? worst(levels.filter((one) => one !== 'bad').concat(levels.at(-1))) : 'done'
+  if (kind === 'Job' || kind === 'CronJob')
+    return levels.length ? worst(levels.filter((one) => one !== 'bad').concat(levels.at(-1))) : 'done'
   const found = levels.length ? worst(levels) : 'ok'
   return found === 'ok' && ready < desired ? 'new' : found === 'done' && kind !== 'Pod' ? 'ok' : found
 }
@@ -81,7 +109,9 @@ export const services = (view) =>
   view.derive('services', ['services', 'endpointSlices', 'ingresses', 'pods'], () => {
     const slices = grouped(view.list('endpointSlices'), (one) => `${one.namespace}/${one.service}`)
     const routes = grouped(
-      view.list('ingresses').flatMap((ingress) => ingress.routes.map((route) => ({ ...route, ingress, namespace: ingress.namespace }))),
+      view
+        .list('ingresses')
+        .flatMap((ingress) => ingress.routes.map((route) => ({ ...route, ingress, namespace: ingress.namespace }))),
       (one) => `${one.namespace}/${one.service}`,
     )
     const pods = view.of.pods.items
@@ -94,10 +124,19 @@ export const services = (view) =>
         const targets = new Set()
         for (const slice of slices.get(place) || []) {
           for (const port of slice.ports) targets.add(port)
-          for (const one of slice.endpoints) seen.set(one.address, { ...one, object: pods.get(`${service.namespace}/${one.pod}`) })
+          for (const one of slice.endpoints)
+            seen.set(one.address, { ...one, object: pods.get(`${service.namespace}/${one.pod}`) })
         }
-        const endpoints = [...seen.values()].sort((a, b) => (a.pod || a.address).localeCompare(b.pod || b.address, undefined, { numeric: true }))
-        const found = { ...service, endpoints, targets: [...targets], routes: routes.get(place) || [], ready: endpoints.filter((one) => one.ready).length }
+        const endpoints = [...seen.values()].sort((a, b) =>
+          (a.pod || a.address).localeCompare(b.pod || b.address, undefined, { numeric: true }),
+        )
+        const found = {
+          ...service,
+          endpoints,
+          targets: [...targets],
+          routes: routes.get(place) || [],
+          ready: endpoints.filter((one) => one.ready).length,
+        }
         found.message = silent(found, view)
         found.level = found.message ? 'bad' : endpoints.length > found.ready ? 'warn' : 'ok'
         return found
@@ -106,36 +145,60 @@ export const services = (view) =>
 
 // Why nothing answers for a Service; empty: something does.
 function silent({ namespace, selector, selectorText, endpoints, ready, type }, view) {
-  if (ready || type === 'ExternalName' || (!selector && !endpoints.length) || view.of.endpointSlices.state === 'refused' || view.of.pods.state === 'refused') return ''
+  if (
+    ready ||
+    type === 'ExternalName' ||
+    (!selector && !endpoints.length) ||
+    view.of.endpointSlices.state === 'refused' ||
+    view.of.pods.state === 'refused'
+  )
+    return ''
   if (!selector) return 'no endpoint is ready'
   const wanted = Object.entries(selector)
-  const matching = view.list('pods').filter((pod) => pod.namespace === namespace && !pod.ended && wanted.every(([key, value]) => pod.labels[key] === value))
+  const matching = view
+    .list('pods')
+    .filter((pod) => pod.namespace === namespace && !pod.ended && wanted.every(([key, value]) => pod.labels[key] === value))
   if (!matching.length) return `no pod has the labels ${selectorText}`
   return matching.length === 1 ? 'the one pod that matches is not ready' : `${matching.length} pods match, none is ready`
 }
 
 // What a person should look at, the worst first: { about, level, what, message, since }.
 export const problems = (view) =>
-  view.derive('problems', ['nodes', 'pods', 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs', 'services', 'endpointSlices', 'ingresses'], () => {
-    const found = []
-    for (const node of view.list('nodes')) {
-      if (node.level === 'bad') found.push({ about: node, level: 'bad', what: node.word, message: node.message, since: node.since })
-    }
-    const silenced = new Set()
-    for (const one of workloads(view)) {
-      if (one.level !== 'bad' && one.level !== 'warn') continue
-      const ill = one.pods.filter((pod) => pod.level === one.level && !pod.deleting)
-      const first = ill[0]
-      for (const pod of ill) silenced.add(`${pod.namespace}/${pod.name}`)
-      const count = one.alone || !first ? '' : `${ill.length} of ${plural(one.pods.filter((pod) => !pod.ended || pod.level === 'bad').length, 'pod')}: `
-      const word = first ? (first.level === 'warn' ? 'not ready' : first.word) : one.reason
-      found.push({ about: one, level: one.level, what: count + word, message: first?.message || one.message, since: first ? first.created : one.created })
-    }
-    for (const one of services(view)) {
-      if (one.message && one.endpoints.every((endpoint) => !silenced.has(`${one.namespace}/${endpoint.pod}`))) found.push({ about: one, level: 'warn', what: 'nothing answers', message: one.message, since: one.created })
-    }
-    return found.sort((a, b) => RANK[a.level] - RANK[b.level] || b.since - a.since)
-  })
+  view.derive(
+    'problems',
+    ['nodes', 'pods', 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs', 'services', 'endpointSlices', 'ingresses'],
+    () => {
+      const found = []
+      for (const node of view.list('nodes')) {
+        if (node.level === 'bad')
+          found.push({ about: node, level: 'bad', what: node.word, message: node.message, since: node.since })
+      }
+      const silenced = new Set()
+      for (const one of workloads(view)) {
+        if (one.level !== 'bad' && one.level !== 'warn') continue
+        const ill = one.pods.filter((pod) => pod.level === one.level && !pod.deleting)
+        const first = ill[0]
+        for (const pod of ill) silenced.add(`${pod.namespace}/${pod.name}`)
+        const count =
+          one.alone || !first
+            ? ''
+            : `${ill.length} of ${plural(one.pods.filter((pod) => !pod.ended || pod.level === 'bad').length, 'pod')}: `
+        const word = first ? (first.level === 'warn' ? 'not ready' : first.word) : one.reason
+        found.push({
+          about: one,
+          level: one.level,
+          what: count + word,
+          message: first?.message || one.message,
+          since: first ? first.created : one.created,
+        })
+      }
+      for (const one of services(view)) {
+        if (one.message && one.endpoints.every((endpoint) => !silenced.has(`${one.namespace}/${endpoint.pod}`)))
+          found.push({ about: one, level: 'warn', what: 'nothing answers', message: one.message, since: one.created })
+      }
+      return found.sort((a, b) => RANK[a.level] - RANK[b.level] || b.since - a.since)
+    },
+  )
 
 export const events = (view) => view.derive('events', ['events'], () => view.list('events').sort((a, b) => b.time - a.time))
 
@@ -146,13 +209,22 @@ const index = (view) =>
   view.derive('index', [...SEARCHED, 'deployments', 'statefulSets', 'daemonSets', 'jobs', 'cronJobs'], () =>
     [...workloads(view).filter((one) => !one.alone), ...SEARCHED.flatMap((kind) => view.list(kind))].map((one) => {
       const labels = Object.entries(one.labels).map(([key, value]) => `${key}=${value}`)
-      return { one, name: one.name.toLowerCase(), text: [one.kind, one.namespace, one.name, one.address, one.word, one.image, ...(one.outside || []), ...labels].join(' ').toLowerCase() }
+      return {
+        one,
+        name: one.name.toLowerCase(),
+        text: [one.kind, one.namespace, one.name, one.address, one.word, one.image, ...(one.outside || []), ...labels]
+          .join(' ')
+          .toLowerCase(),
+      }
     }),
   )
 
 // Objects in which every word occurs: those whose names begin with the first one come first.
 export function search(view, text) {
-  const words = text.toLowerCase().split(/[\s/]+/).filter(Boolean)
+  const words = text
+    .toLowerCase()
+    .split(/[\s/]+/)
+    .filter(Boolean)
   if (!words.length) return []
   const rank = ({ name }) => (name === words[0] ? 0 : name.startsWith(words[0]) ? 1 : name.includes(words[0]) ? 2 : 3)
   return index(view)

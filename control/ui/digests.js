@@ -1,9 +1,11 @@
-// What the page keeps of each object: a few fields, so that thousands of them are light. Whole objects are read when one is opened.
+// What the page keeps of each object: a few fields, so that thousands of them are light. Whole objects are read when one is
+// opened.
 
 import { quantity } from './format.js'
 
 // How something is: 'ok', 'new' (on its way), 'warn', 'bad', or 'done' (ended well).
-export const FAILING = /BackOff|^Err|Error|InvalidImageName|^Failed|Evicted|OOMKilled|ExitCode|Signal|Unschedulable|DeadlineExceeded/
+export const FAILING =
+  /BackOff|^Err|Error|InvalidImageName|^Failed|Evicted|OOMKilled|ExitCode|Signal|Unschedulable|DeadlineExceeded/
 
 function common(kind, { metadata }) {
   return {
@@ -20,7 +22,10 @@ function common(kind, { metadata }) {
 
 const condition = (object, type) => (object.status?.conditions || []).find((one) => one.type === type)
 
-const selectorOf = (labels) => Object.entries(labels || {}).map(([key, value]) => `${key}=${value}`).join(', ')
+const selectorOf = (labels) =>
+  Object.entries(labels || {})
+    .map(([key, value]) => `${key}=${value}`)
+    .join(', ')
 
 // The word in kubectl's column STATUS, and what the container says about it.
 export function podState({ metadata, spec, status = {} }) {
@@ -33,11 +38,16 @@ export function podState({ metadata, spec, status = {} }) {
   }
   const sidecars = new Set((spec.initContainers || []).filter((one) => one.restartPolicy === 'Always').map((one) => one.name))
   const begun = status.initContainerStatuses || []
-  const blocking = begun.find(({ name, state = {}, started }) => state.terminated?.exitCode !== 0 && !(sidecars.has(name) && started))
+  const blocking = begun.find(
+    ({ name, state = {}, started }) => state.terminated?.exitCode !== 0 && !(sidecars.has(name) && started),
+  )
   if (blocking && status.phase === 'Pending') {
     const { waiting, terminated } = blocking.state || {}
     const reason = terminated ? terminated.reason || `ExitCode:${terminated.exitCode}` : waiting?.reason
-    word = reason && reason !== 'PodInitializing' ? `Init:${reason}` : `Init:${begun.indexOf(blocking)}/${(spec.initContainers || []).length}`
+    word =
+      reason && reason !== 'PodInitializing'
+        ? `Init:${reason}`
+        : `Init:${begun.indexOf(blocking)}/${(spec.initContainers || []).length}`
     message = terminated?.message || waiting?.message || ended(blocking) || message
   } else {
     let runs = false
@@ -108,7 +118,8 @@ export function pod(object) {
 function workloadOf({ owner, labels, namespace, name }) {
   if (!owner) return `Pod/${namespace}/${name}`
   const hash = labels['pod-template-hash']
-  if (owner.kind === 'ReplicaSet' && hash && owner.name.endsWith(`-${hash}`)) return `Deployment/${namespace}/${owner.name.slice(0, -hash.length - 1)}`
+  if (owner.kind === 'ReplicaSet' && hash && owner.name.endsWith(`-${hash}`))
+    return `Deployment/${namespace}/${owner.name.slice(0, -hash.length - 1)}`
   return `${owner.kind}/${namespace}/${owner.name}`
 }
 
@@ -120,7 +131,9 @@ export function node(object) {
   const isReady = ready?.status === 'True'
   return {
     ...common('Node', object),
-    word: [isReady ? 'Ready' : ready ? 'Not ready' : 'Unknown', ...pressed, spec.unschedulable && 'cordoned'].filter(Boolean).join(', '),
+    word: [isReady ? 'Ready' : ready ? 'Not ready' : 'Unknown', ...pressed, spec.unschedulable && 'cordoned']
+      .filter(Boolean)
+      .join(', '),
     message: isReady ? '' : ready?.message || '',
     since: Date.parse(ready?.lastTransitionTime),
     level: !isReady ? 'bad' : pressed.length || spec.unschedulable ? 'warn' : 'ok',
@@ -138,7 +151,13 @@ export function service(object) {
     address: spec.clusterIP && spec.clusterIP !== 'None' ? spec.clusterIP : '',
     outside: [...(status.loadBalancer?.ingress || []).map((one) => one.ip || one.hostname), ...(spec.externalIPs || [])],
     externalName: spec.externalName || '',
-    ports: (spec.ports || []).map((one) => ({ name: one.name || '', port: one.port, target: one.targetPort ?? one.port, nodePort: one.nodePort, protocol: one.protocol })),
+    ports: (spec.ports || []).map((one) => ({
+      name: one.name || '',
+      port: one.port,
+      target: one.targetPort ?? one.port,
+      nodePort: one.nodePort,
+      protocol: one.protocol,
+    })),
     selector: spec.selector || null,
     selectorText: selectorOf(spec.selector),
   }
@@ -160,7 +179,9 @@ export function endpointSlice(object) {
 
 function controller(kind, object, desired, ready) {
   const failed = (object.status?.conditions || []).find(
-    (one) => (one.type === 'Progressing' && one.status === 'False') || ((one.type === 'ReplicaFailure' || one.type === 'Failed') && one.status === 'True'),
+    (one) =>
+      (one.type === 'Progressing' && one.status === 'False') ||
+      ((one.type === 'ReplicaFailure' || one.type === 'Failed') && one.status === 'True'),
   )
   const spec = object.spec.template?.spec || object.spec.jobTemplate?.spec.template.spec
   return {
@@ -173,15 +194,20 @@ function controller(kind, object, desired, ready) {
   }
 }
 
-export const deployment = (object) => controller('Deployment', object, object.spec.replicas ?? 1, object.status?.readyReplicas || 0)
+export const deployment = (object) =>
+  controller('Deployment', object, object.spec.replicas ?? 1, object.status?.readyReplicas || 0)
 
-export const statefulSet = (object) => controller('StatefulSet', object, object.spec.replicas ?? 1, object.status?.readyReplicas || 0)
+export const statefulSet = (object) =>
+  controller('StatefulSet', object, object.spec.replicas ?? 1, object.status?.readyReplicas || 0)
 
-export const daemonSet = (object) => controller('DaemonSet', object, object.status?.desiredNumberScheduled || 0, object.status?.numberReady || 0)
+export const daemonSet = (object) =>
+  controller('DaemonSet', object, object.status?.desiredNumberScheduled || 0, object.status?.numberReady || 0)
 
 export const job = (object) => ({
   ...controller('Job', object, object.spec.completions ?? 1, object.status?.succeeded || 0),
-  ended: (object.status?.conditions || []).some((one) => (one.type === 'Complete' || one.type === 'Failed') && one.status === 'True'),
+  ended: (object.status?.conditions || []).some(
+    (one) => (one.type === 'Complete' || one.type === 'Failed') && one.status === 'True',
+  ),
 })
 
 export const cronJob = (object) => ({
@@ -198,15 +224,29 @@ export function ingress(object) {
   if (spec.defaultBackend?.service) routes.push({ service: spec.defaultBackend.service.name, url: 'http://*' })
   for (const { host, http } of spec.rules || []) {
     for (const { path, backend } of http?.paths || []) {
-      if (backend.service) routes.push({ service: backend.service.name, url: `${secured.has(host) ? 'https' : 'http'}://${host || '*'}${path || '/'}` })
+      if (backend.service)
+        routes.push({
+          service: backend.service.name,
+          url: `${secured.has(host) ? 'https' : 'http'}://${host || '*'}${path || '/'}`,
+        })
     }
   }
-  return { ...common('Ingress', object), routes, outside: (status.loadBalancer?.ingress || []).map((one) => one.ip || one.hostname) }
+  return {
+    ...common('Ingress', object),
+    routes,
+    outside: (status.loadBalancer?.ingress || []).map((one) => one.ip || one.hostname),
+  }
 }
 
 export function event(object) {
   const about = object.involvedObject || object.regarding || {}
-  const times = [object.series?.lastObservedTime, object.lastTimestamp, object.deprecatedLastTimestamp, object.eventTime, object.metadata.creationTimestamp]
+  const times = [
+    object.series?.lastObservedTime,
+    object.lastTimestamp,
+    object.deprecatedLastTimestamp,
+    object.eventTime,
+    object.metadata.creationTimestamp,
+  ]
   return {
     ...common('Event', object),
     time: Date.parse(times.find(Boolean)),
@@ -214,7 +254,13 @@ export function event(object) {
     reason: object.reason || '',
     message: object.message || object.note || '',
     count: object.series?.count || object.count || object.deprecatedCount || 1,
-    about: { kind: about.kind || '', apiVersion: about.apiVersion || 'v1', namespace: about.namespace || '', name: about.name || '', uid: about.uid },
+    about: {
+      kind: about.kind || '',
+      apiVersion: about.apiVersion || 'v1',
+      namespace: about.namespace || '',
+      name: about.name || '',
+      uid: about.uid,
+    },
   }
 }
 

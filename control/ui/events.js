@@ -21,7 +21,8 @@ const cells = (one) => [
   one.count > 1 ? one.count : '',
 ]
 
-export const EventRows = ({ found }) => html`<${Rows} kind="events" label="Events" rows=${found} columns=${COLUMNS} cells=${cells} keyOf=${(one) => one.uid} />`
+export const EventRows = ({ found }) =>
+  html`<${Rows} kind="events" label="Events" rows=${found} columns=${COLUMNS} cells=${cells} keyOf=${(one) => one.uid} />`
 
 export function Events({ view, inside }) {
   const [onlyWarnings, setOnlyWarnings] = useState(false)
@@ -31,8 +32,14 @@ export function Events({ view, inside }) {
   return html`<div class="fill">
     <div class="title">
       <h1>Events <small>${all.length}</small></h1>
-      <label><input type="checkbox" checked=${onlyWarnings} onChange=${() => setOnlyWarnings(!onlyWarnings)} /> Only warnings (${warnings.length})</label>
+      <label>
+        <input
+          type="checkbox" checked=${onlyWarnings} onChange=${() => setOnlyWarnings(!onlyWarnings)}
+        /> Only warnings (${warnings.length})
+      </label>
     </div>
-    ${refusal(view, 'events')} ${shown.length ? html`<${EventRows} found=${shown} />` : html`<${Note}>No events in the last hour.<//>`}
+    ${refusal(view, 'events')} ${
+      shown.length ? html`<${EventRows} found=${shown} />` : html`<${Note}>No events in the last hour.<//>`
+    }
   </div>`
 }

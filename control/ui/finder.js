@@ -15,7 +15,8 @@ export function Finder({ view }) {
   const input = useRef()
   useEffect(() => {
     const listen = (event) => {
-      if (event.key !== '/' || event.ctrlKey || event.metaKey || /INPUT|SELECT|TEXTAREA/.test(document.activeElement.tagName)) return
+      if (event.key !== '/' || event.ctrlKey || event.metaKey || /INPUT|SELECT|TEXTAREA/.test(document.activeElement.tagName))
+        return
       event.preventDefault()
       input.current.select()
       input.current.focus()
@@ -36,14 +37,19 @@ export function Finder({ view }) {
     if (step) {
       event.preventDefault()
       setChosen(Math.max(-1, Math.min(found.length - 1, chosen + step)))
-    } else if (event.key === 'Enter' && text.trim()) go(found[chosen] ? hrefOf(found[chosen]) : found.length === 1 ? hrefOf(found[0]) : href(['search', text.trim()]))
+    } else if (event.key === 'Enter' && text.trim())
+      go(found[chosen] ? hrefOf(found[chosen]) : found.length === 1 ? hrefOf(found[0]) : href(['search', text.trim()]))
     else if (event.key === 'Escape') {
       event.stopPropagation()
       setOpen(false)
       input.current.blur()
     }
   }
-  return html`<div class="finder" role="search" onfocusout=${(event) => event.currentTarget.contains(event.relatedTarget) || setOpen(false)}>
+  return html`<div
+    class="finder"
+    role="search"
+    onfocusout=${(event) => event.currentTarget.contains(event.relatedTarget) || setOpen(false)}
+  >
     <input
       ref=${input}
       type="search"
@@ -60,16 +66,26 @@ export function Finder({ view }) {
       onInput=${(event) => (setText(event.target.value), setChosen(-1), setOpen(true))}
       onKeyDown=${onKeyDown}
     />
-    ${open &&
-    text.trim() &&
-    html`<ul id="found" role="listbox" aria-label="Found">
+    ${
+      open &&
+      text.trim() &&
+      html`<ul id="found" role="listbox" aria-label="Found">
       ${found.map(
-        (one, index) => html`<li id=${`found-${index}`} role="option" aria-selected=${index === chosen} onPointerDown=${(event) => (event.preventDefault(), go(hrefOf(one)))}>
-          <span class="faint">${one.kind}</span><span class="name">${one.namespace && html`<span class="faint">${one.namespace}/</span>`}${one.name}</span>
+        (one, index) => html`<li
+          id=${`found-${index}`}
+          role="option"
+          aria-selected=${index === chosen}
+          onPointerDown=${(event) => (event.preventDefault(), go(hrefOf(one)))}
+        >
+          <span class="faint">${one.kind}</span>
+          <span class="name">${one.namespace && html`<span class="faint">${one.namespace}/</span>`}${one.name}</span>
         </li>`,
       )}
-      <li class="faint" role="presentation">${all.length > SHOWN ? `Enter shows all ${all.length}` : all.length ? '' : 'Nothing has this name, label or address.'}</li>
-    </ul>`}
+      <li class="faint" role="presentation">
+        ${all.length > SHOWN ? `Enter shows all ${all.length}` : all.length ? '' : 'Nothing has this name, label or address.'}
+      </li>
+    </ul>`
+    }
   </div>`
 }
 
@@ -80,12 +96,22 @@ const COLUMNS = [
   { label: 'Address', sort: (one) => one.address || '' },
 ]
 
-const cells = (one) => [one.kind, html`${one.level && html`<${Mark} level=${one.level} />`}<${Name} one=${one} />`, one.word || '', html`<code>${one.address || ''}</code>`]
+const cells = (one) => [
+  one.kind,
+  html`${one.level && html`<${Mark} level=${one.level} />`}<${Name} one=${one} />`,
+  one.word || '',
+  html`<code>${one.address || ''}</code>`,
+]
 
 export function Found({ view, text }) {
   const all = search(view, text)
   return html`<div class="fill">
     <div class="title"><h1>“${text}” <small>${all.length}</small></h1></div>
-    ${all.length ? html`<${Rows} kind="found" label="Found" rows=${all} columns=${COLUMNS} cells=${cells} keyOf=${(one) => one.kind + one.uid} />` : html`<${Note}>Nothing has this name, label or address. Kinds that are not searched are under All kinds.<//>`}
+    ${all.length
+      ? html`<${Rows}
+          kind="found" label="Found" rows=${all} columns=${COLUMNS} cells=${cells}
+          keyOf=${(one) => one.kind + one.uid}
+        />`
+      : html`<${Note}>Nothing has this name, label or address. Kinds that are not searched are under All kinds.<//>`}
   </div>`
 }

@@ -1,6 +1,20 @@
 // Numbers, sizes and times as people read them.
 
-const SUFFIXES = { n: 1e-9, u: 1e-6, m: 1e-3, k: 1e3, M: 1e6, G: 1e9, T: 1e12, P: 1e15, Ki: 2 ** 10, Mi: 2 ** 20, Gi: 2 ** 30, Ti: 2 ** 40, Pi: 2 ** 50 }
+const SUFFIXES = {
+  n: 1e-9,
+  u: 1e-6,
+  m: 1e-3,
+  k: 1e3,
+  M: 1e6,
+  G: 1e9,
+  T: 1e12,
+  P: 1e15,
+  Ki: 2 ** 10,
+  Mi: 2 ** 20,
+  Gi: 2 ** 30,
+  Ti: 2 ** 40,
+  Pi: 2 ** 50,
+}
 
 // A quantity as Kubernetes writes it: "250m" is 0.25.
 export function quantity(text) {
@@ -8,7 +22,14 @@ export function quantity(text) {
   return found ? Number(found[1]) * (SUFFIXES[found[2]] ?? 1) : 0
 }
 
-export const cores = (value) => (value >= 9.95 ? value.toFixed(0) : value >= 0.995 ? value.toFixed(1).replace(/\.0$/, '') : value ? `${Math.ceil(value * 1000 - 1e-6)}m` : '0')
+export const cores = (value) =>
+  value >= 9.95
+    ? value.toFixed(0)
+    : value >= 0.995
+      ? value.toFixed(1).replace(/\.0$/, '')
+      : value
+        ? `${Math.ceil(value * 1000 - 1e-6)}m`
+        : '0'
 
 export function bytes(value) {
   const units = ['B', 'Ki', 'Mi', 'Gi', 'Ti', 'Pi']
@@ -32,4 +53,5 @@ export const clockTime = (time) => new Date(time).toLocaleTimeString(undefined, 
 
 export const fullTime = (time) => new Date(time).toLocaleString(undefined, { hourCycle: 'h23' })
 
-export const plural = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : noun.endsWith('s') ? 'es' : 's'}`
+export const plural = (count, noun) =>
+  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : noun.endsWith('s') ? 'es' : 's'}`

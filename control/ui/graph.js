@@ -29,19 +29,42 @@ export function Graph({ title, samples, say, asked }) {
   const data = [times, samples.map(([, value]) => value), times.map(() => line)]
   useEffect(() => {
     if (!width) return undefined
-    const text = { stroke: colour('--faint'), font: '11px system-ui', ticks: { show: false }, grid: { stroke: colour('--line'), width: 1 } }
+    const text = {
+      stroke: colour('--faint'),
+      font: '11px system-ui',
+      ticks: { show: false },
+      grid: { stroke: colour('--line'), width: 1 },
+    }
     plot.current = new uPlot(
       {
         width,
         height: HEIGHT,
         legend: { show: false },
         cursor: { y: false, drag: { x: false, y: false }, points: { size: 6 } },
-        scales: { x: { range: (_, first, last) => [Math.min(first, last - LEAST_S), last] }, y: { range: (_, __, most) => [0, most * 1.15 || 1] } },
+        scales: {
+          x: { range: (_, first, last) => [Math.min(first, last - LEAST_S), last] },
+          y: { range: (_, __, most) => [0, most * 1.15 || 1] },
+        },
         axes: [
-          { ...text, grid: { show: false }, size: 20, space: 70, values: (_, marks) => marks.map((one) => clockTime(one * 1000).slice(0, 5)) },
+          {
+            ...text,
+            grid: { show: false },
+            size: 20,
+            space: 70,
+            values: (_, marks) => marks.map((one) => clockTime(one * 1000).slice(0, 5)),
+          },
           { ...text, size: 52, space: 28, values: (_, marks) => marks.map(say) },
         ],
-        series: [{}, { stroke: colour('--accent'), width: 1.5, fill: colour('--accent-faint'), points: { size: 4, show: (_, __, from, to) => to - from < 2 } }, { stroke: colour('--faint'), width: 1, dash: [4, 4], points: { show: false } }],
+        series: [
+          {},
+          {
+            stroke: colour('--accent'),
+            width: 1.5,
+            fill: colour('--accent-faint'),
+            points: { size: 4, show: (_, __, from, to) => to - from < 2 },
+          },
+          { stroke: colour('--faint'), width: 1, dash: [4, 4], points: { show: false } },
+        ],
         hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] },
       },
       data,
@@ -53,7 +76,11 @@ export function Graph({ title, samples, say, asked }) {
 
   const shown = samples[pointed] || samples.at(-1)
   return html`<figure class="graph">
-    <figcaption>${title} ${shown && html`<strong>${say(shown[1])}</strong>`} ${asked > 0 && html`<span class="faint">of ${say(asked)} requested</span>`} ${samples[pointed] && html`<span class="faint">${span(store.now() - shown[0])} ago</span>`}</figcaption>
+    <figcaption>
+      ${title} ${shown && html`<strong>${say(shown[1])}</strong>`} ${
+        asked > 0 && html`<span class="faint">of ${say(asked)} requested</span>`
+      } ${samples[pointed] && html`<span class="faint">${span(store.now() - shown[0])} ago</span>`}
+    </figcaption>
     <div ref=${ref}></div>
   </figure>`
 }

@@ -13,11 +13,16 @@ const VERBS = { ADDED: 'created it', MODIFIED: 'changed it', DELETED: 'deleted i
 // Without the times that every change of a condition changes, too.
 const telling = (changes = []) => changes.filter(({ path }) => !/\.last\w+Time$/.test(path))
 
-const short = (text) => (text === undefined || text === '' ? 'nothing' : text.length > LONGEST ? `${text.slice(0, LONGEST)}…` : text)
+const short = (text) =>
+  text === undefined || text === '' ? 'nothing' : text.length > LONGEST ? `${text.slice(0, LONGEST)}…` : text
 
 // "user:alice/kubectl" is alice, "node:node-1" the node, anything else a part of the control plane.
 function who(actor) {
-  const [, kind, name] = /^(\w+):(?:system:serviceaccount:)?([^/]+)/.exec(actor || 'the control plane') || [null, '', actor || 'the control plane']
+  const [, kind, name] = /^(\w+):(?:system:serviceaccount:)?([^/]+)/.exec(actor || 'the control plane') || [
+    null,
+    '',
+    actor || 'the control plane',
+  ]
   return kind === 'user' || !kind ? name : `${kind} ${name}`
 }
 
@@ -26,7 +31,10 @@ export function History({ object, hidden }) {
   const [found, setFound] = useState(null)
   const [message, setMessage] = useState('')
   useEffect(() => {
-    call('history', { apiVersion, kind, namespace: metadata.namespace || '', name: metadata.name, limit: SHOWN }).then(setFound, (error) => setMessage(error.message))
+    call('history', { apiVersion, kind, namespace: metadata.namespace || '', name: metadata.name, limit: SHOWN }).then(
+      setFound,
+      (error) => setMessage(error.message),
+    )
   }, [metadata.uid, metadata.resourceVersion])
   if (!found) return html`<${Note}>${message || 'Reading…'}<//>`
   const until = store.past?.time ?? Infinity
@@ -35,17 +43,36 @@ export function History({ object, hidden }) {
       .filter((entry) => Date.parse(entry.time) <= until)
       .map(
         (entry) => html`<li key=${entry.revision}>
-          <button type="button" title=${`Show everything as it was: ${fullTime(entry.time)}`} onClick=${() => travel(Date.parse(entry.time) + 1)}>${clockTime(entry.time)}</button>
+          <button
+            type="button"
+            title=${`Show everything as it was: ${fullTime(entry.time)}`}
+            onClick=${() => travel(Date.parse(entry.time) + 1)}
+          >${clockTime(entry.time)}</button>
           <div>
-            <p><strong>${who(entry.cause?.actor)}</strong> ${VERBS[entry.kind] || VERBS.ADDED}${entry.chain?.length > 0 && html`<span class="faint"> after ${entry.chain.map((link) => who(link.actor)).filter((name, index, all) => name !== all[index - 1]).join(' ‹ ')}</span>`}</p>
-            ${telling(entry.changes).length > 0 &&
-            html`<dl>
-              ${telling(entry.changes).map(({ path, before, after }) => html`<div><dt>${path}</dt><dd>${hidden ? 'changed' : html`<del>${short(before)}</del> → <ins>${short(after)}</ins>`}</dd></div>`)}
-            </dl>`}
+            <p><strong>${who(entry.cause?.actor)}</strong> ${VERBS[entry.kind] || VERBS.ADDED}${
+              entry.chain?.length > 0 &&
+              html`<span class="faint"> after ${entry.chain
+                .map((link) => who(link.actor))
+                .filter((name, index, all) => name !== all[index - 1])
+                .join(' ‹ ')}</span>`
+            }</p>
+            ${
+              telling(entry.changes).length > 0 &&
+              html`<dl>
+              ${telling(entry.changes).map(
+                ({ path, before, after }) => html`<div>
+                  <dt>${path}</dt>
+                  <dd>${hidden ? 'changed' : html`<del>${short(before)}</del> → <ins>${short(after)}</ins>`}</dd>
+                </div>`
+              )}
+            </dl>`
+            }
             ${entry.beforeForgotten && html`<p class="faint">What it changed is forgotten.</p>`}
           </div>
         </li>`,
       )}
   </ol>
-  ${found.more ? html`<${Note}>Older writes follow: steer history ${kind.toLowerCase()}/${metadata.name}<//>` : html`<${Note}>The history begins at ${fullTime(found.oldestTime)}.<//>`}</div>`
+  ${found.more
+    ? html`<${Note}>Older writes follow: steer history ${kind.toLowerCase()}/${metadata.name}<//>`
+    : html`<${Note}>The history begins at ${fullTime(found.oldestTime)}.<//>`}</div>`
 }

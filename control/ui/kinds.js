@@ -23,7 +23,13 @@ async function kinds() {
       return versions.flatMap(({ version, resources }) =>
         resources
           .filter(({ resource, verbs }) => verbs.includes('list') && !seen.has(resource) && seen.add(resource))
-          .map(({ resource, responseKind, scope }) => ({ group: metadata.name || 'core', version, plural: resource, kind: responseKind.kind, namespaced: scope === 'Namespaced' })),
+          .map(({ resource, responseKind, scope }) => ({
+            group: metadata.name || 'core',
+            version,
+            plural: resource,
+            kind: responseKind.kind,
+            namespaced: scope === 'Namespaced',
+          })),
       )
     })
 }
@@ -32,9 +38,13 @@ export function Kinds({ parts }) {
   const [all, setAll] = useState(known || [])
   const [message, setMessage] = useState('')
   useEffect(() => {
-    kinds().then((found) => setAll((known = found)), (error) => setMessage(error.message))
+    kinds().then(
+      (found) => setAll((known = found)),
+      (error) => setMessage(error.message),
+    )
   }, [])
-  if (parts.length) return html`<${Kind} parts=${parts} kind=${all.find((one) => one.group === parts[0] && one.plural === parts[2])} />`
+  if (parts.length)
+    return html`<${Kind} parts=${parts} kind=${all.find((one) => one.group === parts[0] && one.plural === parts[2])} />`
   const groups = [...new Set(all.map((one) => one.group))]
   return html`<div class="scroll">
     <div class="title"><h1>All kinds <small>${all.length || ''}</small></h1></div>
@@ -43,7 +53,10 @@ export function Kinds({ parts }) {
       ${groups.map(
         (group) => html`<section key=${group}>
           <h2>${group}</h2>
-          <ul>${all.filter((one) => one.group === group).map((one) => html`<li><a href=${href(['kinds', one.group, one.version, one.plural])}>${one.kind}</a></li>`)}</ul>
+          <ul>
+            ${all.filter((one) => one.group === group)
+              .map((one) => html`<li><a href=${href(['kinds', one.group, one.version, one.plural])}>${one.kind}</a></li>`)}
+          </ul>
         </section>`,
       )}
     </div>
@@ -84,11 +97,15 @@ function Kind({ parts, kind }) {
     }
   }, [path, revision])
 
-  const title = html`<div class="title"><h1>${kind?.kind || parts[2]} <small>${table?.rows.length ?? ''}</small></h1><a href=${href(['kinds'])}>All kinds</a></div>`
+  const title = html`<div class="title">
+    <h1>${kind?.kind || parts[2]} <small>${table?.rows.length ?? ''}</small></h1>
+    <a href=${href(['kinds'])}>All kinds</a>
+  </div>`
   if (!table) return html`<div class="fill">${title}<${Note}>${message || 'Reading…'}<//></div>`
   const across = table.columnDefinitions.map((column, index) => ({ ...column, index })).filter((column) => column.priority === 0)
   const columns = across.map(({ name, index }) => ({ label: name, sort: (row) => row.cells[index] ?? '' }))
-  if (table.rows.some((row) => row.object.metadata.namespace)) columns.unshift({ label: 'Namespace', sort: (row) => row.object.metadata.namespace })
+  if (table.rows.some((row) => row.object.metadata.namespace))
+    columns.unshift({ label: 'Namespace', sort: (row) => row.object.metadata.namespace })
   const cells = (row) => {
     const { namespace, name } = row.object.metadata
     const found = across.map(({ index }) => String(row.cells[index] ?? ''))
@@ -97,6 +114,11 @@ function Kind({ parts, kind }) {
   }
   return html`<div class="fill">
     ${title} ${message && html`<${Note}>${message}<//>`}
-    ${table.rows.length ? html`<${Rows} kind="any" label=${parts[2]} rows=${table.rows} columns=${columns} cells=${cells} keyOf=${(row) => row.object.metadata.uid || row.object.metadata.name} />` : html`<${Note}>There are none.<//>`}
+    ${table.rows.length
+      ? html`<${Rows}
+          kind="any" label=${parts[2]} rows=${table.rows} columns=${columns} cells=${cells}
+          keyOf=${(row) => row.object.metadata.uid || row.object.metadata.name}
+        />`
+      : html`<${Note}>There are none.<//>`}
   </div>`
 }

@@ -44,7 +44,12 @@ export function Log({ pods }) {
       const text = await (await ask(`${path}?${asked}`, { accept: '*/*', signal: stopping.signal })).text()
       if (!until) return add(text)
       const found = text.split('\n').filter((line) => line && Date.parse(line.slice(0, line.indexOf(' '))) <= until)
-      return add(found.slice(-TAIL).map((line) => `${line.slice(line.indexOf(' ') + 1)}\n`).join(''))
+      return add(
+        found
+          .slice(-TAIL)
+          .map((line) => `${line.slice(line.indexOf(' ') + 1)}\n`)
+          .join(''),
+      )
     }
     const follow = async () => {
       asked.set('follow', 'true')
@@ -58,7 +63,7 @@ export function Log({ pods }) {
       wire.onclose = () => {
         if (stopping.signal.aborted) return
         if (received) setMessage('The output ended.')
-        else asked.delete('follow'), read().catch(fail) // says why it cannot be followed
+        else (asked.delete('follow'), read().catch(fail)) // says why it cannot be followed
       }
     }
     const fail = (error) => error.name !== 'AbortError' && setMessage(error.message)
@@ -72,11 +77,19 @@ export function Log({ pods }) {
   if (!pod) return html`<${Note}>There is no pod, so nothing is printed.<//>`
   return html`<div class="fill log">
     <div class="choices">
-      ${pods.length > 1 && html`<label>Pod <select onChange=${(event) => setChosen(event.target.value)}>${pods.map((one) => html`<option selected=${one === pod}>${one.name}</option>`)}</select></label>`}
-      ${pod.containerNames?.length > 1 && html`<label>Container <select onChange=${(event) => setContainer(event.target.value)}>${pod.containerNames.map((one) => html`<option selected=${one === name}>${one}</option>`)}</select></label>`}
+      ${pods.length > 1 &&
+      html`<label>Pod <select onChange=${(event) => setChosen(event.target.value)}>
+        ${pods.map((one) => html`<option selected=${one === pod}>${one.name}</option>`)}
+      </select></label>`}
+      ${pod.containerNames?.length > 1 &&
+      html`<label>Container <select onChange=${(event) => setContainer(event.target.value)}>
+        ${pod.containerNames.map((one) => html`<option selected=${one === name}>${one}</option>`)}
+      </select></label>`}
       <label><input type="checkbox" checked=${previous} onChange=${() => setPrevious(!previous)} /> The run before</label>
       <label><input type="checkbox" checked=${wraps} onChange=${() => setWraps(!wraps)} /> Wrap lines</label>
-      <span class="faint" role="status">${message || (until ? 'As far as it had come then.' : previous ? '' : 'Following.')}</span>
+      <span class="faint" role="status">
+        ${message || (until ? 'As far as it had come then.' : previous ? '' : 'Following.')}
+      </span>
     </div>
     <pre ref=${box} class=${wraps ? 'wraps' : ''} tabindex="0" role="log" aria-label="Output" aria-live="off"></pre>
   </div>`

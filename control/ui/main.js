@@ -14,7 +14,13 @@ import { TimeBar } from './timebar.js'
 import { begin as beginUsage } from './usage.js'
 import { Workloads } from './workloads.js'
 
-const VIEWS = { overview: ['Overview', Overview], workloads: ['Workloads', Workloads], services: ['Services', Services], events: ['Events', Events], kinds: ['All kinds', Kinds] }
+const VIEWS = {
+  overview: ['Overview', Overview],
+  workloads: ['Workloads', Workloads],
+  services: ['Services', Services],
+  events: ['Events', Events],
+  kinds: ['All kinds', Kinds],
+}
 const TICK_MS = 5000 // ages grow
 
 function Page({ user }) {
@@ -54,7 +60,8 @@ function Page({ user }) {
     document.title = [title, about.cluster || 'Steersman'].filter(Boolean).join(' · ')
   }, [title])
 
-  if (!store.signedIn) return html`<${SignIn} message="You are signed out: this page's \`steer ui\` has ended, or its token has." />`
+  if (!store.signedIn)
+    return html`<${SignIn} message="You are signed out: this page's \`steer ui\` has ended, or its token has." />`
   const shown = store.view
   const inside = (one) => !store.namespace || one.namespace === store.namespace
   const lost = !store.past && Object.values(shown.of).filter((one) => one.state === 'lost')
@@ -62,18 +69,24 @@ function Page({ user }) {
     <button type="button" class="skip" onClick=${() => main.current.focus()}>Skip to the content</button>
     <header class="top">
       <a class="cluster" href=${href([])}>${about.cluster || 'Cluster'}</a>
-      <nav aria-label="Views">${Object.entries(VIEWS).map(([name, [label]]) => html`<a href=${href([name])} aria-current=${name === view ? 'page' : null}>${label}</a>`)}</nav>
+      <nav aria-label="Views">
+        ${Object.entries(VIEWS).map(
+          ([name, [label]]) => html`<a href=${href([name])} aria-current=${name === view ? 'page' : null}>${label}</a>`
+        )}
+      </nav>
       <${Finder} view=${shown} />
       <${Namespaces} view=${shown} />
       <span class="user faint" title=${user.groups.join(', ')}>${user.user}</span>
     </header>
     ${lost.length > 0 && html`<p class="lost" role="status">${lost[0].message} What is shown may be old; trying again.</p>`}
     <main ref=${main} tabindex="-1" class=${store.past?.loading ? 'loading' : ''}>
-      ${view === 'object' && rest.length === 5
-        ? html`<${ObjectPage} key=${rest.join('/')} view=${shown} parts=${rest} asked=${asked} />`
-        : view === 'search'
-          ? html`<${Found} view=${shown} text=${rest.join('/')} />`
-          : html`<${(VIEWS[view] || VIEWS.overview)[1]} key=${view} view=${shown} parts=${rest} inside=${inside} />`}
+      ${
+        view === 'object' && rest.length === 5
+          ? html`<${ObjectPage} key=${rest.join('/')} view=${shown} parts=${rest} asked=${asked} />`
+          : view === 'search'
+            ? html`<${Found} view=${shown} text=${rest.join('/')} />`
+            : html`<${(VIEWS[view] || VIEWS.overview)[1]} key=${view} view=${shown} parts=${rest} inside=${inside} />`
+      }
     </main>
     <${TimeBar} />
   `
@@ -84,7 +97,10 @@ function Namespaces({ view }) {
   const choose = ({ target }) => lookAt(target.value)
   return html`<select class="namespaces" aria-label="Namespace" onChange=${choose}>
     <option value="" selected=${!store.namespace}>All namespaces</option>
-    ${[...known].filter(Boolean).sort().map((name) => html`<option value=${name} selected=${name === store.namespace}>${name}</option>`)}
+    ${[...known]
+      .filter(Boolean)
+      .sort()
+      .map((name) => html`<option value=${name} selected=${name === store.namespace}>${name}</option>`)}
   </select>`
 }
 
@@ -118,7 +134,12 @@ async function begin() {
   try {
     user = await call('me')
   } catch (error) {
-    render(error.code === 401 ? html`<${SignIn} message=${refused} />` : html`<main class="sign-in"><h1>No answer</h1><p>${error.message}</p></main>`, document.body)
+    render(
+      error.code === 401
+        ? html`<${SignIn} message=${refused} />`
+        : html`<main class="sign-in"><h1>No answer</h1><p>${error.message}</p></main>`,
+      document.body,
+    )
     return
   }
   beginStore()

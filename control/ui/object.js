@@ -72,16 +72,33 @@ export function ObjectPage({ view, parts, asked }) {
   const { kind, metadata } = object
   const one = { kind, namespace: metadata.namespace || '', name: metadata.name, apiVersion: object.apiVersion }
   const about = known(view, one)
-  const pods = about?.pods || (kind === 'Pod' && view.of.pods.items.has(`${one.namespace}/${one.name}`) ? [view.of.pods.items.get(`${one.namespace}/${one.name}`)] : [])
-  const tabs = { '': 'Overview', ...((pods.length || kind === 'Pod') && kind !== 'Node' && { log: 'Log' }), history: 'History', yaml: 'YAML' }
+  const pods =
+    about?.pods ||
+    (kind === 'Pod' && view.of.pods.items.has(`${one.namespace}/${one.name}`)
+      ? [view.of.pods.items.get(`${one.namespace}/${one.name}`)]
+      : [])
+  const tabs = {
+    '': 'Overview',
+    ...((pods.length || kind === 'Pod') && kind !== 'Node' && { log: 'Log' }),
+    history: 'History',
+    yaml: 'YAML',
+  }
   const tab = asked.get('tab') in tabs ? asked.get('tab') : ''
   const isSecret = kind === 'Secret'
   return html`<div class="fill">
     <header class="object">
-      <p class="faint">${kind}${one.namespace && html` in <a href=${hrefOf({ kind: 'Namespace', name: one.namespace })}>${one.namespace}</a>`}</p>
+      <p class="faint">
+        ${kind}
+        ${one.namespace && html` in <a href=${hrefOf({ kind: 'Namespace', name: one.namespace })}>${one.namespace}</a>`}
+      </p>
       <h1>${about && html`<${Mark} level=${about.level} />`}${one.name}</h1>
       ${gone && html`<p class="bad">It is deleted; this is how it was last.</p>`}
-      <nav aria-label="About this object">${Object.entries(tabs).map(([name, label]) => html`<a href=${hrefOf(one, name && { tab: name })} aria-current=${name === tab ? 'page' : null}>${label}</a>`)}</nav>
+      <nav aria-label="About this object">
+        ${Object.entries(tabs).map(
+          ([name, label]) =>
+            html`<a href=${hrefOf(one, name && { tab: name })} aria-current=${name === tab ? 'page' : null}>${label}</a>`
+        )}
+      </nav>
     </header>
     ${tab === 'log' && html`<${Log} pods=${pods} />`}
     ${tab === 'history' && html`<${History} object=${object} hidden=${isSecret} />`}
@@ -104,27 +121,42 @@ function known(view, one) {
 function Summary({ view, parts, object, one, about, pods }) {
   const names = new Set(pods.map((pod) => pod.name))
   const isNode = one.kind === 'Node'
-  const ownEvents = events(view).filter(({ about: other, namespace }) => (other.kind === one.kind && other.name === one.name && (other.namespace || '') === one.namespace) || (!isNode && other.kind === 'Pod' && namespace === one.namespace && names.has(other.name)))
+  const ownEvents = events(view).filter(
+    ({ about: other, namespace }) =>
+      (other.kind === one.kind && other.name === one.name && (other.namespace || '') === one.namespace) ||
+      (!isNode && other.kind === 'Pod' && namespace === one.namespace && names.has(other.name)),
+  )
   return html`<div class="scroll summary">
     <div>
       <${Why} parts=${parts} object=${object} about=${about} />
       ${one.kind === 'Service' && about && html`<${Section} title="The way to its pods"><${Way} service=${about} /><//>`}
       ${one.kind === 'Pod' && html`<${Containers} pod=${object} />`}
-      ${one.kind !== 'Pod' && pods.length > 0 && html`<${Section} title="Pods" note=${pods.length}><div class="table" style=${{ height: Math.min(pods.length + 1, 14) * 30 + 2 }}><${Pods} pods=${pods} /></div><//>`}
-      ${ownEvents.length > 0 &&
-      html`<${Section} title="Events">
+      ${one.kind !== 'Pod' && pods.length > 0 &&
+      html`<${Section} title="Pods" note=${pods.length}>
+        <div class="table" style=${{ height: Math.min(pods.length + 1, 14) * 30 + 2 }}><${Pods} pods=${pods} /></div>
+      <//>`}
+      ${
+        ownEvents.length > 0 &&
+        html`<${Section} title="Events">
         <ol class="latest">
           ${ownEvents.slice(0, RELATED).map(
             (event) => html`<li key=${event.uid}>
               <${Age} since=${event.time} />
-              <div><span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> ${event.about.name !== one.name && html`<${Name} one=${event.about} plain />`}${event.count > 1 && html`<span class="faint"> ${event.count} times</span>`}<p>${event.message}</p></div>
+              <div>
+                <span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> ${
+                  event.about.name !== one.name && html`<${Name} one=${event.about} plain />`
+                }${event.count > 1 && html`<span class="faint"> ${event.count} times</span>`}
+                <p>${event.message}</p>
+              </div>
             </li>`,
           )}
         </ol>
-      <//>`}
+      <//>`
+      }
     </div>
     <aside>
-      ${(isNode || pods.length > 0) && one.kind !== 'Service' && html`<${Use} one=${one} pods=${pods} asked=${isNode ? about?.asked : null} />`}
+      ${(isNode || pods.length > 0) && one.kind !== 'Service' &&
+      html`<${Use} one=${one} pods=${pods} asked=${isNode ? about?.asked : null} />`}
       <${Facts} object=${object} about=${about} />
     </aside>
   </div>`
@@ -159,7 +191,10 @@ function Use({ one, pods, asked }) {
   const of = (what) => together(keys, what).filter(([time]) => time <= until + STEP_MS)
   const cpu = of(1)
   return html`<${Section} title="Use">
-    ${cpu.length ? html`<${Graph} title="CPU" samples=${cpu} say=${cores} asked=${sum('cpu')} /><${Graph} title="Memory" samples=${of(2)} say=${bytes} asked=${sum('memory')} />` : html`<${Note}>Not measured${store.past ? ' then' : ' yet'}.<//>`}
+    ${cpu.length
+      ? html`<${Graph} title="CPU" samples=${cpu} say=${cores} asked=${sum('cpu')} />
+        <${Graph} title="Memory" samples=${of(2)} say=${bytes} asked=${sum('memory')} />`
+      : html`<${Note}>Not measured${store.past ? ' then' : ' yet'}.<//>`}
   <//>`
 }
 
@@ -172,11 +207,30 @@ function Containers({ pod }) {
       ${all.map((one) => {
         const state = states.find(({ name }) => name === one.name)
         const [[how, detail] = ['waiting', {}]] = Object.entries(state?.state || {})
-        const level = how === 'running' ? (state.ready || one.first ? 'ok' : 'warn') : how === 'terminated' ? (detail.exitCode ? 'bad' : 'done') : FAILING.test(detail.reason) ? 'bad' : 'new'
+        const level =
+          how === 'running'
+            ? state.ready || one.first
+              ? 'ok'
+              : 'warn'
+            : how === 'terminated'
+              ? detail.exitCode
+                ? 'bad'
+                : 'done'
+              : FAILING.test(detail.reason)
+                ? 'bad'
+                : 'new'
         const ports = (one.ports || []).map((port) => `${port.containerPort}${port.name ? ` ${port.name}` : ''}`).join(', ')
-        const limits = Object.entries(one.resources?.limits || {}).map(([what, most]) => `${what} ${most}`).join(', ')
+        const limits = Object.entries(one.resources?.limits || {})
+          .map(([what, most]) => `${what} ${most}`)
+          .join(', ')
         return html`<li key=${one.name}>
-          <p><${Mark} level=${level} /><strong>${one.name}</strong> ${one.first && html`<span class="faint">${one.restartPolicy === 'Always' ? 'sidecar' : 'before the others'}</span>`} <span class=${level}>${detail.reason || how}</span>${how === 'terminated' && html` <span class="faint">exit code ${detail.exitCode}</span>`}${state?.restartCount > 0 && html` <span class="faint">${plural(state.restartCount, 'restart')}</span>`}</p>
+          <p>
+            <${Mark} level=${level} /><strong>${one.name}</strong> ${
+              one.first && html`<span class="faint">${one.restartPolicy === 'Always' ? 'sidecar' : 'before the others'}</span>`
+            } <span class=${level}>${detail.reason || how}</span>
+            ${how === 'terminated' && html` <span class="faint">exit code ${detail.exitCode}</span>`}
+            ${state?.restartCount > 0 && html` <span class="faint">${plural(state.restartCount, 'restart')}</span>`}
+          </p>
           <p class="faint"><code>${one.image}</code>${ports && ` · port ${ports}`}${limits && ` · at most ${limits}`}</p>
           ${detail.message && html`<p class=${level}>${detail.message}</p>`}
         </li>`
@@ -191,27 +245,55 @@ function Facts({ object, about }) {
   const conditions = Array.isArray(status.conditions) ? status.conditions : []
   const pairs = (found) => Object.entries(found || {}).filter(([name]) => !HIDDEN_ANNOTATIONS.includes(name))
   const facts = [
-    ['Created', html`<time title=${fullTime(metadata.creationTimestamp)}><${Age} since=${Date.parse(metadata.creationTimestamp)} ago /></time>`],
-    owner && ['Belongs to', html`<${Name} one=${{ ...owner, namespace: metadata.namespace }} plain /> <span class="faint">${owner.kind}</span>`],
+    [
+      'Created',
+      html`<time title=${fullTime(metadata.creationTimestamp)}>
+        <${Age} since=${Date.parse(metadata.creationTimestamp)} ago />
+      </time>`,
+    ],
+    owner && [
+      'Belongs to',
+      html`<${Name} one=${{ ...owner, namespace: metadata.namespace }} plain /> <span class="faint">${owner.kind}</span>`,
+    ],
     spec.nodeName && ['Node', html`<${Name} one=${{ kind: 'Node', name: spec.nodeName }} />`],
     about?.address && ['Address', html`<code>${about.address}</code>`],
     about?.version && ['Version', about.version],
-    spec.serviceAccountName && ['Account', html`<a href=${href(['object', 'core', 'v1', 'serviceaccounts', metadata.namespace, spec.serviceAccountName])}>${spec.serviceAccountName}</a>`],
+    spec.serviceAccountName && [
+      'Account',
+      html`<a href=${href(['object', 'core', 'v1', 'serviceaccounts', metadata.namespace, spec.serviceAccountName])}>
+        ${spec.serviceAccountName}
+      </a>`,
+    ],
   ].filter(Boolean)
   return html`<${Section} title="Facts">
       <dl class="facts">${facts.map(([name, fact]) => html`<div><dt>${name}</dt><dd>${fact}</dd></div>`)}</dl>
     <//>
-    ${conditions.length > 0 &&
-    html`<${Section} title="Conditions">
+    ${
+      conditions.length > 0 &&
+      html`<${Section} title="Conditions">
       <dl class="facts">
-        ${conditions.map((one) => html`<div key=${one.type}><dt title=${one.type}>${one.type}</dt><dd><span title=${one.message}>${one.status}</span> <span class="faint">${one.reason} <${Age} since=${Date.parse(one.lastTransitionTime)} /></span></dd></div>`)}
+        ${conditions.map(
+          (one) => html`<div key=${one.type}>
+            <dt title=${one.type}>${one.type}</dt>
+            <dd>
+              <span title=${one.message}>${one.status}</span> <span class="faint">
+                ${one.reason} <${Age} since=${Date.parse(one.lastTransitionTime)} />
+              </span>
+            </dd>
+          </div>`
+        )}
       </dl>
-    <//>`}
+    <//>`
+    }
     ${['labels', 'annotations'].map(
       (what) =>
         pairs(metadata[what]).length > 0 &&
         html`<${Section} title=${what === 'labels' ? 'Labels' : 'Annotations'}>
-          <ul class="pairs">${pairs(metadata[what]).map(([name, value]) => html`<li title=${`${name}=${value}`}><span class="faint">${name}=</span>${value}</li>`)}</ul>
+          <ul class="pairs">
+            ${pairs(metadata[what]).map(
+              ([name, value]) => html`<li title=${`${name}=${value}`}><span class="faint">${name}=</span>${value}</li>`
+            )}
+          </ul>
         <//>`,
     )}`
 }
@@ -221,11 +303,27 @@ function Yaml({ object, isSecret }) {
   const [copied, setCopied] = useState(false)
   const { kind, apiVersion, metadata, ...rest } = object
   const { managedFields: _, name, namespace, labels, annotations, ...more } = metadata
-  const ordered = { name, ...(namespace && { namespace }), ...(labels && { labels }), ...(annotations && { annotations }), ...more }
+  const ordered = {
+    name,
+    ...(namespace && { namespace }),
+    ...(labels && { labels }),
+    ...(annotations && { annotations }),
+    ...more,
+  }
   const shown = { apiVersion, kind, metadata: ordered, ...rest }
   if (!shows) {
-    for (const part of ['data', 'stringData']) if (shown[part]) shown[part] = Object.fromEntries(Object.keys(shown[part]).map((name) => [name, '(hidden)']))
-    if (ordered.annotations) shown.metadata = { ...ordered, annotations: Object.fromEntries(Object.entries(ordered.annotations).map(([name, value]) => [name, HIDDEN_ANNOTATIONS.includes(name) ? '(hidden)' : value])) }
+    for (const part of ['data', 'stringData'])
+      if (shown[part]) shown[part] = Object.fromEntries(Object.keys(shown[part]).map((name) => [name, '(hidden)']))
+    if (ordered.annotations)
+      shown.metadata = {
+        ...ordered,
+        annotations: Object.fromEntries(
+          Object.entries(ordered.annotations).map(([name, value]) => [
+            name,
+            HIDDEN_ANNOTATIONS.includes(name) ? '(hidden)' : value,
+          ]),
+        ),
+      }
   }
   const copy = async () => {
     await navigator.clipboard.writeText(text(shown))
@@ -235,8 +333,11 @@ function Yaml({ object, isSecret }) {
   return html`<div class="fill log">
     <div class="choices">
       <button type="button" onClick=${copy}>${copied ? 'Copied' : 'Copy'}</button>
-      ${isSecret && html`<label><input type="checkbox" checked=${shows} onChange=${() => setShows(!shows)} /> Show the values</label>`}
+      ${isSecret &&
+      html`<label><input type="checkbox" checked=${shows} onChange=${() => setShows(!shows)} /> Show the values</label>`}
     </div>
-    <pre class="yaml" tabindex="0">${lines(shown).map(([before, name, after]) => html`${before}${name !== null && html`<b>${name}</b>`}${after}${'\n'}`)}</pre>
+    <pre class="yaml" tabindex="0">
+      ${lines(shown).map(([before, name, after]) => html`${before}${name !== null && html`<b>${name}</b>`}${after}${'\n'}`)}
+    </pre>
   </div>`
 }

@@ -23,16 +23,29 @@ export function Overview({ view, inside }) {
   const all = nodes(view)
   const runs = workloads(view).filter(inside)
   const isRead = view.of.pods.state !== 'loading' && view.of.nodes.state !== 'loading'
-  const summary = [view.of.nodes.state !== 'refused' && plural(all.length, 'node'), plural(running, 'pod')].filter(Boolean).join(', ')
+  const summary = [view.of.nodes.state !== 'refused' && plural(all.length, 'node'), plural(running, 'pod')]
+    .filter(Boolean)
+    .join(', ')
   if (!isRead) return html`<div class="scroll"><h1>Reading…</h1></div>`
   return html`<div class="scroll overview">
-    <h1>${summary}${(ill.length ? html` <small class="ill">${ill.length} ${ill.length === 1 ? 'needs' : 'need'} attention</small>` : running > 0 && html` <small>all well</small>`)}</h1>
+    <h1>
+      ${summary}
+      ${ill.length
+        ? html` <small class="ill">${ill.length} ${ill.length === 1 ? 'needs' : 'need'} attention</small>`
+        : running > 0 && html` <small>all well</small>`}
+    </h1>
     <div class="columns">
       <div>
         ${ill.length > 0 && html`<${Problems} found=${ill} />`}
-        ${all.length > 0 ? html`<${Nodes} view=${view} all=${all} inside=${inside} />` : html`<${Section} title="Nodes">${refusal(view, 'nodes') || NO_NODE}<//>`}
-        ${all.length > 0 && !runs.length && html`<${Section} title="Workloads"><${Note}>Nothing runs here yet. Start something: <code>steer create deployment web --image IMAGE</code><//><//>`}
-        ${runs.length > 0 && runs.length <= FEW && html`<${Section} title="Workloads"><div class="table"><${WorkloadRows} found=${runs} whole /></div><//>`}
+        ${all.length > 0
+          ? html`<${Nodes} view=${view} all=${all} inside=${inside} />`
+          : html`<${Section} title="Nodes">${refusal(view, 'nodes') || NO_NODE}<//>`}
+        ${all.length > 0 && !runs.length &&
+        html`<${Section} title="Workloads">
+          <${Note}>Nothing runs here yet. Start something: <code>steer create deployment web --image IMAGE</code><//>
+        <//>`}
+        ${runs.length > 0 && runs.length <= FEW &&
+        html`<${Section} title="Workloads"><div class="table"><${WorkloadRows} found=${runs} whole /></div><//>`}
       </div>
       <${Latest} view=${view} inside=${inside} />
     </div>
@@ -53,7 +66,10 @@ function Problems({ found }) {
         </li>`,
       )}
     </ul>
-    ${found.length > SHOWN && html`<button type="button" class="more" onClick=${() => setMore(!more)}>${more ? 'Fewer' : `${found.length - SHOWN} more`}</button>`}
+    ${found.length > SHOWN &&
+    html`<button type="button" class="more" onClick=${() => setMore(!more)}>
+      ${more ? 'Fewer' : `${found.length - SHOWN} more`}
+    </button>`}
   <//>`
 }
 
@@ -66,12 +82,20 @@ function Nodes({ view, all, inside }) {
   return html`<${Section} title="Nodes" note=${LEGEND}>
     <div class="nodes">
       <div class="node head" aria-hidden="true"><span></span><span>CPU</span><span>Memory</span><span ref=${ref}>Pods</span></div>
-      ${all.map((node) => html`<${Node} key=${node.name} node=${node} inside=${inside} width=${width} lit=${node.pods.some((pod) => pod.workload === lit) ? lit : ''} onPoint=${point} used=${usage(`Node//${node.name}`)} />`)}
-      ${waiting.length > 0 &&
-      html`<article class="node">
+      ${all.map(
+        (node) => html`<${Node}
+          key=${node.name} node=${node} inside=${inside} width=${width}
+          lit=${node.pods.some((pod) => pod.workload === lit) ? lit : ''}
+          onPoint=${point} used=${usage(`Node//${node.name}`)}
+        />`
+      )}
+      ${
+        waiting.length > 0 &&
+        html`<article class="node">
         <header><span class="name">No node yet</span></header><span></span><span></span>
         <${Squares} pods=${waiting} width=${width} lit=${lit} onPoint=${point} />
-      </article>`}
+      </article>`
+      }
     </div>
     ${pointed && html`<${Tip} ...${pointed} />`}
   <//>`
@@ -83,11 +107,20 @@ const Node = ({ node, inside, width, lit, onPoint, used }) =>
     const { room, asked } = node
     const gauge = (name, what, say) => {
       const free = say(Math.max(0, room[what] - asked[what]))
-      const said = `${name}: ${free} of ${say(room[what])} free, ${say(asked[what])} requested${used ? `, ${say(used[what])} used` : ''}`
-      return html`<div class="gauge" role="img" aria-label=${said} title=${said}><${Bar} used=${used?.[what]} asked=${asked[what]} room=${room[what]} /><span><strong>${free}</strong> free</span></div>`
+      const said = `${name}: ${free} of ${say(room[what])} free, ${say(asked[what])} requested${
+        used ? `, ${say(used[what])} used` : ''
+      }`
+      return html`<div class="gauge" role="img" aria-label=${said} title=${said}>
+        <${Bar} used=${used?.[what]} asked=${asked[what]} room=${room[what]} />
+        <span><strong>${free}</strong> free</span>
+      </div>`
     }
     return html`<article class="node">
-      <header><${Mark} level=${node.level} /> <a class="name" href=${hrefOf(node)}>${node.name}</a> ${node.word !== 'Ready' && html`<span class=${`word ${node.level}`}>${node.word}</span>`}</header>
+      <header>
+        <${Mark} level=${node.level} /> <a class="name" href=${hrefOf(node)}>${node.name}</a> ${
+          node.word !== 'Ready' && html`<span class=${`word ${node.level}`}>${node.word}</span>`
+        }
+      </header>
       ${gauge('CPU', 'cpu', cores)} ${gauge('Memory', 'memory', bytes)}
       <${Squares} pods=${pods} width=${width} lit=${lit} onPoint=${onPoint} />
     </article>`
@@ -108,7 +141,10 @@ function Latest({ view, inside }) {
         ${found.map(
           (event) => html`<li key=${event.uid}>
             <${Age} since=${event.time} />
-            <div><span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> <${Name} one=${event.about} plain /><p title=${event.message}>${event.message}</p></div>
+            <div>
+              <span class=${event.level === 'warn' ? 'warn' : ''}>${event.reason}</span> <${Name} one=${event.about} plain />
+              <p title=${event.message}>${event.message}</p>
+            </div>
           </li>`,
         )}
       </ol>
@@ -116,4 +152,3 @@ function Latest({ view, inside }) {
     <//>
   </aside>`
 }
-

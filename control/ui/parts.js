@@ -10,14 +10,20 @@ const SAID = { ok: 'well', new: 'on its way', warn: 'not ready', bad: 'failing',
 // A mark that says how something is; to those who do not see it, in a word.
 export const Mark = ({ level }) => html`<i class="mark ${level}" role="img" aria-label=${SAID[level]}></i>`
 
-export const Name = ({ one, plain }) => html`<a class="name" href=${hrefOf(one)} title=${one.name}>${!plain && one.namespace && html`<span class="faint">${one.namespace}/</span>`}${one.name}</a>`
+export const Name = ({ one, plain }) =>
+  html`<a class="name" href=${hrefOf(one)} title=${one.name}>
+    ${!plain && one.namespace && html`<span class="faint">${one.namespace}/</span>`}${one.name}
+  </a>`
 
-export const Age = ({ since, ago }) => (since ? html`<time title=${fullTime(since)}>${span(store.now() - since)}${ago && ' ago'}</time>` : '')
+export const Age = ({ since, ago }) =>
+  since ? html`<time title=${fullTime(since)}>${span(store.now() - since)}${ago && ' ago'}</time>` : ''
 
 // What is used, what is spoken for, and what is free.
 export function Bar({ used, asked, room }) {
   const width = (part) => ({ width: `${room ? Math.min(100, (100 * part) / room) : 0}%` })
-  return html`<span class="bar ${asked > room * 0.9 || used > room * 0.9 ? 'full' : ''}" aria-hidden="true"><i style=${width(asked)}></i><b style=${width(used || 0)}></b></span>`
+  return html`<span class="bar ${asked > room * 0.9 || used > room * 0.9 ? 'full' : ''}" aria-hidden="true">
+    <i style=${width(asked)}></i><b style=${width(used || 0)}></b>
+  </span>`
 }
 
 // The width of an element, as it changes.
@@ -36,7 +42,8 @@ const SIZE = 9
 const STEP = 12
 const DRAWN = ['ok', 'done', 'new', 'warn', 'bad']
 
-const square = (index, across) => `M${(index % across) * STEP + 0.5} ${Math.floor(index / across) * STEP + 0.5}h${SIZE}v${SIZE}h-${SIZE}z`
+const square = (index, across) =>
+  `M${(index % across) * STEP + 0.5} ${Math.floor(index / across) * STEP + 0.5}h${SIZE}v${SIZE}h-${SIZE}z`
 
 // Pods as squares, thousands if need be: one path for each way they can be. The pods of the workload `lit` stand out.
 export function Squares({ pods, width, lit, onPoint }) {
@@ -46,7 +53,8 @@ export function Squares({ pods, width, lit, onPoint }) {
     paths[pod.level] += square(index, across)
     if (lit && pod.workload === lit) paths.lit += square(index, across)
   })
-  const at = ({ offsetX, offsetY }) => (offsetX % STEP <= SIZE + 1 ? pods[Math.floor(offsetY / STEP) * across + Math.floor(offsetX / STEP)] : null)
+  const at = ({ offsetX, offsetY }) =>
+    offsetX % STEP <= SIZE + 1 ? pods[Math.floor(offsetY / STEP) * across + Math.floor(offsetX / STEP)] : null
   const ill = pods.filter((pod) => pod.level === 'bad' || pod.level === 'warn').length
   return html`<svg
     class="squares"
@@ -63,11 +71,16 @@ export function Squares({ pods, width, lit, onPoint }) {
 }
 
 // A word beside the pointer about what it points at.
-export const Tip = ({ pod, x, y }) => html`<div class="tip" style=${{ left: Math.min(x + 12, innerWidth - 280), top: y + (y > innerHeight - 110 ? -64 : 16) }}>
+export const Tip = ({
+  pod,
+  x,
+  y,
+}) => html`<div class="tip" style=${{ left: Math.min(x + 12, innerWidth - 280), top: y + (y > innerHeight - 110 ? -64 : 16) }}>
   <strong>${pod.name}</strong><span>${pod.namespace} · ${pod.word}${pod.restarts ? ` · ${pod.restarts} restarts` : ''}</span>
 </div>`
 
-export const Section = ({ title, note, children }) => html`<section><h2>${title}${note && html` <small>${note}</small>`}</h2>${children}</section>`
+export const Section = ({ title, note, children }) =>
+  html`<section><h2>${title}${note && html` <small>${note}</small>`}</h2>${children}</section>`
 
 // What is said instead of a table: that it is empty, or that it may not be seen.
 export const Note = ({ children }) => html`<p class="note">${children}</p>`

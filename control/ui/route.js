@@ -2,7 +2,8 @@
 
 import { store } from './store.js'
 
-// Where objects of the kinds that the page names live; of others, owners and events tell the version, and the plural is guessed as English has it.
+// Where objects of the kinds that the page names live; of others, owners and events tell the version, and the plural is
+// guessed as English has it.
 const PLACES = {
   Pod: ['core', 'v1', 'pods'],
   Node: ['core', 'v1', 'nodes'],
@@ -24,7 +25,11 @@ const PLACES = {
 }
 const CLUSTER = '-' // stands for the namespace of what has none
 
-const pluralOf = (kind) => kind.toLowerCase().replace(/([^aeiou])y$/, '$1ie').replace(/(s|x|ch|sh)$/, '$1e') + 's'
+const pluralOf = (kind) =>
+  kind
+    .toLowerCase()
+    .replace(/([^aeiou])y$/, '$1ie')
+    .replace(/(s|x|ch|sh)$/, '$1e') + 's'
 
 export function place({ kind, apiVersion }) {
   if (PLACES[kind]) return PLACES[kind]

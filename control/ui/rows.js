@@ -6,7 +6,8 @@ const HEIGHT = 30 // px of a row, as page.css has it
 const SPARE = 12 // rows above and below those in sight
 const STEP = 6 * HEIGHT // px that are scrolled before other rows are made
 
-// columns: [{ label, hint?, number?, sort? }]; cells(row): one for each. `kind` names the widths in page.css; `whole`: few rows, which need no room of their own.
+// columns: [{ label, hint?, number?, sort? }]; cells(row): one for each. `kind` names the widths in page.css; `whole`: few
+// rows, which need no room of their own.
 export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }) {
   const box = useRef()
   const [top, setTop] = useState(0)
@@ -39,7 +40,8 @@ export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }
     const element = box.current
     const above = index * HEIGHT
     if (above < element.scrollTop) element.scrollTop = above
-    else if (above + 2 * HEIGHT > element.scrollTop + element.clientHeight) element.scrollTop = above + 2 * HEIGHT - element.clientHeight
+    else if (above + 2 * HEIGHT > element.scrollTop + element.clientHeight)
+      element.scrollTop = above + 2 * HEIGHT - element.clientHeight
     setTop(Math.floor(element.scrollTop / STEP) * STEP)
     setTimeout(() => element.querySelector(`[data-index="${index}"] a`)?.focus({ preventScroll: true }), 30)
   }
@@ -53,18 +55,45 @@ export function Rows({ rows, columns, cells, kind, label, keyOf, nested, whole }
     focus(Math.max(0, Math.min(shown.length - 1, Number(row.dataset.index) + step)))
   }
 
-  return html`<div class="rows ${kind} ${whole ? 'whole' : ''}" ref=${box} role="table" aria-label=${label} aria-rowcount=${shown.length + 1} onScroll=${(event) => setTop(Math.floor(event.target.scrollTop / STEP) * STEP)} onKeyDown=${onKeyDown}>
+  return html`<div
+    class="rows ${kind} ${whole ? 'whole' : ''}"
+    ref=${box}
+    role="table"
+    aria-label=${label}
+    aria-rowcount=${shown.length + 1}
+    onScroll=${(event) => setTop(Math.floor(event.target.scrollTop / STEP) * STEP)}
+    onKeyDown=${onKeyDown}
+  >
     <div class="head row" role="row">
       ${columns.map(
-        ({ label: name, number, sort }, by) => html`<span role="columnheader" class=${number ? 'number' : ''} aria-sort=${sorted?.by === by ? (sorted.down ? 'descending' : 'ascending') : null}>
-          ${sort && !nested ? html`<button type="button" onClick=${() => sortBy(by)}>${name}${sorted?.by === by && (sorted.down ? ' ↓' : ' ↑')}</button>` : name}
+        (
+          { label: name, number, sort },
+          by,
+        ) => html`<span
+          role="columnheader"
+          class=${number ? 'number' : ''}
+          aria-sort=${sorted?.by === by ? (sorted.down ? 'descending' : 'ascending') : null}
+        >
+          ${sort && !nested
+            ? html`<button type="button" onClick=${() => sortBy(by)}>
+                ${name}${sorted?.by === by && (sorted.down ? ' ↓' : ' ↑')}
+              </button>`
+            : name}
         </span>`,
       )}
     </div>
     <div role="rowgroup" style=${{ height: shown.length * HEIGHT, paddingTop: first * HEIGHT }}>
       ${shown.slice(first, last).map(
-        (row, offset) => html`<div class="row ${row.inner ? 'inner' : ''}" role="row" key=${keyOf(row)} data-index=${first + offset} aria-rowindex=${first + offset + 2}>
-          ${cells(row).map((cell, index) => html`<span role="cell" class=${columns[index].number ? 'number' : ''}>${cell}</span>`)}
+        (row, offset) => html`<div
+          class="row ${row.inner ? 'inner' : ''}"
+          role="row"
+          key=${keyOf(row)}
+          data-index=${first + offset}
+          aria-rowindex=${first + offset + 2}
+        >
+          ${cells(row).map(
+            (cell, index) => html`<span role="cell" class=${columns[index].number ? 'number' : ''}>${cell}</span>`
+          )}
         </div>`,
       )}
     </div>

@@ -15,12 +15,17 @@ export function entries({ name, namespace, type, address, outside, externalName,
     for (const host of outside) found.push([`${host}:${port}`, 'load balancer'])
     if (nodePort) found.push([`any node:${nodePort}`, 'node port'])
   }
-  for (const { port, protocol } of ports) found.push([`${address || `${name}.${namespace}`}:${port}${protocol === 'TCP' ? '' : `/${protocol.toLowerCase()}`}`, type === 'Headless' ? 'the pods themselves' : 'inside'])
+  for (const { port, protocol } of ports)
+    found.push([
+      `${address || `${name}.${namespace}`}:${port}${protocol === 'TCP' ? '' : `/${protocol.toLowerCase()}`}`,
+      type === 'Headless' ? 'the pods themselves' : 'inside',
+    ])
   if (externalName) found.push([externalName, 'another name'])
   return found
 }
 
-const target = ({ ports, targets }) => (targets.length ? targets : ports.map((one) => one.target)).map((port) => `:${port}`).join(' ')
+const target = ({ ports, targets }) =>
+  (targets.length ? targets : ports.map((one) => one.target)).map((port) => `:${port}`).join(' ')
 
 export function Services({ view, inside }) {
   const all = services(view).filter(inside)
@@ -37,11 +42,18 @@ export function Services({ view, inside }) {
           </ul>
           <span class="way" aria-label="leads to">${target(one)}</span>
           <div class="ends">
-            ${one.message
-              ? html`<span class=${one.level}>${one.message}</span>`
-              : !one.endpoints.length
-                ? html`<span class="faint">${one.type === 'ExternalName' ? '' : 'no selector, no endpoints'}</span>`
-                : html`<${Squares} pods=${one.endpoints.slice(0, 240).map(asPod)} width=${240} /><span class="faint">${one.ready === one.endpoints.length ? plural(one.ready, one.endpoints[0].pod ? 'pod' : 'address') : `${one.ready} of ${one.endpoints.length} ready`}</span>`}
+            ${
+              one.message
+                ? html`<span class=${one.level}>${one.message}</span>`
+                : !one.endpoints.length
+                  ? html`<span class="faint">${one.type === 'ExternalName' ? '' : 'no selector, no endpoints'}</span>`
+                  : html`<${Squares} pods=${one.endpoints.slice(0, 240).map(asPod)} width=${240} />
+                      <span class="faint">
+                        ${one.ready === one.endpoints.length
+                          ? plural(one.ready, one.endpoints[0].pod ? 'pod' : 'address')
+                          : `${one.ready} of ${one.endpoints.length} ready`}
+                      </span>`
+            }
           </div>
         </li>`,
       )}
@@ -49,7 +61,13 @@ export function Services({ view, inside }) {
   </div>`
 }
 
-const asPod = (endpoint) => ({ kind: 'Pod', namespace: '', name: endpoint.pod, ...endpoint.object, level: endpoint.ready ? 'ok' : 'warn' })
+const asPod = (endpoint) => ({
+  kind: 'Pod',
+  namespace: '',
+  name: endpoint.pod,
+  ...endpoint.object,
+  level: endpoint.ready ? 'ok' : 'warn',
+})
 
 // The same of one Service, as a drawing: who asks, the Service, its pods.
 export function Way({ service }) {
@@ -65,13 +83,24 @@ export function Way({ service }) {
     <ul style=${{ paddingTop: y(0, asked.length) - row / 2 }}>
       ${asked.map(([address, where]) => html`<li><code>${address}</code> <span class="faint">${where}</span></li>`)}
     </ul>
-    <svg width="60" height=${height} aria-hidden="true">${asked.map((_, index) => curve(y(index, asked.length), middle, 'ok'))}</svg>
-    <div class="itself" style=${{ marginTop: middle - 20 }}><strong>${service.name}</strong><span class="faint">${target(service)}</span></div>
-    <svg width="60" height=${height} aria-hidden="true">${ends.map((one, index) => curve(middle, y(index, ends.length), one.ready ? 'ok' : 'bad'))}</svg>
+    <svg width="60" height=${height} aria-hidden="true">
+      ${asked.map((_, index) => curve(y(index, asked.length), middle, 'ok'))}
+    </svg>
+    <div class="itself" style=${{ marginTop: middle - 20 }}>
+      <strong>${service.name}</strong><span class="faint">${target(service)}</span>
+    </div>
+    <svg width="60" height=${height} aria-hidden="true">
+      ${ends.map((one, index) => curve(middle, y(index, ends.length), one.ready ? 'ok' : 'bad'))}
+    </svg>
     <ul style=${{ paddingTop: ends.length ? y(0, ends.length) - row / 2 : middle - row / 2 }}>
       ${ends.map(
         (one) => html`<li>
-          <${Mark} level=${one.ready ? 'ok' : 'warn'} />${one.pod ? html`<a class="name" href=${hrefOf({ kind: 'Pod', namespace: service.namespace, name: one.pod })}>${one.pod}</a>` : html`<code>${one.address}</code>`}
+          <${Mark} level=${one.ready ? 'ok' : 'warn'} />
+          ${one.pod
+            ? html`<a class="name" href=${hrefOf({ kind: 'Pod', namespace: service.namespace, name: one.pod })}>
+                ${one.pod}
+              </a>`
+            : html`<code>${one.address}</code>`}
           <span class="faint">${one.node}</span>
         </li>`,
       )}

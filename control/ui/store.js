@@ -1,4 +1,5 @@
-// The cluster's objects, live: each kind is listed once and then followed by a watch. The past is the same lists at an older revision.
+// The cluster's objects, live: each kind is listed once and then followed by a watch. The past is the same lists at an older
+// revision.
 
 import { ApiError, about, call, get, socket } from './api.js'
 import * as digests from './digests.js'
@@ -34,10 +35,13 @@ export function subscribe(listener) {
 
 // Something is to be rendered again.
 export function changed() {
-  due ||= setTimeout(() => {
-    due = 0
-    for (const listener of listeners) listener()
-  }, document.hidden ? HIDDEN_MS : DRAWN_MS)
+  due ||= setTimeout(
+    () => {
+      due = 0
+      for (const listener of listeners) listener()
+    },
+    document.hidden ? HIDDEN_MS : DRAWN_MS,
+  )
 }
 
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms))

@@ -15,7 +15,10 @@ export function TimeBar() {
     addEventListener('keydown', listen)
     return () => removeEventListener('keydown', listen)
   }, [])
-  if (!oldest) return html`<footer class="timebar"><span class="faint">${oldest === 0 && 'Now. This cluster keeps no history, so the page cannot go back.'}</span></footer>`
+  if (!oldest)
+    return html`<footer class="timebar">
+      <span class="faint">${oldest === 0 && 'Now. This cluster keeps no history, so the page cannot go back.'}</span>
+    </footer>`
   const now = store.present()
   const reach = Math.max(60, Math.floor((now - oldest) / 1000 / STEP_S) * STEP_S)
   const ago = past ? Math.round((now - past.time) / 1000) : 0
@@ -35,10 +38,27 @@ export function TimeBar() {
       .join('')
   const said = past ? `${span(now - past.time)} ago, ${clockTime(past.time)}` : 'now'
   return html`<footer class="timebar ${past ? 'past' : ''}">
-    <output>${past ? html`<strong>${clockTime(past.time)}</strong> <span>${past.message || (past.loading ? 'reading…' : `${span(now - past.time)} ago`)}</span>` : html`<strong>Now</strong> <span class="faint">drag to go back</span>`}</output>
+    <output>
+      ${past
+        ? html`<strong>${clockTime(past.time)}</strong> <span>
+            ${past.message || (past.loading ? 'reading…' : `${span(now - past.time)} ago`)}
+          </span>`
+        : html`<strong>Now</strong> <span class="faint">drag to go back</span>`}
+    </output>
     <div class="track">
-      <svg viewBox=${`0 0 ${BINS} 20`} preserveAspectRatio="none" aria-hidden="true"><path class="ok" d=${bars(0)} /><path class="warn" d=${bars(1)} /></svg>
-      <input type="range" aria-label="Time that the page shows" aria-valuetext=${said} min=${-reach} max="0" step=${STEP_S} value=${-ago} onInput=${({ target }) => travel(target.value === '0' ? null : store.present() + Number(target.value) * 1000)} />
+      <svg viewBox=${`0 0 ${BINS} 20`} preserveAspectRatio="none" aria-hidden="true">
+        <path class="ok" d=${bars(0)} /><path class="warn" d=${bars(1)} />
+      </svg>
+      <input
+        type="range"
+        aria-label="Time that the page shows"
+        aria-valuetext=${said}
+        min=${-reach}
+        max="0"
+        step=${STEP_S}
+        value=${-ago}
+        onInput=${({ target }) => travel(target.value === '0' ? null : store.present() + Number(target.value) * 1000)}
+      />
     </div>
     <button type="button" disabled=${!past} onClick=${() => travel(null)}>Back to now</button>
   </footer>`

@@ -19,7 +19,10 @@ function keep(key, time, cpu, memory) {
 }
 
 async function look() {
-  const [pods, nodes] = await Promise.allSettled([get('/apis/metrics.k8s.io/v1beta1/pods'), get('/apis/metrics.k8s.io/v1beta1/nodes')])
+  const [pods, nodes] = await Promise.allSettled([
+    get('/apis/metrics.k8s.io/v1beta1/pods'),
+    get('/apis/metrics.k8s.io/v1beta1/nodes'),
+  ])
   for (const { metadata, timestamp, containers } of pods.value?.items || []) {
     const sum = (what) => containers.reduce((total, one) => total + quantity(one.usage[what]), 0)
     keep(`Pod/${metadata.namespace}/${metadata.name}`, Date.parse(timestamp), sum('cpu'), sum('memory'))
@@ -43,7 +46,11 @@ export async function recall(keys) {
     try {
       const { history = [] } = await get(`/apis/metrics.k8s.io/v1beta1/${path}`)
       const known = kept.get(key) || []
-      const before = history.map(({ timestamp, usage: used }) => [Date.parse(timestamp), quantity(used.cpu), quantity(used.memory)])
+      const before = history.map(({ timestamp, usage: used }) => [
+        Date.parse(timestamp),
+        quantity(used.cpu),
+        quantity(used.memory),
+      ])
       kept.set(key, [...before.filter(([time]) => !(time >= known[0]?.[0])), ...known])
       changed()
     } catch {

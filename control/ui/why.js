@@ -15,7 +15,11 @@ export function Why({ parts, object, about }) {
   const at = store.past?.revision || ''
   useEffect(() => {
     const stopping = new AbortController()
-    const ask = () => get(`/why${apiPath(parts)}${at && `?at=${at}`}`, { signal: stopping.signal }).then(setFound, (error) => error.name === 'AbortError' || setFound(null))
+    const ask = () =>
+      get(`/why${apiPath(parts)}${at && `?at=${at}`}`, { signal: stopping.signal }).then(
+        setFound,
+        (error) => error.name === 'AbortError' || setFound(null),
+      )
     const due = setTimeout(ask, found ? SETTLED_MS : 0)
     return () => {
       clearTimeout(due)
@@ -26,7 +30,8 @@ export function Why({ parts, object, about }) {
   return html`<section class="why">
     <p><${Mark} level=${LEVELS[found.state] || 'new'} /><span>${found.answer}</span></p>
     <${Findings} found=${found.findings} namespace=${namespace} />
-    ${found.hidden?.length > 0 && html`<p class="faint">You may not read ${found.hidden.join(', ')}: there may be more to it.</p>`}
+    ${found.hidden?.length > 0 &&
+    html`<p class="faint">You may not read ${found.hidden.join(', ')}: there may be more to it.</p>`}
   </section>`
 }
 
@@ -35,7 +40,9 @@ const Findings = ({ found, namespace }) =>
   html`<ul class="findings">
     ${found.map(
       (one) => html`<li>
-        ${one.object ? html`<a href=${hrefOfText(one.object, namespace)}>${one.text}</a>` : one.text} ${one.time && html`<${Age} since=${Date.parse(one.time)} ago />`}
+        ${one.object ? html`<a href=${hrefOfText(one.object, namespace)}>${one.text}</a>` : one.text} ${
+          one.time && html`<${Age} since=${Date.parse(one.time)} ago />`
+        }
         <${Findings} found=${one.findings} namespace=${namespace} />
       </li>`,
     )}

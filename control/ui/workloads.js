@@ -17,7 +17,11 @@ export function readiness({ kind, ready, desired, schedule, pods, suspended }) {
   return `${ready}/${desired}`
 }
 
-const image = (text) => text.split(', ').map((one) => one.replace(/^.*\//, '').replace(/@sha256:(.{8}).*/, '@$1')).join(', ')
+const image = (text) =>
+  text
+    .split(', ')
+    .map((one) => one.replace(/^.*\//, '').replace(/@sha256:(.{8}).*/, '@$1'))
+    .join(', ')
 
 export const podCells = (pod) => {
   const used = total([pod])
@@ -33,7 +37,16 @@ export const podCells = (pod) => {
   ]
 }
 
-const COLUMNS = [{ label: 'Name' }, { label: 'Pods' }, { label: 'Ready' }, { label: 'CPU', number: true }, { label: 'Memory', number: true }, { label: 'Restarts', number: true }, { label: 'Image, node' }, { label: 'Age', number: true }]
+const COLUMNS = [
+  { label: 'Name' },
+  { label: 'Pods' },
+  { label: 'Ready' },
+  { label: 'CPU', number: true },
+  { label: 'Memory', number: true },
+  { label: 'Restarts', number: true },
+  { label: 'Image, node' },
+  { label: 'Age', number: true },
+]
 
 // Workloads; the pods of those that were opened stand below them.
 export function WorkloadRows({ found, whole }) {
@@ -48,9 +61,18 @@ export function WorkloadRows({ found, whole }) {
     const used = total(one.pods)
     const restarts = one.pods.reduce((sum, pod) => sum + pod.restarts, 0)
     return [
-      html`<button type="button" class="open" aria-expanded=${opened.has(one.key)} aria-label=${`Pods of ${one.name}`} disabled=${one.alone || !one.pods.length} onClick=${() => toggle(one.key)}></button
+      html`<button
+        type="button"
+        class="open"
+        aria-expanded=${opened.has(one.key)}
+        aria-label=${`Pods of ${one.name}`}
+        disabled=${one.alone || !one.pods.length}
+        onClick=${() => toggle(one.key)}
+      ></button
         ><${Mark} level=${one.level} /><${Name} one=${one} /><span class="kind">${one.kind}</span>`,
-      one.pods.length > FEW ? html`<span class="faint">${plural(one.pods.length, 'pod')}</span>` : html`<${Squares} pods=${one.pods} width=${FEW * 12} />`,
+      one.pods.length > FEW
+        ? html`<span class="faint">${plural(one.pods.length, 'pod')}</span>`
+        : html`<${Squares} pods=${one.pods} width=${FEW * 12} />`,
       readiness(one),
       used ? cores(used.cpu) : '',
       used ? bytes(used.memory) : '',
@@ -59,7 +81,11 @@ export function WorkloadRows({ found, whole }) {
       html`<${Age} since=${one.created} />`,
     ]
   }
-  return html`<${Rows} kind="workloads" label="Workloads" rows=${rows} columns=${COLUMNS} cells=${cells} keyOf=${(one) => one.uid + (one.inner ? 'inner' : one.key)} nested whole=${whole} />`
+  return html`<${Rows}
+    kind="workloads" label="Workloads" rows=${rows} columns=${COLUMNS} cells=${cells}
+    keyOf=${(one) => one.uid + (one.inner ? 'inner' : one.key)}
+    nested whole=${whole}
+  />`
 }
 
 export function Workloads({ view, inside }) {
@@ -70,10 +96,14 @@ export function Workloads({ view, inside }) {
   return html`<div class="fill">
     <div class="title">
       <h1>Workloads <small>${all.length}</small></h1>
-      <label><input type="checkbox" checked=${onlyIll} onChange=${() => setOnlyIll(!onlyIll)} /> Only what is not well (${ill.length})</label>
+      <label>
+        <input type="checkbox" checked=${onlyIll} onChange=${() => setOnlyIll(!onlyIll)} /> Only what is not well (${ill.length})
+      </label>
     </div>
     ${refusal(view, 'pods', 'deployments')}
-    ${shown.length ? html`<${WorkloadRows} found=${shown} />` : html`<${Note}>${onlyIll ? 'All is well.' : 'Nothing runs here.'}<//>`}
+    ${shown.length
+      ? html`<${WorkloadRows} found=${shown} />`
+      : html`<${Note}>${onlyIll ? 'All is well.' : 'Nothing runs here.'}<//>`}
   </div>`
 }
 

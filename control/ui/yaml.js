@@ -39,4 +39,7 @@ function items(list, indent) {
   })
 }
 
-export const text = (object) => lines(object).map(([before, key, after]) => `${before}${key ?? ''}${after}\n`).join('')
+export const text = (object) =>
+  lines(object)
+    .map(([before, key, after]) => `${before}${key ?? ''}${after}\n`)
+    .join('')
