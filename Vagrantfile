@@ -2,9 +2,9 @@
 # the cluster; `vagrant destroy -f` leaves nothing. docs/machines.md leads through it.
 #
 # What it is made of stands in SETTINGS; each can be changed in lab.yaml beside this file (`nodes: 4`) or, stronger, by an
-# environment variable (STEERSMAN_NODES=4). `steer cluster create --provider vagrant` uses this file for several clusters, each with a
-# lab.yaml and a folder of its own. Addresses are those of a private network: the address behind the provider's NAT, which
-# all machines may share, is never a host's address in the cluster.
+# environment variable (STEERSMAN_NODES=4). `steer cluster create --provider vagrant` uses this file for several clusters,
+# each with a lab.yaml and a folder of its own. Addresses are those of a private network: the address behind the provider's
+# NAT, which all machines may share, is never a host's address in the cluster.
 require "ipaddr"
 require "yaml"
 
@@ -21,7 +21,8 @@ SETTINGS = {
   "cluster" => "vagrant",        # its name in ~/.steersman/config.yaml
   "accelerator" => "",           # libvirt only: kvm or qemu (emulation); empty: kvm where this machine has it
   "playbook" => "ansible/site.yml", # empty: machines without a cluster
-  "registry_mirrors" => "",      # where the nodes find images of a registry: "docker.io=http://192.168.56.1:5000", several with commas
+  "registry_mirrors" => "",      # where the nodes find images of a registry: "docker.io=http://192.168.56.1:5000",
+                                 # several with commas
 }.freeze
 LAB = ENV.fetch("STEERSMAN_LAB", File.join(__dir__, "lab.yaml"))
 SECRETS = %w[config.yaml kubeconfig members monitoring pki].freeze # what ansible/ leaves of a cluster on this machine
@@ -50,18 +51,28 @@ def settings
 end
 
 lab = settings
-problem("control must be 1, 3 or 5: an even number loses its majority as easily as one less") unless [1, 3, 5].include?(lab["control"])
+unless [1, 3, 5].include?(lab["control"])
+  problem("control must be 1, 3 or 5: an even number loses its majority as easily as one less")
+end
 problem("nodes must be between 1 and 99") unless (1..99).cover?(lab["nodes"])
-problem("provider must be libvirt or virtualbox, not #{lab["provider"].inspect}") unless %w[libvirt virtualbox].include?(lab["provider"])
-problem("accelerator must be kvm, qemu or empty, not #{lab["accelerator"].inspect}") unless ["kvm", "qemu", ""].include?(lab["accelerator"])
-problem("cluster must be a name of small letters, digits and dashes, not #{lab["cluster"].inspect}") unless lab["cluster"].match?(/\A[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?\z/)
+unless %w[libvirt virtualbox].include?(lab["provider"])
+  problem("provider must be libvirt or virtualbox, not #{lab["provider"].inspect}")
+end
+unless ["kvm", "qemu", ""].include?(lab["accelerator"])
+  problem("accelerator must be kvm, qemu or empty, not #{lab["accelerator"].inspect}")
+end
+unless lab["cluster"].match?(/\A[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?\z/)
+  problem("cluster must be a name of small letters, digits and dashes, not #{lab["cluster"].inspect}")
+end
 %w[control node].each do |role|
   problem("#{role}_memory must be at least #{LEAST_MEMORY} (MiB)") if lab["#{role}_memory"] < LEAST_MEMORY
   problem("#{role}_cpus must be at least 1") if lab["#{role}_cpus"] < 1
 end
 mirrors = lab["registry_mirrors"].split(",").to_h do |mirror|
   host, url = mirror.strip.split("=", 2)
-  problem("registry_mirrors must be REGISTRY=URL, as docker.io=http://192.168.56.1:5000, not #{mirror.inspect}") unless url&.match?(%r{\Ahttps?://[^/]+})
+  unless url&.match?(%r{\Ahttps?://[^/]+})
+    problem("registry_mirrors must be REGISTRY=URL, as docker.io=http://192.168.56.1:5000, not #{mirror.inspect}")
+  end
   [host, url]
 end
 playbook = lab["playbook"].empty? ? nil : File.expand_path(lab["playbook"], __dir__)
@@ -76,7 +87,8 @@ end
 built = File.join(__dir__, "build", "steersman-debian12.box")
 own_box = lab["box"].empty? && lab["provider"] == "libvirt" && File.exist?(built)
 box = lab["box"].empty? ? (own_box ? "steersman/debian12" : "debian/bookworm64") : lab["box"]
-kvm = File.exist?("/dev/kvm") && File.readable?("/dev/kvm") && File.foreach("/proc/cpuinfo").any? { |line| line =~ /^flags.*\b(vmx|svm)\b/ }
+kvm = File.exist?("/dev/kvm") && File.readable?("/dev/kvm") &&
+      File.foreach("/proc/cpuinfo").any? { |line| line =~ /^flags.*\b(vmx|svm)\b/ }
 accelerator = lab["accelerator"].empty? ? (kvm ? "kvm" : "qemu") : lab["accelerator"]
 
 first = network.to_range.first.to_i
@@ -85,9 +97,10 @@ controls = (1..lab["control"]).to_h { |number| ["control-#{number}", address.cal
 nodes = (1..lab["nodes"]).to_h { |number| ["node-#{number}", address.call(100 + number)] }
 machines = controls.merge(nodes)
 
-# Ansible is called once, for all machines, with the last one that is made: the last of those that are missing, so that a machine that
-# was destroyed and made again becomes a part of the cluster, too.
-made = Dir[File.expand_path(File.join(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), "machines", "*", "*", "id"), File.dirname(LAB))]
+# Ansible is called once, for all machines, with the last one that is made: the last of those that are missing, so that a
+# machine that was destroyed and made again becomes a part of the cluster, too.
+made = Dir[File.expand_path(File.join(ENV.fetch("VAGRANT_DOTFILE_PATH", ".vagrant"), "machines", "*", "*", "id"),
+                            File.dirname(LAB))]
 missing = machines.keys - made.map { |file| file.split("/")[-3] }
 provisions = missing.last || machines.keys.last
 
@@ -101,7 +114,8 @@ Vagrant.configure("2") do |config|
   config.vm.box_check_update = false
   config.vm.synced_folder ".", "/vagrant", disabled: true
   config.vm.boot_timeout = accelerator == "qemu" ? 1800 : 300 # s
-  config.ssh.connect_timeout = accelerator == "qemu" ? 120 : 15 # s; an emulated machine is slow to greet, above all while its network restarts
+  # Seconds. An emulated machine is slow to greet, above all while its network restarts.
+  config.ssh.connect_timeout = accelerator == "qemu" ? 120 : 15
   config.ssh.insert_key = !own_box # without a network of its own the box keeps Vagrant's well-known key
 
   machines.each_with_index do |(name, ip), index|

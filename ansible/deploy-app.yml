@@ -12,7 +12,8 @@
     - name: Check which application is meant
       ansible.builtin.assert:
         that: (app | default('/nowhere')) is exists
-        fail_msg: "Say which application: -e app=PATH, a manifest or a folder of them; there is no {{ app | default('(not set)') }}"
+        fail_msg: >-
+          Say which application: -e app=PATH, a manifest or a folder of them; there is no {{ app | default('(not set)') }}
         quiet: true
 
     - name: Apply its manifests
@@ -23,7 +24,9 @@
 
     - name: Wait for its workloads
       ansible.builtin.command: "{{ steer }} rollout status {{ item }} --timeout {{ rollout_timeout_s | default(300) }}"
-      loop: "{{ applied.stdout_lines | map('split', ' ') | map('first') | select('match', '(deployment|statefulset|daemonset)[.]apps/') }}"
+      loop: >-
+        {{ applied.stdout_lines | map('split', ' ') | map('first')
+        | select('match', '(deployment|statefulset|daemonset)[.]apps/') }}
       changed_when: false
 
     - name: Say what became of it

@@ -1,4 +1,5 @@
-# Take a host out of the cluster: its pods are replaced elsewhere, as disruption budgets allow, before it goes. Then delete it from the inventory.
+# Take a host out of the cluster: its pods are replaced elsewhere, as disruption budgets allow, before it goes. Then delete it
+# from the inventory.
 #   ansible-playbook drain-and-remove-node.yml -e host=node-3
 #     -e delete_emptydir_data=true    also pods whose emptyDir volumes will be lost
 #     -e force=true                   also pods that nothing will replace
@@ -13,13 +14,16 @@
     - name: Check which host is meant
       ansible.builtin.assert:
         that: host | default('') in groups['nodes'] + groups['control']
-        fail_msg: "Say which host: -e host=NAME, with one of {{ (groups['nodes'] + groups['control']) | join(', ') }}, not {{ host | default('none') }}"
+        fail_msg: >-
+          Say which host: -e host=NAME, with one of {{ (groups['nodes'] + groups['control']) | join(', ') }},
+          not {{ host | default('none') }}
         quiet: true
 
     - name: Drain the node
       ansible.builtin.command: >-
         {{ steersman_steer }} drain {{ host }} --ignore-daemonsets --timeout {{ drain_timeout_s | default(600) }}
-        {{ '--delete-emptydir-data' if delete_emptydir_data | default(false) | bool }} {{ '--force' if force | default(false) | bool }}
+        {{ '--delete-emptydir-data' if delete_emptydir_data | default(false) | bool }}
+        {{ '--force' if force | default(false) | bool }}
       changed_when: true
       when:
         - host in groups['nodes']

@@ -1,4 +1,5 @@
-# Nodes that were added to the inventory join the cluster that stands. One alone: --limit node-4. Members of the control plane join by site.yml.
+# Nodes that were added to the inventory join the cluster that stands. One alone: --limit node-4. Members of the control plane
+# join by site.yml.
 - name: Prepare the hosts
   hosts: nodes
   become: true

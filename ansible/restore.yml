@@ -1,5 +1,5 @@
-# Begin again with a backup: the control plane goes back to the state it had, on all members of the inventory. Nodes and their pods go on,
-# and are brought to what that state says. What the members had is kept beside, as control.before-TIME.
+# Begin again with a backup: the control plane goes back to the state it had, on all members of the inventory. Nodes and their
+# pods go on, and are brought to what that state says. What the members had is kept beside, as control.before-TIME.
 #   ansible-playbook restore.yml -e backup=FOLDER
 - name: Check the backup
   hosts: localhost
@@ -11,17 +11,20 @@
     - name: Check which backup is meant
       ansible.builtin.assert:
         that: (backup | default('') ~ '/state.snapshot') is file
-        fail_msg: "Say which backup: -e backup=FOLDER, one that backup.yml made; there is no {{ backup | default('') }}/state.snapshot"
+        fail_msg: >-
+          Say which backup: -e backup=FOLDER, one that backup.yml made; there is no {{ backup | default('') }}/state.snapshot
         quiet: true
 
     - name: Check that it is whole, and ask for the new cluster's token
       ansible.builtin.command: >-
-        {{ steersman_steer }} cluster snapshot restore {{ backup | quote }}/state.snapshot -o json --data-dir {{ steersman_data }}/control
-        --initial-cluster {{ members }}
+        {{ steersman_steer }} cluster snapshot restore {{ backup | quote }}/state.snapshot -o json
+        --data-dir {{ steersman_data }}/control --initial-cluster {{ members }}
       vars:
         members: >-
-          {{ groups['control'] | map('regex_replace', '$', '=') | zip(groups['control'] | map('extract', hostvars, 'steersman_address')
-          | map('regex_replace', '$', ':' ~ steersman_raft_port)) | map('join') | join(',') }}
+          {{ groups['control'] | map('regex_replace', '$', '=')
+          | zip(groups['control'] | map('extract', hostvars, 'steersman_address')
+          | map('regex_replace', '$', ':' ~ steersman_raft_port))
+          | map('join') | join(',') }}
       register: restore_plan
       changed_when: false
       check_mode: false
@@ -75,7 +78,10 @@
     - name: Bring its keys, and say who the members are
       steersman_files:
         files:
-          - { path: "{{ steersman_etc }}/pki/encryption-keys.json", content: "{{ keys | string }}", owner: steersman, mode: "0600" }
+          - path: "{{ steersman_etc }}/pki/encryption-keys.json"
+            content: "{{ keys | string }}"
+            owner: steersman
+            mode: "0600"
           - { path: "{{ steersman_etc }}/first-start", content: "{{ members }}" }
       vars:
         control_founding: true

@@ -1,6 +1,6 @@
-# Replace the certificates and keys of members, nodes, the administrator and Prometheus, one host at a time, while the cluster serves. This is for keys
-# that others may have seen. The CA stays. Members and nodes renew their certificates by themselves; Prometheus' is good for a year, and site.yml
-# renews it in its last quarter.
+# Replace the certificates and keys of members, nodes, the administrator and Prometheus, one host at a time, while the cluster
+# serves. This is for keys that others may have seen. The CA stays. Members and nodes renew their certificates by themselves;
+# Prometheus' is good for a year, and site.yml renews it in its last quarter.
 #   ansible-playbook rotate-certs.yml                     members, nodes, the administrator and Prometheus
 #   ansible-playbook rotate-certs.yml --limit node-2,localhost
 - name: Replace the administrator's
@@ -45,8 +45,10 @@
           - { path: "{{ steersman_etc }}/pki/member.crt", content: "{{ certificate }}", owner: steersman, mode: "0600" }
           - { path: "{{ steersman_etc }}/pki/member.key", content: "{{ key }}", owner: steersman, mode: "0600" }
       vars:
-        certificate: "{{ lookup('ansible.builtin.file', steersman_secrets ~ '/members/' ~ inventory_hostname ~ '/member.crt', rstrip=false) }}"
-        key: "{{ lookup('ansible.builtin.file', steersman_secrets ~ '/members/' ~ inventory_hostname ~ '/member.key', rstrip=false) }}"
+        certificate: >-
+          {{ lookup('ansible.builtin.file', steersman_secrets ~ '/members/' ~ inventory_hostname ~ '/member.crt', rstrip=false) }}
+        key: >-
+          {{ lookup('ansible.builtin.file', steersman_secrets ~ '/members/' ~ inventory_hostname ~ '/member.key', rstrip=false) }}
 
     - name: Restart the member in its turn
       ansible.builtin.include_role: { name: control, tasks_from: turn }

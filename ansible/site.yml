@@ -1,5 +1,5 @@
-# A whole cluster on the inventory's hosts. Run it again at will: what is as it should be stays untouched; what is new joins; what changed
-# (a setting, a release) comes into use one host at a time, while the others serve.
+# A whole cluster on the inventory's hosts. Run it again at will: what is as it should be stays untouched; what is new joins;
+# what changed (a setting, a release) comes into use one host at a time, while the others serve.
 - name: Prepare every host
   hosts: control:nodes:monitoring:storage
   become: true

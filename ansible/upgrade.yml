@@ -1,5 +1,6 @@
-# Bring the cluster to another release (scripts/build-release): first the members of the control plane, then the nodes, one at a time. The next
-# one's turn comes when all are well again; the first that is not stops the upgrade. Containers go on: agents adopt them.
+# Bring the cluster to another release (scripts/build-release): first the members of the control plane, then the nodes, one at
+# a time. The next one's turn comes when all are well again; the first that is not stops the upgrade. Containers go on: agents
+# adopt them.
 - name: Check that the cluster can spare a member
   hosts: localhost
   connection: local
@@ -22,7 +23,8 @@
         ill: "{{ (upgrade_members.stdout | from_json).members | rejectattr('reachable') | map(attribute='name') | list }}"
 
     - name: Check that every node is Ready
-      ansible.builtin.command: "{{ steersman_steer }} wait node {{ groups['nodes'] | join(' ') }} --for=condition=Ready --timeout=10s"
+      ansible.builtin.command: >-
+        {{ steersman_steer }} wait node {{ groups['nodes'] | join(' ') }} --for=condition=Ready --timeout=10s
       changed_when: false
       check_mode: false
       when: groups['nodes'] | default([]) | length > 0

@@ -1,4 +1,5 @@
-# A primary and a replica on two nodes. A commit is acknowledged when both have it; the replica takes over when the primary is lost.
+# A primary and a replica on two nodes. A commit is acknowledged when both have it; the replica takes over when the primary is
+# lost.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: postgres}

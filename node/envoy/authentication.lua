@@ -1,5 +1,5 @@
--- Asks servers about each request of a route: one that `auth-url` names, and the agent about passwords. 2xx lets the request pass, 401 sends a
--- browser to sign in where there is a page for it, all else is the answer.
+-- Asks servers about each request of a route: one that `auth-url` names, and the agent about passwords. 2xx lets the request
+-- pass, 401 sends a browser to sign in where there is a page for it, all else is the answer.
 
 local PATIENCE_MS = 10000
 local REMEMBERED = 10000

@@ -5,7 +5,13 @@
   gather_facts: false
   tasks:
     - name: a deployment from a template, waited for
-      kubernetes.core.k8s: {state: present, namespace: "{{ ns }}", template: deployment.yaml.j2, wait: true, wait_sleep: 1, wait_timeout: 150}
+      kubernetes.core.k8s:
+        state: present
+        namespace: "{{ ns }}"
+        template: deployment.yaml.j2
+        wait: true
+        wait_sleep: 1
+        wait_timeout: 150
       register: made
     - name: again, which changes nothing
       kubernetes.core.k8s: {state: present, namespace: "{{ ns }}", template: deployment.yaml.j2}
@@ -27,13 +33,29 @@
           register: settings
         - assert: {that: ["settings.resources[0].data.a == '2'"]}
         - name: scaled
-          kubernetes.core.k8s_scale: {kind: Deployment, api_version: apps/v1, namespace: "{{ ns }}", name: web, replicas: 2, wait_sleep: 1, wait_timeout: 150}
+          kubernetes.core.k8s_scale:
+            kind: Deployment
+            api_version: apps/v1
+            namespace: "{{ ns }}"
+            name: web
+            replicas: 2
+            wait_sleep: 1
+            wait_timeout: 150
         - name: pods
-          kubernetes.core.k8s_info: {kind: Pod, namespace: "{{ ns }}", label_selectors: [app=web], wait: true, wait_sleep: 1, wait_timeout: 150}
+          kubernetes.core.k8s_info:
+            kind: Pod
+            namespace: "{{ ns }}"
+            label_selectors: [app=web]
+            wait: true
+            wait_sleep: 1
+            wait_timeout: 150
           register: pods
         - assert: {that: ["pods.resources | length == 2"]}
         - name: a command
-          kubernetes.core.k8s_exec: {namespace: "{{ ns }}", pod: "{{ pods.resources[0].metadata.name }}", command: "sh -c 'echo hello; exit 3'"}
+          kubernetes.core.k8s_exec:
+            namespace: "{{ ns }}"
+            pod: "{{ pods.resources[0].metadata.name }}"
+            command: "sh -c 'echo hello; exit 3'"
           register: said
           ignore_errors: true
         - assert: {that: ["said.stdout == 'hello\n'", "said.rc == 3"]}
@@ -52,8 +74,24 @@
         - name: untainted
           kubernetes.core.k8s_taint: {name: "{{ node }}", state: absent, taints: [{effect: NoSchedule, key: play}]}
         - name: drained
-          kubernetes.core.k8s_drain: {name: "{{ node }}", state: drain, delete_options: {ignore_daemonsets: true, force: true, delete_emptydir_data: true, terminate_grace_period: 1, wait_sleep: 1}}
+          kubernetes.core.k8s_drain:
+            name: "{{ node }}"
+            state: drain
+            delete_options:
+              ignore_daemonsets: true
+              force: true
+              delete_emptydir_data: true
+              terminate_grace_period: 1
+              wait_sleep: 1
         - name: uncordoned
           kubernetes.core.k8s_drain: {name: "{{ node }}", state: uncordon}
         - name: gone
-          kubernetes.core.k8s: {kind: Deployment, api_version: apps/v1, namespace: "{{ ns }}", name: web, state: absent, wait: true, wait_sleep: 1, wait_timeout: 150}
+          kubernetes.core.k8s:
+            kind: Deployment
+            api_version: apps/v1
+            namespace: "{{ ns }}"
+            name: web
+            state: absent
+            wait: true
+            wait_sleep: 1
+            wait_timeout: 150

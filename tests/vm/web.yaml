@@ -1,4 +1,5 @@
-# Two web servers, on two nodes when there are two, each answering with its pod's name; and what is to be killed for want of memory.
+# Two web servers, on two nodes when there are two, each answering with its pod's name; and what is to be killed for want of
+# memory.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: web }

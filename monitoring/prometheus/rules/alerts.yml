@@ -13,8 +13,8 @@ groups:
         annotations:
           summary: The control plane has no leader
           description: >-
-            Nothing can be written, and no pod is moved. `steer cluster status` says which members do not answer: start them, so that more
-            than half run. If their disks are lost, restore a snapshot.
+            Nothing can be written, and no pod is moved. `steer cluster status` says which members do not answer: start them, so
+            that more than half run. If their disks are lost, restore a snapshot.
 
       - alert: SteersmanMemberDown
         expr: max by (member) (steersman_raft_member_reachable == 0 and on (instance) steersman_raft_is_leader == 1) == 0
@@ -23,8 +23,8 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of the control plane is down"
           description: >-
-            The cluster goes on as long as more than half of its members answer; of three, the next loss stops it. Look at the host and at
-            the member's log, and start it. If the host is gone for good, remove the member and add another.
+            The cluster goes on as long as more than half of its members answer; of three, the next loss stops it. Look at the
+            host and at the member's log, and start it. If the host is gone for good, remove the member and add another.
 
       - alert: SteersmanDiskFailing
         expr: increase(steersman_raft_disk_failures_total[5m]) > 0
@@ -32,8 +32,8 @@ groups:
         annotations:
           summary: "The disk of member {{ $labels.instance }} fails"
           description: >-
-            Its log cannot be written, so it takes no part. `steer cluster status` tells the error: make room, or move the member to a
-            sound disk.
+            Its log cannot be written, so it takes no part. `steer cluster status` tells the error: make room, or move the member
+            to a sound disk.
 
       - alert: SteersmanSlowDisk
         expr: instance:steersman_raft_save_seconds:p99_5m > 0.5
@@ -42,8 +42,8 @@ groups:
         annotations:
           summary: "Syncing the log takes {{ $value | humanizeDuration }} on member {{ $labels.instance }}"
           description: >-
-            Every write waits for the disks of more than half of the members, and a leader this slow loses its followers. Find what else
-            writes to that disk, or give the log a faster one.
+            Every write waits for the disks of more than half of the members, and a leader this slow loses its followers. Find
+            what else writes to that disk, or give the log a faster one.
 
       - alert: SteersmanLeaderChanges
         expr: max(increase(steersman_raft_leader_changes_total[15m])) > 3
@@ -51,7 +51,8 @@ groups:
         annotations:
           summary: "The leader changed {{ $value | printf \"%.0f\" }} times within 15 minutes"
           description: >-
-            Writes wait during each election. Look for slow disks (SteersmanSlowDisk), members short of CPU, or a network that loses packets.
+            Writes wait during each election. Look for slow disks (SteersmanSlowDisk), members short of CPU, or a network that
+            loses packets.
 
       - alert: SteersmanMemberBehind
         expr: scalar(max(steersman_raft_commit_index)) - steersman_raft_applied_index > 5000
@@ -60,7 +61,8 @@ groups:
         annotations:
           summary: "Member {{ $labels.instance }} is {{ $value }} entries behind"
           description: >-
-            What is read there is old, and it could not lead. It catches up by itself unless its disk, CPU or network is too slow: see its log.
+            What is read there is old, and it could not lead. It catches up by itself unless its disk, CPU or network is too slow:
+            see its log.
 
       - alert: SteersmanStoreFull
         expr: steersman_store_live_bytes > steersman_store_quota_bytes
@@ -68,8 +70,8 @@ groups:
         annotations:
           summary: The store is full and refuses new objects
           description: >-
-            Delete what nobody needs: the dashboard "Control plane" shows what there is most of, and finished Jobs, old ReplicaSets and big
-            ConfigMaps are the usual finds.
+            Delete what nobody needs: the dashboard "Control plane" shows what there is most of, and finished Jobs, old
+            ReplicaSets and big ConfigMaps are the usual finds.
 
       - alert: SteersmanStoreNearQuota
         expr: max(steersman_store_live_bytes / steersman_store_quota_bytes) > 0.8
@@ -78,7 +80,8 @@ groups:
         annotations:
           summary: "The store has used {{ $value | humanizePercentage }} of its quota"
           description: >-
-            At 100 % new objects are refused. Find out what grows (often a controller that creates without end) and delete what nobody needs.
+            At 100 % new objects are refused. Find out what grows (often a controller that creates without end) and delete what
+            nobody needs.
 
       - alert: SteersmanCertificateExpiring
         expr: |
@@ -88,7 +91,8 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
           description: >-
-            It should have been renewed at half of its life. The log there says why it was not; without a certificate the host is cut off.
+            It should have been renewed at half of its life. The log there says why it was not; without a certificate the host is
+            cut off.
 
       - alert: SteersmanAuthorityExpiring
         expr: min(steersman_certificate_expiration_seconds{certificate="ca"}) - time() < 180 * 86400
@@ -105,8 +109,8 @@ groups:
         annotations:
           summary: A client uses a certificate that ends within a week
           description: >-
-            The API will refuse that client then. Certificates of users and of Prometheus are not renewed by themselves: see who has an old one,
-            and issue a new one with `steer-control pki user`.
+            The API will refuse that client then. Certificates of users and of Prometheus are not renewed by themselves: see who
+            has an old one, and issue a new one with `steer-control pki user`.
 
       - alert: KubeAPIErrors
         expr: cluster:apiserver_request_errors:ratio_rate5m > 0.05
@@ -131,7 +135,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of member {{ $labels.instance }} jumped by {{ $value | humanizeDuration }}"
-          description: The member follows it only when it has stood for 5 minutes. Until then set it right; see that its time daemon runs.
+          description: >-
+            The member follows it only when it has stood for 5 minutes. Until then set it right; see that its time daemon runs.
 
       - alert: SteersmanAuditLost
         expr: increase(steersman_audit_lost_total[10m]) > 0
@@ -149,8 +154,8 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} is not Ready"
           description: >-
-            Its pods are replaced elsewhere if there is room. `steer describe node {{ $labels.node }}` says why: look at the host and at the log of
-            steer-node there. If it is gone for good, `steer delete node {{ $labels.node }}`.
+            Its pods are replaced elsewhere if there is room. `steer describe node {{ $labels.node }}` says why: look at the host
+            and at the log of steer-node there. If it is gone for good, `steer delete node {{ $labels.node }}`.
 
       - alert: SteersmanPodsFenced
         expr: increase(steersman_node_fenced_pods_total[10m]) > 0
@@ -166,8 +171,8 @@ groups:
         annotations:
           summary: "Services cannot be brought up to date on {{ $labels.node }}"
           description: >-
-            nftables refused their rules, so connections from there may go to pods that are gone. The log of steer-node names the rule; look
-            for other programs that change the table.
+            nftables refused their rules, so connections from there may go to pods that are gone. The log of steer-node names the
+            rule; look for other programs that change the table.
 
       - alert: NodeMemoryHigh
         expr: node:memory_utilization:ratio > 0.9
@@ -183,8 +188,8 @@ groups:
         annotations:
           summary: "The agent of {{ $labels.node }} keeps losing the control plane"
           description: >-
-            Each time it comes close to stopping its pods. Look for a network that loses packets, a leader that changes often, or a host without
-            free CPU.
+            Each time it comes close to stopping its pods. Look for a network that loses packets, a leader that changes often, or
+            a host without free CPU.
 
   - name: workloads
     rules:
@@ -195,8 +200,8 @@ groups:
         annotations:
           summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} keeps ending"
           description: >-
-            `steer logs -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }} --previous` shows its last words, `steer describe pod` its
-            exit code.
+            `steer logs -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }} --previous` shows its last words,
+            `steer describe pod` its exit code.
 
       - alert: KubePodPending
         expr: max by (namespace, pod) (kube_pod_status_phase{phase="Pending"}) == 1
@@ -205,24 +210,28 @@ groups:
         annotations:
           summary: "Pod {{ $labels.namespace }}/{{ $labels.pod }} has been pending for 10 minutes"
           description: >-
-            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` says what it waits for: room on a node, an image, a volume.
+            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` says what it waits for: room on a node, an image, a
+            volume.
 
       - alert: KubeImagePull
-        expr: max_over_time(kube_pod_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m]) >= 1
+        expr: >-
+          max_over_time(kube_pod_container_status_waiting_reason{reason=~"ImagePullBackOff|ErrImagePull|InvalidImageName"}[5m])
+          >= 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "An image of {{ $labels.namespace }}/{{ $labels.pod }} cannot be pulled"
           description: >-
-            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the registry's answer: check the name, the tag, imagePullSecrets,
-            and that the registry can be reached from the node.
+            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the registry's answer: check the name, the
+            tag, imagePullSecrets, and that the registry can be reached from the node.
 
       - alert: ContainerOOMKilled
         expr: increase(container_oom_events_total{container!=""}[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} ran out of memory"
-          description: The kernel killed it at its limit. Raise resources.limits.memory, or find out why it needs more than it did.
+          description: >-
+            The kernel killed it at its limit. Raise resources.limits.memory, or find out why it needs more than it did.
 
       - alert: KubeServiceWithoutBackends
         expr: kube_endpoint_address_available == 0
@@ -231,8 +240,8 @@ groups:
         annotations:
           summary: "Service {{ $labels.namespace }}/{{ $labels.endpoint }} has no ready pod"
           description: >-
-            Connections to it are refused. See whether its selector matches any pods (`steer describe service`) and whether those are Ready; delete
-            the Service if nobody needs it.
+            Connections to it are refused. See whether its selector matches any pods (`steer describe service`) and whether those
+            are Ready; delete the Service if nobody needs it.
 
       - alert: KubeDeploymentReplicasMismatch
         expr: kube_deployment_spec_replicas > kube_deployment_status_replicas_available
@@ -248,7 +257,8 @@ groups:
         annotations:
           summary: "The rollout of {{ $labels.namespace }}/{{ $labels.deployment }} does not get on"
           description: >-
-            The new pods do not become Ready. `steer rollout undo deployment/{{ $labels.deployment }} -n {{ $labels.namespace }}` brings the old ones back.
+            The new pods do not become Ready. `steer rollout undo deployment/{{ $labels.deployment }} -n {{ $labels.namespace }}`
+            brings the old ones back.
 
       - alert: KubeJobFailed
         expr: kube_job_failed{condition="true"} > 0
@@ -264,8 +274,8 @@ groups:
         annotations:
           summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} cannot measure"
           description: >-
-            The number of pods stays as it is. `steer describe hpa` tells which metric is missing: pods need requests for Resource metrics, and rules
-            in the file of `--autoscaler-metrics` for others.
+            The number of pods stays as it is. `steer describe hpa` tells which metric is missing: pods need requests for Resource
+            metrics, and rules in the file of `--autoscaler-metrics` for others.
 
       - alert: SteersmanUsageUnknown
         expr: |
@@ -276,7 +286,8 @@ groups:
         annotations:
           summary: "What {{ $labels.node }} and its pods use is not known, though it is Ready"
           description: >-
-            `steer top` and autoscalers leave them out. See the log of steer-node there: it cannot read its control groups, or measures too seldom.
+            `steer top` and autoscalers leave them out. See the log of steer-node there: it cannot read its control groups, or
+            measures too seldom.
 
       - alert: KubeHpaMaxedOut
         expr: |
@@ -302,7 +313,8 @@ groups:
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "Namespace {{ $labels.namespace }} has used {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }}"
+          summary: >-
+            Namespace {{ $labels.namespace }} has used {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }}
           description: At 100 % new objects are refused. Delete what nobody needs, or raise the ResourceQuota.
 
       - alert: CPUThrottlingHigh
@@ -313,7 +325,9 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} is held back by its CPU limit"
-          description: "It had to wait in {{ $value | humanizePercentage }} of all periods. Raise resources.limits.cpu if it shall answer faster."
+          description: >-
+            It had to wait in {{ $value | humanizePercentage }} of all periods. Raise resources.limits.cpu if it shall answer
+            faster.
 
   - name: monitoring
     rules:

@@ -4,7 +4,9 @@ groups:
     rules:
       # container="" is the sum over a pod's containers; id="/" is the node. /metrics/resource has some of the names, too.
       - record: namespace_pod:container_cpu_usage_seconds:rate1m
-        expr: sum by (namespace, pod, node) (rate(container_cpu_usage_seconds_total{metrics_path="/metrics/cadvisor", container!=""}[1m]))
+        expr: >-
+          sum by (namespace, pod, node)
+          (rate(container_cpu_usage_seconds_total{metrics_path="/metrics/cadvisor", container!=""}[1m]))
       - record: namespace_pod:container_memory_working_set_bytes:sum
         expr: sum by (namespace, pod, node) (container_memory_working_set_bytes{metrics_path="/metrics/cadvisor", container!=""})
       - record: node:cpu_utilization:ratio_rate1m

@@ -1,7 +1,7 @@
 /* A wall clock that can be set for one process: preloaded, it shifts what the kernel says of CLOCK_REALTIME.
  *
- * The file $FAULTY_CLOCK holds one signed 64-bit number, the shift in nanoseconds, which may be changed at any time. The monotonic
- * clocks are left alone, as they are when somebody sets a host's clock.
+ * The file $FAULTY_CLOCK holds one signed 64-bit number, the shift in nanoseconds, which may be changed at any time. The
+ * monotonic clocks are left alone, as they are when somebody sets a host's clock.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -1,7 +1,8 @@
 # Everything that would go wrong later is reported now, with the host's name and the remedy, while nothing is changed yet.
 - name: Read which release is to be installed
   ansible.builtin.set_fact:
-    common_release: "{{ lookup('ansible.builtin.pipe', 'tar -xzO --occurrence=1 -f ' ~ (steersman_release | quote) ~ ' ./VERSION').split('\n') }}"
+    common_release: "{{ lookup('ansible.builtin.pipe',
+      'tar -xzO --occurrence=1 -f ' ~ (steersman_release | quote) ~ ' ./VERSION').split('\n') }}"
   run_once: true
 
 - name: Check the inventory
@@ -11,7 +12,9 @@
     quiet: true
   vars:
     controls: "{{ groups['control'] | default([]) | length }}"
-    addresses: "{{ groups['all'] | map('extract', hostvars) | selectattr('steersman_address', 'defined') | map(attribute='steersman_address') | list }}"
+    addresses: >-
+      {{ groups['all'] | map('extract', hostvars) | selectattr('steersman_address', 'defined')
+      | map(attribute='steersman_address') | list }}
     common_problems: "{{ lookup('ansible.builtin.template', 'inventory-problems.j2') | split('\n') | select | list }}"
 
 # One bare run of Python instead of facts and a module for each question, because slow machines need seconds for each.

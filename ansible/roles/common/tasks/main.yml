@@ -19,10 +19,17 @@
       - { path: "{{ steersman_data }}", directory: true }
       - { path: "{{ steersman_home }}/releases", directory: true }
       - { path: "{{ steersman_etc }}/cluster", content: "{{ steersman_identity }}\n" }
-      - { path: /etc/modules-load.d/steersman.conf, read_by: systemd-modules-load, content: "{{ lookup('ansible.builtin.template', 'modules.conf.j2') }}" }
-      - { path: /etc/sysctl.d/90-steersman.conf, read_by: systemd-sysctl, content: "{{ lookup('ansible.builtin.template', 'sysctl.conf.j2') }}" }
-      - { path: /etc/chrony/conf.d/steersman.conf, read_by: chrony, content: "{{ lookup('ansible.builtin.file', 'chrony.conf', rstrip=false) }}" }
-      - { path: /etc/systemd/system/steersman-clock.service, content: "{{ lookup('ansible.builtin.file', 'steersman-clock.service', rstrip=false) }}" }
+      - path: /etc/modules-load.d/steersman.conf
+        read_by: systemd-modules-load
+        content: "{{ lookup('ansible.builtin.template', 'modules.conf.j2') }}"
+      - path: /etc/sysctl.d/90-steersman.conf
+        read_by: systemd-sysctl
+        content: "{{ lookup('ansible.builtin.template', 'sysctl.conf.j2') }}"
+      - path: /etc/chrony/conf.d/steersman.conf
+        read_by: chrony
+        content: "{{ lookup('ansible.builtin.file', 'chrony.conf', rstrip=false) }}"
+      - path: /etc/systemd/system/steersman-clock.service
+        content: "{{ lookup('ansible.builtin.file', 'steersman-clock.service', rstrip=false) }}"
       - path: /etc/systemd/system/steersman-clock.timer
         content: "{{ lookup('ansible.builtin.file', 'steersman-clock.timer', rstrip=false) }}"
         read_by: steersman-clock.timer
@@ -33,11 +40,14 @@
       - { path: /usr/local/bin/steer-node, link: "{{ steersman_home }}/current/bin/steer-node" }
     common_files_node:
       - { path: /etc/containerd, directory: true }
-      - { path: /etc/containerd/config.toml, read_by: containerd, content: "{{ lookup('ansible.builtin.file', 'containerd.toml', rstrip=false) }}" }
+      - path: /etc/containerd/config.toml
+        read_by: containerd
+        content: "{{ lookup('ansible.builtin.file', 'containerd.toml', rstrip=false) }}"
   register: common_written
 
 - name: Start what is to run, and restart what reads changed files
-  ansible.builtin.command: "systemctl restart {{ units | unique | join(' ') }}" # noqa: command-instead-of-module - one run for all
+  ansible.builtin.command: >- # noqa: command-instead-of-module - one run for all
+    systemctl restart {{ units | unique | join(' ') }}
   vars:
     own: [chrony, containerd, systemd-modules-load, systemd-sysctl]
     units: "{{ common_written.readers + common_look.stopped + (common_look.stale | intersect(own)) }}"
@@ -45,7 +55,8 @@
   when: units | length > 0
 
 - name: Let it run after a reboot, too
-  ansible.builtin.command: "systemctl enable --quiet {{ common_look.stopped | join(' ') }}" # noqa: command-instead-of-module - as above
+  ansible.builtin.command: >- # noqa: command-instead-of-module - as above
+    systemctl enable --quiet {{ common_look.stopped | join(' ') }}
   changed_when: true
   when: common_look.stopped | length > 0
 

@@ -10,8 +10,8 @@
 - name: Make the administrator's certificate
   ansible.builtin.command:
     cmd: >-
-      {{ steersman_tools }}/steer-control pki user --dir {{ steersman_secrets | quote }}/pki --ca-dir {{ steersman_secrets | quote }}/pki
-      --name admin --group system:masters
+      {{ steersman_tools }}/steer-control pki user --dir {{ steersman_secrets | quote }}/pki
+      --ca-dir {{ steersman_secrets | quote }}/pki --name admin --group system:masters
     creates: "{{ steersman_secrets }}/pki/admin.crt"
   delegate_to: localhost
   become: false
@@ -20,8 +20,14 @@
 - name: Write the configurations for steer and kubectl
   steersman_files:
     files:
-      - { path: "{{ steersman_secrets }}/config.yaml", content: "{{ lookup('ansible.builtin.template', 'config.yaml.j2') }}", mode: "0600", owner: "{{ me }}" }
-      - { path: "{{ steersman_secrets }}/kubeconfig", content: "{{ lookup('ansible.builtin.template', 'kubeconfig.j2') }}", mode: "0600", owner: "{{ me }}" }
+      - path: "{{ steersman_secrets }}/config.yaml"
+        content: "{{ lookup('ansible.builtin.template', 'config.yaml.j2') }}"
+        mode: "0600"
+        owner: "{{ me }}"
+      - path: "{{ steersman_secrets }}/kubeconfig"
+        content: "{{ lookup('ansible.builtin.template', 'kubeconfig.j2') }}"
+        mode: "0600"
+        owner: "{{ me }}"
   vars:
     me: "{{ lookup('ansible.builtin.pipe', 'id --user --name') }}"
   delegate_to: localhost

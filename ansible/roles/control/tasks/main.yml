@@ -1,4 +1,5 @@
-# What a member needs, and the start of those that found a cluster. What joins one or has to be restarted waits for its turn (turn.yml).
+# What a member needs, and the start of those that found a cluster. What joins one or has to be restarted waits for its turn
+# (turn.yml).
 - name: Foretell nothing that hangs on certificates which are still to be made
   ansible.builtin.meta: end_host
   when: ansible_check_mode and (control_secrets ~ '/member.crt') is not file
@@ -34,18 +35,28 @@
       - path: "{{ steersman_etc }}/pki/encryption-keys.json"
         content: "{{ lookup('ansible.builtin.file', ca ~ '/encryption-keys.json', rstrip=false) | string }}"
       # A member renews its certificate by itself: what it has is newer than what was made here.
-      - { path: "{{ steersman_etc }}/pki/member.crt", content: "{{ lookup('ansible.builtin.file', own ~ '.crt', rstrip=false) }}", once: true }
-      - { path: "{{ steersman_etc }}/pki/member.key", content: "{{ lookup('ansible.builtin.file', own ~ '.key', rstrip=false) }}", once: true }
-      - { path: "{{ steersman_etc }}/first-start", content: "{{ lookup('ansible.builtin.template', 'first-start.j2') }}", once: true }
+      - path: "{{ steersman_etc }}/pki/member.crt"
+        content: "{{ lookup('ansible.builtin.file', own ~ '.crt', rstrip=false) }}"
+        once: true
+      - path: "{{ steersman_etc }}/pki/member.key"
+        content: "{{ lookup('ansible.builtin.file', own ~ '.key', rstrip=false) }}"
+        once: true
+      - path: "{{ steersman_etc }}/first-start"
+        content: "{{ lookup('ansible.builtin.template', 'first-start.j2') }}"
+        once: true
       - path: "{{ steersman_etc }}/autoscaler.yaml" # what the autoscaler may ask of Prometheus
-        content: "{{ lookup('ansible.builtin.file', steersman_monitoring ~ '/prometheus/autoscaler.yaml') | replace('//monitoring:', '//' ~ watcher ~ ':') }}"
+        content: >-
+          {{ lookup('ansible.builtin.file', steersman_monitoring ~ '/prometheus/autoscaler.yaml')
+          | replace('//monitoring:', '//' ~ watcher ~ ':') }}
         read_by: steersman-control
       - path: /etc/systemd/system/steersman-control.service
         content: "{{ lookup('ansible.builtin.template', 'steersman-control.service.j2') }}"
         read_by: steersman-control
         owner: root
         mode: "0644"
-      - { path: "{{ steersman_home }}/current", link: "{{ steersman_home }}/releases/{{ common_release[2] }}", read_by: steersman-control }
+      - path: "{{ steersman_home }}/current"
+        link: "{{ steersman_home }}/releases/{{ common_release[2] }}"
+        read_by: steersman-control
   vars:
     ca: "{{ steersman_secrets }}/pki"
     own: "{{ control_secrets }}/member"
@@ -55,7 +66,8 @@
 - name: See what is to be done in this member's turn
   ansible.builtin.set_fact:
     control_joins: "{{ not control_founding and not common_look.has_log }}"
-    control_restarts: "{{ common_look.has_log and ('steersman-control' in common_look.stale or 'steersman-control' in control_written.readers) }}"
+    control_restarts: >-
+      {{ common_look.has_log and ('steersman-control' in common_look.stale or 'steersman-control' in control_written.readers) }}
 
 - name: Run the member
   ansible.builtin.systemd_service:

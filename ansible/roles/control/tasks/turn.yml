@@ -3,7 +3,8 @@
   ansible.builtin.import_tasks: well.yml
 
 - name: Add the new member
-  ansible.builtin.command: "{{ steersman_steer }} cluster add {{ inventory_hostname }} {{ steersman_address }}:{{ steersman_raft_port }}"
+  ansible.builtin.command: >-
+    {{ steersman_steer }} cluster add {{ inventory_hostname }} {{ steersman_address }}:{{ steersman_raft_port }}
   changed_when: true
   delegate_to: localhost
   become: false
@@ -15,8 +16,8 @@
   ansible.builtin.command: "{{ steersman_steer }} cluster transfer-leader {{ others | first }}"
   vars:
     others: >-
-      {{ (control_members.stdout | from_json).members | selectattr('role', 'eq', 'follower') | selectattr('reachable') | map(attribute='name')
-      | difference([inventory_hostname]) | list }}
+      {{ (control_members.stdout | from_json).members | selectattr('role', 'eq', 'follower') | selectattr('reachable')
+      | map(attribute='name') | difference([inventory_hostname]) | list }}
   changed_when: true
   delegate_to: localhost
   become: false
@@ -39,7 +40,9 @@
   become: false
   when:
     - control_joins
-    - inventory_hostname not in (control_members.stdout | from_json).members | rejectattr('role', 'eq', 'learner') | map(attribute='name')
+    - >-
+      inventory_hostname not in (control_members.stdout | from_json).members
+      | rejectattr('role', 'eq', 'learner') | map(attribute='name')
 
 - name: Wait until the member answers
   ansible.builtin.uri:

@@ -1,10 +1,12 @@
-# Debian's Prometheus with the files of monitoring/prometheus, as `steer lab up --monitoring` has them. docs/monitoring.md says what they do.
+# Debian's Prometheus with the files of monitoring/prometheus, as `steer lab up --monitoring` has them. docs/monitoring.md
+# says what they do.
 - name: Foretell nothing that hangs on certificates which are still to be made
   ansible.builtin.meta: end_host
   when: ansible_check_mode and (steersman_secrets ~ '/monitoring/prometheus.crt') is not file
 
 - name: See whether the certificate by which Prometheus is known holds for another quarter
-  ansible.builtin.command: openssl x509 -noout -checkend {{ 90 * 86400 }} -in {{ steersman_secrets | quote }}/monitoring/prometheus.crt
+  ansible.builtin.command: >-
+    openssl x509 -noout -checkend {{ 90 * 86400 }} -in {{ steersman_secrets | quote }}/monitoring/prometheus.crt
   register: monitoring_held
   changed_when: false
   failed_when: false
@@ -51,7 +53,9 @@
     files:
       - { path: /etc/prometheus/pki, directory: true, owner: prometheus, mode: "0700" }
       - { path: /etc/prometheus/pki/ca.crt, content: "{{ lookup('ansible.builtin.file', steersman_ca, rstrip=false) }}" }
-      - { path: /etc/prometheus/pki/prometheus.crt, read_by: prometheus, content: "{{ lookup('ansible.builtin.file', own ~ '.crt', rstrip=false) }}" }
+      - path: /etc/prometheus/pki/prometheus.crt
+        read_by: prometheus
+        content: "{{ lookup('ansible.builtin.file', own ~ '.crt', rstrip=false) }}"
       - path: /etc/prometheus/pki/prometheus.key
         content: "{{ lookup('ansible.builtin.file', own ~ '.key', rstrip=false) }}"
         owner: prometheus
@@ -99,6 +103,6 @@
 - name: Say that there is no Grafana
   ansible.builtin.debug:
     msg: >-
-      {{ inventory_hostname }} has Prometheus, and no Grafana: Debian has no package of it. Add Grafana's own package source to the host and run this
-      again, or give the dashboards in monitoring/grafana to a Grafana that you have.
+      {{ inventory_hostname }} has Prometheus, and no Grafana: Debian has no package of it. Add Grafana's own package source to
+      the host and run this again, or give the dashboards in monitoring/grafana to a Grafana that you have.
   when: monitoring_grafana.rc != 0

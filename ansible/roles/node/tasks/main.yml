@@ -30,7 +30,9 @@
       - path: /etc/systemd/system/steersman-node.service
         content: "{{ lookup('ansible.builtin.template', 'steersman-node.service.j2') }}"
         read_by: steersman-node
-      - { path: "{{ steersman_home }}/current", read_by: steersman-node, link: "{{ steersman_home }}/releases/{{ common_release[2] }}" }
+      - path: "{{ steersman_home }}/current"
+        read_by: steersman-node
+        link: "{{ steersman_home }}/releases/{{ common_release[2] }}"
     joining:
       - { path: "{{ steersman_etc }}/node/token", content: "{{ (node_token.stdout_lines | default(['']))[0] }}\n", mode: "0600" }
     delegated:
@@ -40,7 +42,8 @@
 
 - name: See whether the agent is to be restarted in its turn
   ansible.builtin.set_fact:
-    node_restarts: "{{ common_look.has_joined and ('steersman-node' in common_look.stale or 'steersman-node' in node_written.readers) }}"
+    node_restarts: >-
+      {{ common_look.has_joined and ('steersman-node' in common_look.stale or 'steersman-node' in node_written.readers) }}
 
 - name: Run the agent
   ansible.builtin.systemd_service:

@@ -1,5 +1,6 @@
 - name: Ask until the nodes of this turn are Ready
-  ansible.builtin.command: "{{ steersman_steer }} wait node {{ ansible_play_batch | join(' ') }} --for=condition=Ready --timeout=10s"
+  ansible.builtin.command: >-
+    {{ steersman_steer }} wait node {{ ansible_play_batch | join(' ') }} --for=condition=Ready --timeout=10s
   register: node_ready
   until: node_ready.rc == 0
   retries: "{{ (node_ready_s / 10) | int }}"

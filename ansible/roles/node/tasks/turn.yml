@@ -1,4 +1,5 @@
-# One agent is restarted: its pods go on, and it adopts them. The next one's turn comes when this one speaks to the control plane again.
+# One agent is restarted: its pods go on, and it adopts them. The next one's turn comes when this one speaks to the control
+# plane again.
 - name: Restart the agent
   ansible.builtin.systemd_service:
     name: steersman-node

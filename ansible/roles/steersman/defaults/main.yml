@@ -9,7 +9,8 @@ steersman_secrets: "{{ lookup('ansible.builtin.env', 'HOME') }}/.steersman/clust
 steersman_ca: "{{ steersman_secrets }}/pki/ca.crt"
 # What a host remembers of the cluster it belongs to: two clusters of one name are still two.
 steersman_identity: >-
-  {{ steersman_cluster }} {{ (lookup('ansible.builtin.file', steersman_ca) | hash('sha256'))[:12] if steersman_ca is file else '(new)' }}
+  {{ steersman_cluster }}
+  {{ (lookup('ansible.builtin.file', steersman_ca) | hash('sha256'))[:12] if steersman_ca is file else '(new)' }}
 steersman_monitoring: "{{ playbook_dir }}/../monitoring" # what Prometheus and Grafana are to read
 steersman_tools: "{{ playbook_dir }}/../.venv/bin"
 steersman_steer: "{{ steersman_tools }}/steer --config {{ steersman_secrets }}/config.yaml"
@@ -36,6 +37,7 @@ steersman_load_balancer_addresses: ""
 steersman_registry_mirrors: {}
 
 steersman_members: >-
-  {{ groups['control'] | map('extract', hostvars, 'steersman_address') | map('regex_replace', '$', ':' ~ steersman_grpc_port) | list }}
+  {{ groups['control'] | map('extract', hostvars, 'steersman_address') | map('regex_replace', '$', ':' ~ steersman_grpc_port)
+  | list }}
 
 steersman_scrape_interval: 15s # of Prometheus, where the inventory has a group "monitoring"
