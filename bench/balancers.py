@@ -82,13 +82,13 @@ def _carrier_dies(topology: Topology, policy: str) -> tuple[int, int, float]:
         ]
         while '"answered": 0' in subprocess.run([*enter, "0.3"], capture_output=True, text=True, check=True).stdout:
             time.sleep(0.1)
-        carrier = client.get(Service, "web").metadata.annotations[ANNOUNCED_BY]
+        announcer = client.get(Service, "web").metadata.annotations[ANNOUNCED_BY]
         asking = subprocess.Popen([*enter, f"{BEFORE_S + AFTER_S}"], stdout=subprocess.PIPE, text=True)
         time.sleep(BEFORE_S)
-        hosts.kill(topology, topology.host(carrier))
+        hosts.kill(topology, topology.host(announcer))
         output, _ = asking.communicate()
-        cluster.start(topology, topology.host(carrier))
-        client.wait(Node, carrier, lambda node: node.ready, timeout=60)
+        cluster.start(topology, topology.host(announcer))
+        client.wait(Node, announcer, lambda node: node.ready, timeout=60)
     found = json.loads(output)
     return found["requests"] - found["answered"], found["requests"], found["silence"]
 
