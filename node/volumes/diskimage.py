@@ -77,6 +77,8 @@ def mount(image: Path, place: Path, size: int) -> None:
             return
         # An error made it read only, or it can't grow: once nobody has it mounted, both can be fixed.
         kernel.unmount(place)
+        with suppress(OSError):
+            place.rmdir()  # also ends the copies of this mount that other mount namespaces began with
     place.mkdir(exist_ok=True)
     if _device(image):  # it may go at any moment, and be another image's then: `mount` knows how to take it
         run("mount", "-t", "ext4", "-o", "loop,discard", str(image), str(place))

@@ -7,6 +7,7 @@ import os
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
+from subprocess import PIPE
 from typing import Any
 
 import pytest
@@ -58,6 +59,11 @@ def disk(tmp_path: Path) -> Iterator[Disk]:
         diskimage.detach(image)
 
 
+def free(place: Path) -> int:
+    found = os.statvfs(place)
+    return found.f_bavail * found.f_frsize
+
+
 def fill(path: Path) -> int:
     """Write until nothing more fits; answers how much did."""
     chunk, written = b"x" * MIB, 0
@@ -86,11 +92,18 @@ def test_a_full_claim_is_full_alone_and_can_grow(disk: Disk) -> None:
     (place / "row").write_text("kept")
     larger = disk.use("200Mi")
     disk.plugin.refresh(larger)
-    if os.statvfs(place).f_bavail * 4096 < 200 * MIB:  # without CAP_SYS_RESOURCE it waits for the next pod
+    if free(place) < 200 * MIB:  # without CAP_SYS_RESOURCE it waits for a pod that finds the device unused
         assert not diskimage._may_grow_mounted()
-        disk.plugin.set_up(larger)
-    assert os.statvfs(place).f_bavail * 4096 >= 200 * MIB
+        wait_until(lambda: free(disk.plugin.set_up(larger)) >= 200 * MIB, "it has grown")
     assert (place / "row").read_text() == "kept"
+
+
+def test_a_mount_namespace_that_copied_the_mount_does_not_keep_it_from_growing(disk: Disk, monkeypatch) -> None:
+    monkeypatch.setattr(diskimage, "_may_grow_mounted", lambda: False)
+    disk.plugin.set_up(disk.use("16Mi"))
+    with subprocess.Popen(["unshare", "--mount", "sh", "-c", "echo; cat"], stdin=PIPE, stdout=PIPE) as stranger:
+        assert stranger.stdout.readline() == b"\n"
+        wait_until(lambda: free(disk.plugin.set_up(disk.use("64Mi"))) >= 64 * MIB, "it has grown")
 
 
 def test_data_is_there_after_a_boot_and_goes_with_its_volume(disk: Disk) -> None:
@@ -116,26 +129,32 @@ def test_data_is_there_after_a_boot_and_goes_with_its_volume(disk: Disk) -> None
 def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk) -> None:
     use = disk.use("16Mi")
     place = disk.plugin.set_up(use)
-    writer = subprocess.Popen(["sh", "-c", "i=0; while echo $((i+=1)); do :; done >>rows"], cwd=place)
+    rows = place / "rows"
+    counting = (
+        "i=0; while echo $((i+=1)); do [ $((i % 100)) != 0 ] || sleep 0.01; done >>rows"  # it must not fill the volume
+    )
+    writer = subprocess.Popen(["sh", "-c", counting], cwd=place)
     try:
+        wait_until(lambda: rows.exists() and rows.stat().st_size, "the writer has begun")
         copy = disk.copy_of(place, "pvc-2", "32Mi")
         provisioned.copy(copy, disk.notes)
         assert writer.poll() is None
-        before = (place / "rows").stat().st_size
-        while (place / "rows").stat().st_size == before:  # it goes on
-            assert writer.poll() is None
+        before = rows.stat().st_size
+        wait_until(lambda: rows.stat().st_size > before, "the writer goes on")
+        assert writer.poll() is None
     finally:
         writer.kill()
         writer.wait()
     found = provisioned.prepare(copy, disk.notes)
     copied = (found / "rows").read_text().splitlines()
+    assert copied
     assert copied == [str(number) for number in range(1, len(copied) + 1)], "nothing is missing or torn"
-    assert os.statvfs(found).f_bavail * 4096 >= 16 * MIB, "it is as large as it was asked for"
+    assert free(found) >= 16 * MIB, "it is as large as it was asked for"
 
     (found / "rows").write_text("changed")
     provisioned.copy(copy, disk.notes)
     assert (found / "rows").read_text() == "changed", "it is copied once"
-    assert (place / "rows").read_text() != "changed"
+    assert rows.read_text() != "changed"
 
 
 def test_a_file_system_that_a_killed_agent_froze_goes_on(disk: Disk) -> None:
