@@ -181,12 +181,16 @@ class Cluster:
         for client in self.clients:
             await client.session.close()
         servers = [member._rest._server for member in self.members if member._rest is not None]
-        left = [connection.transport for server in servers if server is not None for connection in server.connections]
+        left = [_below_tls(one.transport) for server in servers if server is not None for one in server.connections]
         await asyncio.gather(*(member.stop() for member in self.members))
-        for transport in left:
-            if transport is not None:
-                transport.abort()  # of clients that never say farewell, for which TLS waits longer than this loop lives
+        for transport in filter(None, left):
+            transport.abort()  # of clients that never say farewell, for which TLS waits longer than this loop lives
         await asyncio.sleep(0.01)
+
+
+def _below_tls(transport: Any) -> asyncio.Transport | None:
+    """The TCP transport of a connection that is still open. asyncio cannot abort a TLS transport that was closed twice."""
+    return getattr(getattr(transport, "_ssl_protocol", None), "_transport", None)
 
 
 def config_map(name: str, **labels: str) -> dict[str, Any]:
