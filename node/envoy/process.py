@@ -20,6 +20,8 @@ from typing import Any, Final
 
 import aiohttp
 
+from node.files import write_atomically
+
 log = logging.getLogger(__name__)
 
 DRAIN_S: Final = 60  # how long connections of a chain that changed may go on
@@ -107,7 +109,7 @@ class EnvoyProcess:
         output = os.POSIX_SPAWN_OPEN, 1, str(self.folder / "envoy.log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644
         actions = [null, output, (os.POSIX_SPAWN_DUP2, 1, 2)]
         pid = os.posix_spawn(str(program), command, os.environ, file_actions=actions, setsid=True)
-        self._pid_file.write_text(str(pid))
+        write_atomically(self._pid_file, str(pid))
         log.info("Envoy runs as process %d", pid)
 
     async def stop(self) -> None:

@@ -17,6 +17,7 @@ from node.envoy.mesh import Member
 from node.envoy.resources import LISTENERS, ROUTES, Snapshot
 from node.envoy.secrets import Pair, self_signed
 from node.envoy.server import DiscoveryServer
+from node.files import write_atomically
 from steersman.clock import Clock
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 
@@ -114,7 +115,6 @@ def _own(folder: Path, clock: Clock) -> Pair:
     files = folder / "own.crt", folder / "own.key"
     if not all(file.exists() for file in files):
         pair = self_signed(clock.now())
-        files[1].touch(mode=0o600)
-        files[1].write_bytes(pair.key)
-        files[0].write_bytes(pair.chain)
+        write_atomically(files[1], pair.key, 0o600)
+        write_atomically(files[0], pair.chain)
     return Pair(files[0].read_bytes(), files[1].read_bytes())

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Protocol
 
 from node import etcfiles, sysctls
+from node.files import write_atomically
 from node.pods.container import PodContext, Stopping
 from node.pods.resize import bounds
 from node.pods.state import Running, Terminated
@@ -108,8 +109,7 @@ def _write_etc_files(context: SandboxedPod) -> None:
     for name, text in contents.items():
         path = directory / name
         if not path.exists():
-            path.write_text(text)
-            path.chmod(0o644)
+            write_atomically(path, text)
 
 
 async def tear_down(context: PodContext) -> None:

@@ -25,6 +25,7 @@ import threading
 from pathlib import Path
 
 from node import sysctls
+from node.files import write_atomically
 from node.mounts import (
     CLONE_NEWIPC,
     CLONE_NEWNET,
@@ -131,7 +132,7 @@ class Namespaces:
         with self._ids:
             if not kept.exists():
                 taken = {int(other.read_text()) for other in self._directory.glob("*/host-id")}
-                kept.write_text(str(userns.free_host_id(taken)))
+                write_atomically(kept, str(userns.free_host_id(taken)))
             return int(kept.read_text())
 
     def remove(self, pod_uid: str) -> None:

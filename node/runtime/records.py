@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 from google.protobuf.timestamp_pb2 import Timestamp
 
+from node.files import write_atomically
 from node.runtime.containerd import containers_pb2
 from node.runtime.interface import Container, ContainerKey, ContainerSpec
 from steersman.clock import Clock
@@ -66,9 +67,7 @@ def to_datetime(stamp: Timestamp, clock: Clock) -> dt.datetime:
 
 def write(path: Path, document: dict[str, Any]) -> None:
     """Write a file atomically."""
-    new = path.with_name(path.name + ".new")
-    new.write_bytes(msgspec.json.encode(document))
-    new.rename(path)
+    write_atomically(path, msgspec.json.encode(document))
 
 
 def read(path: Path) -> dict[str, Any] | None:

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Final
 
 from node.commands import run
+from node.files import write_atomically
 from node.volumes import diskimage
 
 FIFREEZE, FITHAW = 0xC0045877, 0xC0045878  # linux/fs.h
@@ -51,7 +52,7 @@ def _frozen(place: Path, notes: Path) -> Iterator[None]:
     """Freeze a file system, with everything written to it flushed to disk."""
     notes.mkdir(parents=True, exist_ok=True)
     note = notes / f"{FROZEN}{place.name}"
-    note.write_text(str(place))
+    write_atomically(note, str(place))
     _control(place, FIFREEZE)
     try:
         yield

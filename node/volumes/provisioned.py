@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import Final
 
 from node.environment import ConfigError
+from node.files import write_atomically
 from node.isolation import InThread, Sleep
 from node.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, quota, shared
@@ -74,7 +75,7 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
     with _turns[volume.name]:
         path, image, note = _path(volume), _image(volume), notes / volume.name
         is_block = _is_block(volume)
-        if note.exists() and not (image if note.read_text() == IMAGE else path).exists():
+        if note.exists() and not image.exists() and (note.read_text() == IMAGE or not path.exists()):
             raise ConfigError(
                 f'the directory "{path}" of persistentvolume "{volume.name}" is gone: '
                 "mount the disk that it is on, or make the directory "
@@ -94,7 +95,7 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
 
 def _note(volume: PersistentVolume, notes: Path) -> None:
     notes.mkdir(parents=True, exist_ok=True)
-    (notes / volume.name).write_text(IMAGE if _image(volume).exists() else "")
+    write_atomically(notes / volume.name, IMAGE if _image(volume).exists() else "")
 
 
 def copy(volume: PersistentVolume, notes: Path) -> None:

@@ -126,6 +126,16 @@ def test_data_is_there_after_a_boot_and_goes_with_its_volume(disk: Disk) -> None
     assert list(place.parent.iterdir()) == []
 
 
+def test_an_image_is_used_although_its_note_is_empty(disk: Disk) -> None:
+    """A power cut may leave it so, between making the image and its first mount."""
+    use = disk.use("16Mi")
+    place = disk.plugin.set_up(use)
+    mounts.unmount(place)
+    place.rmdir()
+    (disk.notes / "pvc-1").write_text("")
+    assert disk.plugin.set_up(use).is_mount()
+
+
 def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk) -> None:
     use = disk.use("16Mi")
     place = disk.plugin.set_up(use)
