@@ -264,7 +264,11 @@ class Lab:
 
     def wait(self, kind: type[K], name: str, condition: Callable[[K], bool], namespace: str | None = None) -> K:
         """Follow an object until it is as wanted; every state of it is looked at."""
-        return self.client.wait(kind, name, condition, namespace, timeout=PATIENCE_S)
+        try:
+            return self.client.wait(kind, name, condition, namespace, timeout=PATIENCE_S)
+        except TimeoutError as error:  # its status and events say why, and go with the lab
+            error.add_note(self.run("describe", kind.KIND, name, *(("-n", namespace) if namespace else ())).stdout)
+            raise
 
     def wait_ready(self, namespace: str, *names: str) -> list[Pod]:
         return [self.wait(Pod, name, lambda pod: pod.ready, namespace) for name in names]
