@@ -74,6 +74,10 @@ def mount(image: Path, place: Path, size: int) -> None:
     if place.is_mount():
         disk = os.statvfs(place)
         if not disk.f_flag & os.ST_RDONLY and (_holds(disk, size) or _may_grow_mounted()):
+            if (place / LOST).exists() and list(place.iterdir()) == [
+                place / LOST
+            ]:  # its agent was killed after mounting
+                _open_to_all(place)
             return
         # An error made it read only, or it can't grow: once nobody has it mounted, both can be fixed.
         kernel.unmount(place)
@@ -86,9 +90,14 @@ def mount(image: Path, place: Path, size: int) -> None:
         _check_and_grow(image, size)
         with _new_device(image) as device:
             kernel.mount(device, place, "ext4", data="discard")
-    if (place / LOST).exists():  # the last step of what is done once
-        place.chmod(0o777)
-        (place / LOST).rmdir()
+    if (place / LOST).exists():
+        _open_to_all(place)
+
+
+def _open_to_all(place: Path) -> None:
+    """The last steps of making a volume; that lost+found is gone says that they were taken."""
+    place.chmod(0o777)
+    (place / LOST).rmdir()
 
 
 def _check_and_grow(image: Path, size: int) -> None:

@@ -136,6 +136,16 @@ def test_an_image_is_used_although_its_note_is_empty(disk: Disk) -> None:
     assert disk.plugin.set_up(use).is_mount()
 
 
+def test_a_volume_that_a_killed_agent_had_just_mounted_is_finished(disk: Disk) -> None:
+    use = disk.use("16Mi")
+    place = disk.plugin.set_up(use)
+    place.chmod(0o755)  # as mkfs leaves it
+    (place / "lost+found").mkdir()
+    disk.plugin.set_up(use)
+    assert list(place.iterdir()) == []
+    assert place.stat().st_mode & 0o777 == 0o777
+
+
 def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk) -> None:
     use = disk.use("16Mi")
     place = disk.plugin.set_up(use)
