@@ -18,6 +18,7 @@ import pytest
 import yaml
 
 from lab.topology import GRPC_PORT
+from node import mounts
 from tests.e2e.raised import STEER, Lab, deployment, pod, service
 
 Document = dict[str, Any]
@@ -275,6 +276,8 @@ def test_a_used_up_join_token_is_refused(lab: Lab, tmp_path: Path) -> None:
                 if "joined as" in line:
                     agent.kill()
                     break  # not the end of the file: who stands by for the agent has it, too, until its folder is gone
+        for place in mounts.mounts_below(directory):  # it may have come as far as its tmpfs for secrets
+            mounts.unmount(place)
         shutil.rmtree(directory)
         return agent.returncode, output
 
