@@ -74,10 +74,8 @@ def mount(image: Path, place: Path, size: int) -> None:
     if place.is_mount():
         disk = os.statvfs(place)
         if not disk.f_flag & os.ST_RDONLY and (_holds(disk, size) or _may_grow_mounted()):
-            if (place / LOST).exists() and list(place.iterdir()) == [
-                place / LOST
-            ]:  # its agent was killed after mounting
-                _open_to_all(place)
+            if (place / LOST).exists() and list(place.iterdir()) == [place / LOST]:
+                _open_to_all(place)  # its agent was killed after mounting
             return
         # An error made it read only, or it can't grow: once nobody has it mounted, both can be fixed.
         kernel.unmount(place)
