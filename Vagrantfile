@@ -1,5 +1,5 @@
 # A lab cluster of virtual machines: `vagrant up` makes control hosts and nodes, provisions them with Ansible and says how to use
-# the cluster; `vagrant destroy -f` leaves nothing. docs/machines.md leads through it.
+# the cluster; `vagrant destroy -f` leaves nothing. docs/operating/machines.md leads through it.
 #
 # What it is made of stands in SETTINGS; each can be changed in lab.yaml beside this file (`nodes: 4`) or, stronger, by an
 # environment variable (STEERSMAN_NODES=4). `steer cluster create --provider vagrant` uses this file for several clusters,

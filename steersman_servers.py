@@ -23,10 +23,10 @@ HOME: Final = Path(__file__).resolve().parent  # of the packages, and of `exampl
 ENTRIES: Final = {
     "steer_control": "control.main:main",
     "steer_node": "node.main:main",
-    "steer_standby": "node.runtime.standby:main",
+    "steer_standby": "node.runtime.stdio.standby:main",
     "replay": "control.simulation.replay:main",
     "simulation": "control.simulation.process:main",
-    "steer_dns": "net.dns_process:main",
+    "steer_dns": "net.dns.process:main",
     "lab": "lab.cli:lab",
     "doctor": "lab.doctor",
     "drill": "lab.drill.command:drill",

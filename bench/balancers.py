@@ -20,7 +20,7 @@ from bench.harness import CLOCK, Figure, at_most, raised
 from lab import cluster, hosts
 from lab.topology import Topology
 from steersman import Client
-from steersman.annotations import ANNOUNCED_BY
+from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.types import Node, Service
 
 ADDRESS = "172.29.0.200"

@@ -1,6 +1,6 @@
 """Hollow nodes: agents' sessions without containers, many in one process, as Kubernetes' kubemark has them.
 
-Each keeps its session with the real agent's own code (`node.session`), reports every pod bound to it as running and
+Each keeps its session with the real agent's own code (`node.controlplane.session`), reports every pod bound to it as running and
 ready, and ends the pods that are deleted. The purpose is to see how the control plane copes with so many: how long
 heartbeats wait, and which sessions are lost.
 """
@@ -23,12 +23,12 @@ import msgspec
 
 from control.ca.certificates import CertificateAuthority
 from control.ca.files import PkiFolder
-from node.credentials import new_key
-from node.isolation import keep_running
-from node.session import ControlPlane, Lease
+from node.controlplane.credentials import new_key
+from node.controlplane.session import ControlPlane, Lease
+from node.host.isolation import keep_running
+from steersman._shared.eventloop import EventLoop
+from steersman._shared.limits import allow_all_open_files
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
-from steersman.eventloop import EventLoop
-from steersman.limits import allow_all_open_files
 from steersman.transport import PATIENT_OPTIONS
 from steersman.types import PartialObject
 from steersman.v1 import node_pb2

@@ -26,10 +26,10 @@ from msgspec.structs import replace
 from bench.harness import CLOCK, Figure, at_most, cpu_s
 from control.ingress import ingresses, rules
 from control.ingress.views import Ingress
-from node.assignments import Assignments
 from node.envoy.configuration import FORWARDED
 from node.envoy.process import find
 from node.envoy.proxy import Proxy
+from node.state.assignments import Assignments
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 

@@ -15,8 +15,8 @@ from control.api.context import ApiContext, ClusterNetwork
 from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
-from control.controllers import nodelifecycle
 from control.controllers.manager import ControllerManager
+from control.controllers.nodes import nodelifecycle
 from control.store.local import LocalStore
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy

@@ -11,9 +11,9 @@ from typing import Any
 
 from bench.harness import Figure
 from bench.network import NETNS, Bench, ip
-from net.netns import NamespaceThread
+from net.kernel.netns import NamespaceThread
+from net.kernel.nft import Nftables
 from net.network import PodNetwork
-from net.nft import Nftables
 from net.view import HostNetwork, NetworkView, PolicyView
 from steersman.clock import Clock
 from steersman.types import Namespace, Pod

@@ -22,10 +22,10 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 
 from lab import images
-from node.runtime.cgroups import Cgroups
+from node.runtime.images.sources import PullSettings
 from node.runtime.interface import ContainerKey, ContainerSpec, SandboxSpec
+from node.runtime.oci.cgroups import Cgroups
 from node.runtime.runtime import ContainerdRuntime
-from node.runtime.sources import PullSettings
 from steersman.clock import SystemEntropy
 from steersman.images._hosts import Hosts
 

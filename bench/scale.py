@@ -37,7 +37,7 @@ class Size(NamedTuple):
 
     @property
     def lease_s(self) -> int:
-        """What docs/performance.md advises."""
+        """What docs/reference/performance.md advises."""
         return 8 if self.nodes < 1_000 else 40 if self.nodes < 5_000 else 120
 
 

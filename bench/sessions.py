@@ -13,8 +13,8 @@ import msgspec
 
 from bench.harness import CLOCK, Figure, at_most
 from bench.inprocess import ENTROPY, STATUS, control_plane
-from control.gateway.gateway import Gateway
-from control.gateway.heartbeats import Heartbeats
+from control.sessions.heartbeats import Heartbeats
+from control.sessions.service import SessionService
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 
@@ -41,7 +41,7 @@ class _Agent:
     async def write(self, message: node_pb2.GatewayMessage) -> None:
         self.received += message.ByteSize()
 
-    async def run(self, gateway: Gateway) -> None:
+    async def run(self, gateway: SessionService) -> None:
         while True:
             try:
                 await gateway.term().sessions.serve(self._name, self._hello, self)
@@ -54,7 +54,7 @@ async def _begun(count: int) -> tuple[float, float]:
     async with control_plane() as plane:
         cluster = Mock(leader_channel=lambda: None, member_addresses=lambda: ["control-1:7443"])
         heartbeats = Heartbeats(CLOCK)
-        gateway = Gateway(plane.client, plane.store, heartbeats, Mock(), Mock(), cluster, Mock(), CLOCK, ENTROPY)
+        gateway = SessionService(plane.client, plane.store, heartbeats, Mock(), Mock(), cluster, Mock(), CLOCK, ENTROPY)
         agents = [_Agent(f"node-{number}") for number in range(count)]
         tasks = [asyncio.create_task(gateway.lead())]
         while not gateway.leading:

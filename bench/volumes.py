@@ -11,8 +11,8 @@ from statistics import median
 from typing import Final
 
 from bench.harness import CLOCK, Figure
-from node import mounts
-from node.persistentvolumes import PersistentVolume
+from node.host import mounts
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes import provisioned
 
 ROUNDS: Final = 5  # each in turn: the speed of a shared disk changes within seconds

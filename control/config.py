@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from control.autoscale.prometheus import ConfigurationError, read_configuration
-from control.controllers.addresspool import parse_pool
+from control.controllers.network.addresspool import parse_pool
 from control.store.encryption import DEFAULT_RESOURCES
 from control.store.etcd import address as etcd_address
 from control.store.etcd.address import EtcdAddress, EtcdTls

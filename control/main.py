@@ -32,9 +32,9 @@ from control.config import (
 from control.member import offline
 from control.member.clock import SteadyClock
 from control.store.encryption import DEFAULT_RESOURCES
-from steersman import logs
+from steersman._shared import logs
+from steersman._shared.limits import allow_all_open_files
 from steersman.clock import SystemClock, SystemEntropy, rfc3339
-from steersman.limits import allow_all_open_files
 from steersman.version import KUBERNETES_VERSION, VERSION
 
 log = logging.getLogger("control.main")
@@ -172,7 +172,7 @@ def main() -> None:
 @click.option(
     "--autoscaler-metrics",
     type=click.Path(path_type=Path),
-    help="A Prometheus, and the queries of custom and external metrics (see docs/monitoring.md).",
+    help="A Prometheus, and the queries of custom and external metrics (see docs/operating/monitoring.md).",
 )
 @click.option(
     "--log-level",
@@ -234,7 +234,7 @@ def _oidc(flags: dict[str, Any]) -> OidcConfig | None:
 def _serve(config: MemberConfig) -> int:
     # Imported here, so that `pki` and `--help` respond at once.
     from control.watchdog import WATCHDOG  # noqa: PLC0415
-    from steersman.eventloop import EventLoop  # noqa: PLC0415
+    from steersman._shared.eventloop import EventLoop  # noqa: PLC0415
 
     allow_all_open_files()
     sys.setswitchinterval(SWITCH_S)

@@ -30,7 +30,7 @@ from lab.topology import (
     LabError,
     Topology,
 )
-from node.files import write_atomically
+from node.host.files import write_atomically
 from node.volumes import diskimage
 from steersman import config as configuration
 from steersman.client import AsyncClient

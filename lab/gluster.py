@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.topology import STORAGE_ADDRESS, LabError
 from steersman import debian
-from steersman.localvolumes import SHARED_PATH
+from steersman._shared.localvolumes import SHARED_PATH
 
 PACKAGES: Final = {"glusterd": "glusterfs-server", "glusterfs": "glusterfs-client"}  # by program
 VOLUME: Final = "shared"

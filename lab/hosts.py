@@ -33,7 +33,7 @@ from lab.topology import (
     Topology,
 )
 from lab.uplink import nodes
-from net.resolvconf import DEFAULT_PATH, ResolvConf
+from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 
 OPEN_FILES = 65536
 PKI = "/etc/steersman/pki"

@@ -39,7 +39,7 @@ INSTALL: Final[dict[Manager, str]] = {
     "dnf": "sudo dnf install",
 }
 DISTRIBUTIONS: Final[dict[str, Manager]] = {"debian": "apt", "ubuntu": "apt", "fedora": "dnf", "rhel": "dnf"}
-NEEDS_LINUX: Final = "this command needs Linux: run it in WSL2 or a virtual machine (see docs/requirements.md)"
+NEEDS_LINUX: Final = "this command needs Linux: run it in WSL2 or a virtual machine (see docs/start/requirements.md)"
 # Some of the programs are here, and `su` may leave these directories out of the PATH.
 ROOTS_PATH: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 

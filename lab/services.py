@@ -27,14 +27,14 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from control.events import EventRecorder, reference
-from control.gateway import proxyservice
+from control.ingress import proxyservice
 from lab import cluster, network
 from lab.balancer import ClientConnection, close_dead, enter_network
 from lab.topology import GRPC_PORT, Topology
-from net.datagrams import Datagrams
-from net.endpointslicecache import SERVICE_LABEL
-from net.service import source_ranges, targets_of
-from steersman import logs
+from net.services.datagrams import Datagrams
+from net.services.endpointslicecache import SERVICE_LABEL
+from net.services.rules import source_ranges, targets_of
+from steersman._shared import logs
 from steersman.cache import Cache
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock

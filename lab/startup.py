@@ -34,7 +34,8 @@ from lab.invoker import Invoker
 from lab.output import Progress
 from lab.patience import patience
 from lab.topology import LOCALHOST, PROMETHEUS_PORT, LabError, Topology
-from lab.uplink import nodes, proxy, router
+from lab.uplink import httpproxy as proxy
+from lab.uplink import nodes, router
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 

@@ -17,20 +17,19 @@ import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 
-from net import conntrack, iptables, ipvs, metrics
-from net.announcements import Announcements, open_socket
+from net import metrics
 from net.diagnosis import HOOKS, Problem, diagnose
-from net.dns_control import Names
-from net.dns_records import entry_of
-from net.endpointslicecache import EndpointSliceCache
+from net.dns.control import Names
+from net.dns.nameserver import Nameserver
+from net.dns.records import entry_of
 from net.firewall.marks import Openings
-from net.healthcheck import HealthCheck, check_of
 from net.ipam import gateway
-from net.links import Attachment, Gateway, NetworkError
-from net.mesh import OWNER, arrivals
-from net.nameserver import Nameserver
+from net.kernel import conntrack
+from net.kernel.links import Attachment, Gateway, NetworkError
+from net.kernel.mesh import OWNER, arrivals
+from net.kernel.nft import NftError
+from net.kernel.ruleset import NO_RULES, Change, Rules, RuleTable
 from net.networkpolicies import NetworkPolicies
-from net.nft import NftError
 from net.plan import (
     BRIDGE,
     BRIDGE_ROLE,
@@ -54,16 +53,19 @@ from net.plan import (
     pod_link,
     pod_mtu,
 )
-from net.proxy import ServiceProxy
-from net.ruleset import NO_RULES, Change, Rules, RuleTable
 from net.running import Running
 from net.selftest import peers_to_test
-from net.service import balancer_addresses, host_port_rules
+from net.services import iptables, ipvs
+from net.services.announcements import Announcements, open_socket
+from net.services.endpointslicecache import EndpointSliceCache
+from net.services.healthcheck import HealthCheck, check_of
+from net.services.modes import ServiceProxy
+from net.services.rules import balancer_addresses, host_port_rules
 from net.view import HostNetwork, NetworkView, OpenPort, PolicyView
-from steersman.annotations import ANNOUNCED_BY
+from steersman._shared.annotations import ANNOUNCED_BY
+from steersman._shared.labels import ZONE_LABEL
+from steersman._shared.logs import fields
 from steersman.clock import Clock
-from steersman.labels import ZONE_LABEL
-from steersman.logs import fields
 from steersman.types import Node
 from steersman.types.core import ContainerPort
 

@@ -15,7 +15,7 @@ that comes or goes, wherever it runs, is a few elements.
 Only packets that this host passes on are looked at, after a Service's address was translated: the host reaches its own
 pods, and they reach it. Connections that are open are checked again when what allowed them may have changed
 (`PolicySnapshot`).
-Source: the NetworkPolicy API; its meaning is modelled in `steersman.networkpolicies`.
+Source: the NetworkPolicy API; its meaning is modelled in `steersman._shared.networkpolicies`.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ import logging
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from net.conntrack import Entry
-from net.mesh import INBOUND
-from net.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
+from net.kernel.conntrack import Entry
+from net.kernel.mesh import INBOUND
+from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
 from net.view import PolicyView
-from steersman.networkpolicies import (
+from steersman._shared.networkpolicies import (
     DIRECTIONS,
     EGRESS,
     INGRESS,

@@ -9,19 +9,19 @@ import logging
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 
-from net import conntrack
+from net.dns.nameserver import Nameserver
 from net.firewall.keeper import Firewall
-from net.links import HostLinks, NetworkError
-from net.nameserver import Nameserver
-from net.netns import NamespaceThread
+from net.kernel import conntrack
+from net.kernel.links import HostLinks, NetworkError
+from net.kernel.netns import NamespaceThread
+from net.kernel.nft import TableSyncer
+from net.kernel.watch import DriftWatch, open_sockets
 from net.networkpolicies import NetworkPolicies, PolicySnapshot
-from net.nft import TableSyncer
 from net.plan import Underlay
 from net.selftest import SelfTest
 from net.view import HostNetwork
-from net.watch import DriftWatch, open_sockets
-from steersman.cancellation import cancel_and_wait
-from steersman.logs import fields
+from steersman._shared.cancellation import cancel_and_wait
+from steersman._shared.logs import fields
 
 log = logging.getLogger(__name__)
 

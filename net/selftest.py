@@ -23,8 +23,8 @@ from typing import Final
 from dnslib import DNSRecord
 
 from net.ipam import gateway
-from net.links import Gateway, HostLinks
-from net.netns import NamespaceThread
+from net.kernel.links import Gateway, HostLinks
+from net.kernel.netns import NamespaceThread
 from net.plan import Peer
 from net.view import HostNetwork
 

@@ -29,7 +29,7 @@ class HostNetwork:
         resolv_conf: the file that lists the nameservers for names outside the cluster; with "" such names are refused.
         netns: path of the host's network namespace; "" is the one the process is in (what agents use).
         state_dir: the folder where the next agent finds the DNS server's process.
-        proxy_mode: how Services' packets reach their endpoints; see `net.proxy`.
+        proxy_mode: how Services' packets reach their endpoints; see `net.services.modes`.
         manage_firewall: whether to add rules for the cluster's traffic to the host's firewall; see `net.firewall`.
     """
 
@@ -74,7 +74,7 @@ class NetworkView:
 
     `namespaces` (names) lets DNS tell an empty namespace from one that does not exist; left out, a namespace exists
     when it has a Service. `policies` is what NetworkPolicies need. `mesh` has the Services that are in it and how
-    (`steersman.mesh`), while this node's proxy serves it. `proxy_ports` are those on which the proxy listens for
+    (`steersman._shared.mesh`), while this node's proxy serves it. `proxy_ports` are those on which the proxy listens for
     Ingresses and Gateways.
     """
 

@@ -28,17 +28,16 @@ from typing import Any
 import grpc.aio
 import msgspec
 
-from net.resolvconf import ResolvConf
-from node.addresses import AddressBook
-from node.assignments import Assignments, Difference
+from net.dns.resolvconf import ResolvConf
+from node.cleanup.housekeeping import Housekeeping
+from node.cleanup.image_gc import ENOUGH, FULL, ImageCollector
+from node.controlplane.leader import Connect
+from node.controlplane.reporter import Observation, Reporter
+from node.controlplane.session import ControlPlane, Lease
 from node.csi import CSI
 from node.envoy.proxy import Proxy
 from node.events import EventRecorder
-from node.housekeeping import Housekeeping
-from node.image_gc import ENOUGH, FULL, ImageCollector
-from node.isolation import Slots, in_thread, keep_running
-from node.leader import Connect
-from node.mesh import Mesh, NamespaceLinks
+from node.host.isolation import Slots, in_thread, keep_running
 from node.metrics import NodeMetrics
 from node.metrics.claims import ClaimUsage
 from node.metrics.host import Host
@@ -46,30 +45,31 @@ from node.metrics.kubelet import KubeletSeries
 from node.metrics.pages import Pages, PageSources
 from node.metrics.sampler import INTERVAL_S, Sampler
 from node.metrics.usage import Reader, Size
-from node.networking import MakeNetwork, Networking
+from node.network.addresses import AddressBook
+from node.network.mesh import Mesh, NamespaceLinks
+from node.network.networking import MakeNetwork, Networking
 from node.nodestatus import MAX_PODS, POD_NETWORK_PROBLEM, HostFacts, NodeStatus, Observer, allocatable
-from node.objectfiles import NETWORK, ObjectFiles
 from node.pods.checkpoint import Checkpoint, LeaseRecord, NetworkRecord
 from node.pods.credentialproviders import CredentialProvider
 from node.pods.credentials import docker_configs
 from node.pods.exits import ExitWatch
 from node.pods.host import ClusterFacts, NodeFacts, PodHost
-from node.podworkers import PodWorkers
+from node.pods.podworkers import PodWorkers
 from node.pressure.eviction import EvictionManager
 from node.pressure.settings import PressureSettings
 from node.pressure.signals import Signals
 from node.pressure.usage import PodUsage
-from node.reporter import Observation, Reporter
 from node.runtime.interface import Runtime, RuntimeEvent
-from node.session import ControlPlane, Lease
+from node.state.assignments import Assignments, Difference
+from node.state.objectfiles import NETWORK, ObjectFiles
+from node.state.tokens import ServiceAccountTokens, TokenError
 from node.streams import StreamServer
-from node.tokens import ServiceAccountTokens, TokenError
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import volumes_on_disk
 from node.volumes.provisioned import ProvisionedVolumes
 from node.volumes.volumes import Volumes
 from steersman import quantity
-from steersman.cancellation import is_cancelled
+from steersman._shared.cancellation import is_cancelled
 from steersman.clock import Clock, Entropy, rfc3339
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc

@@ -17,11 +17,12 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from node import mounts, tokens
-from node.environment import ConfigError
-from node.isolation import InThread, Sleep
-from node.persistentvolumes import CSIDriver, PersistentVolumeClaim
-from node.reporter import Reporter
+from node.controlplane.reporter import Reporter
+from node.host import mounts
+from node.host.isolation import InThread, Sleep
+from node.podspec.environment import ConfigError
+from node.state import tokens
+from node.state.persistentvolumes import CSIDriver, PersistentVolumeClaim
 from node.volumes.csi.driver import DriverError, Drivers, recounted
 from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records

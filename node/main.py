@@ -17,26 +17,28 @@ from typing import Any
 
 import click
 
+from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from net.network import PodNetwork
-from net.proxy import MODES, usable
-from net.resolvconf import DEFAULT_PATH, ResolvConf
+from net.services.modes import MODES, usable
 from net.view import HostNetwork
-from node import credentials, csi, podlogs, pulloptions
+from node import csi, pulloptions
 from node.agent import LOGS, Agent, AgentConfig
 from node.checks.monitor import HostMonitor
-from node.credentials import IdentityFile, JoinError
-from node.enrolment import Enrolment
-from node.isolation import keep_running
+from node.controlplane import credentials
+from node.controlplane.credentials import IdentityFile, JoinError
+from node.controlplane.enrolment import Enrolment
+from node.host.isolation import keep_running
 from node.metrics import MetricsServer
 from node.metrics.sampler import INTERVAL_S
 from node.nodestatus import MAX_PODS
+from node.pods import podlogs
 from node.pods.checkpoint import NetworkRecord
 from node.pressure import options as pressureoptions
-from node.runtime import standby
-from node.runtime.clusterimages import member_addresses
+from node.runtime.images.clusterimages import member_addresses
+from node.runtime.images.sources import PullSettings
 from node.runtime.runtime import ContainerdRuntime
-from node.runtime.sources import PullSettings
-from steersman import logs
+from node.runtime.stdio import standby
+from steersman._shared import logs
 from steersman.clock import SystemClock, SystemEntropy
 
 log = logging.getLogger("node")
@@ -202,7 +204,7 @@ def run(
         standby.start(data_dir)
         _share(kubelet_dir)
         podlogs.show(data_dir / LOGS)
-        from steersman.eventloop import EventLoop  # noqa: PLC0415
+        from steersman._shared.eventloop import EventLoop  # noqa: PLC0415
 
         with asyncio.Runner(loop_factory=EventLoop) as runner:
             runner.run(

@@ -9,8 +9,8 @@ from typing import Any, TypeVar
 import click
 
 from node.pods.credentialproviders import CredentialProvider, ProviderError, load_providers
-from node.runtime.imagecache import DEFAULT_LIMIT_BYTES, ImageCache
-from node.runtime.sources import PullSettings
+from node.runtime.images.imagecache import DEFAULT_LIMIT_BYTES, ImageCache
+from node.runtime.images.sources import PullSettings
 from steersman import quantity
 from steersman.clock import SystemClock
 from steersman.images._hosts import DEFAULT_DIRECTORIES, Hosts

@@ -19,7 +19,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from node.connections import DialError, dial
+from node.host.connections import DialError, dial
 from node.metrics.pages import Pages
 from node.pods.state import ContainerLocal, PodLocal, Running, Waiting
 from node.pods.status import default_waiting_state

@@ -23,7 +23,7 @@ from typing import Any
 
 import grpc
 
-from node import mounts
+from node.host import mounts
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import csi_pb2_grpc, registration_pb2_grpc
 from node.volumes.csi import registration_pb2 as registration

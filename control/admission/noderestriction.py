@@ -16,9 +16,9 @@ from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
 from control.identity import NODE_PREFIX
+from steersman._shared.labels import NODE_RESTRICTION
 from steersman.errors import ApiError, not_found
 
-RESTRICTED: Final = "node-restriction.kubernetes.io"  # the namespace of labels that only operators set
 LEASE_NAMESPACE: Final = "kube-node-lease"
 MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that shows a static one
 _OWN_LABELS: Final = frozenset(
@@ -194,7 +194,7 @@ def _node(request: Request, node: str) -> str | None:
 def may_label(key: str) -> bool:
     """Whether an agent may set a label of this key on its Node: any custom key, and Kubernetes' keys that describe the host."""
     namespace = key.partition("/")[0] if "/" in key else ""
-    if _within(namespace, RESTRICTED):
+    if _within(namespace, NODE_RESTRICTION):
         return False
     if not _within(namespace, "kubernetes.io") and not _within(namespace, "k8s.io"):
         return True

@@ -4,7 +4,7 @@
     program.run({"self": document}, budget)                                                     # EvaluationError
 
 Expressions are checked against types when they are compiled, so that a typing error is reported to the rule's author,
-not to the users it is applied to. A run has a budget of steps. Why we implement it ourselves: docs/decisions.
+not to the users it is applied to. A run has a budget of steps. Why we implement it ourselves: docs/internals/decisions.
 """
 
 from __future__ import annotations

@@ -16,9 +16,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from pkgutil import resolve_name
 from typing import Any, Final
 
-from control.controllers.controller import Controller, ControllerContext
-from control.controllers.informers import Informers
-from control.controllers.runtime import ControllerRuntime
+from control.controllers.framework.controller import Controller, ControllerContext
+from control.controllers.framework.informers import Informers
+from control.controllers.framework.runtime import ControllerRuntime
 from control.events import EventRecorder
 from control.scheduler.decide import Profile
 from control.scheduler.extender import Extender
@@ -40,37 +40,37 @@ from steersman.types import Namespace, Node
 
 log = logging.getLogger(__name__)
 
-# Every controller: its module in this package, and its class. Controllers are described in `controller.py`.
+# Every controller: its module in this package, and its class. Controllers are described in `framework/controller.py`.
 CONTROLLERS: Final = (
-    "announcer:Announcer",
-    "attachdetach:AttachDetachController",
-    "certificates:CertificateController",
-    "clusterroleaggregation:ClusterRoleAggregationController",
-    "cronjob:CronJobController",
-    "daemonset:DaemonSetController",
-    "deployment:DeploymentController",
-    "disruption:DisruptionController",
-    "endpoints:EndpointsController",
-    "endpointslice:EndpointSliceController",
-    "endpointslicemirroring:EndpointSliceMirroringController",
-    "ephemeralvolumes:EphemeralVolumeController",
-    "eventexpiry:EventExpiryController",
-    "garbagecollector:GarbageCollector",
-    "job:JobController",
-    "loadbalancer:LoadBalancerController",
-    "namespace:NamespaceController",
-    "nodelease:NodeLeaseController",
-    "nodelifecycle:NodeLifecycle",
-    "persistentvolumes:PersistentVolumeController",
-    "podautoscaler:HorizontalPodAutoscalerController",
-    "replicaset:ReplicaSetController",
-    "replicaset:ReplicationControllerController",
-    "resourcequota:ResourceQuotaController",
-    "serviceaccounts:ServiceAccountController",
-    "serviceaccounttokens:ServiceAccountTokenController",
-    "statefulset:StatefulSetController",
-    "ttlafterfinished:TTLAfterFinishedController",
-    "volumeattributesclasses:VolumeAttributesClassController",
+    "network.announcer:Announcer",
+    "storage.attachdetach:AttachDetachController",
+    "auth.certificates:CertificateController",
+    "auth.clusterroleaggregation:ClusterRoleAggregationController",
+    "workloads.cronjob:CronJobController",
+    "workloads.daemonset:DaemonSetController",
+    "workloads.deployment:DeploymentController",
+    "workloads.disruption:DisruptionController",
+    "network.endpoints:EndpointsController",
+    "network.endpointslice:EndpointSliceController",
+    "network.endpointslicemirroring:EndpointSliceMirroringController",
+    "storage.ephemeralvolumes:EphemeralVolumeController",
+    "cleanup.eventexpiry:EventExpiryController",
+    "cleanup.garbagecollector:GarbageCollector",
+    "workloads.job:JobController",
+    "network.loadbalancer:LoadBalancerController",
+    "cleanup.namespace:NamespaceController",
+    "nodes.nodelease:NodeLeaseController",
+    "nodes.nodelifecycle:NodeLifecycle",
+    "storage.persistentvolumes:PersistentVolumeController",
+    "workloads.podautoscaler:HorizontalPodAutoscalerController",
+    "workloads.replicaset:ReplicaSetController",
+    "workloads.replicaset:ReplicationControllerController",
+    "workloads.resourcequota:ResourceQuotaController",
+    "auth.serviceaccounts:ServiceAccountController",
+    "auth.serviceaccounttokens:ServiceAccountTokenController",
+    "workloads.statefulset:StatefulSetController",
+    "cleanup.ttlafterfinished:TTLAfterFinishedController",
+    "storage.volumeattributesclasses:VolumeAttributesClassController",
 )
 
 

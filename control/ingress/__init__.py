@@ -4,5 +4,5 @@
     annotations   those of ingress-nginx, as settings         ingresses      an Ingress as rules, and all of them as tables
     rules         which of several rules for a request counts
 
-All of it is pure. `control.gateway.proxies` watches the objects, updates the nodes and writes the objects' status.
+All of it is pure. `control.ingress.controller` watches the objects, updates the nodes and writes the objects' status.
 """

@@ -30,9 +30,9 @@ from control.registry.kinds.scheduling import SYSTEM_CLASSES
 from control.registry.kinds.storage import DEFAULT_CLASS, is_default
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
+from steersman._shared.localvolumes import PROVISIONER
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
-from steersman.localvolumes import PROVISIONER
 from steersman.manifests import Document
 
 log = logging.getLogger("control.bootstrap")

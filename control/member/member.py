@@ -69,27 +69,20 @@ from control.autoscale.prometheus import prometheus_of
 from control.ca.files import PkiFolder
 from control.ca.tokens import JoinTokens
 from control.config import MemberConfig
-from control.controllers import (
-    announcer,
-    certificates,
-    loadbalancer,
-    manager,
-    nodelifecycle,
-    podautoscaler,
-    serviceaccounts,
-    serviceaccounttokens,
-)
-from control.controllers.addresspool import parse_pool
+from control.controllers import manager
+from control.controllers.auth import certificates, serviceaccounts, serviceaccounttokens
 from control.controllers.manager import ControllerManager
+from control.controllers.network import announcer, loadbalancer
+from control.controllers.network.addresspool import parse_pool
+from control.controllers.nodes import nodelifecycle
+from control.controllers.workloads import podautoscaler
 from control.duplex import Duplex
-from control.gateway.gateway import Gateway
-from control.gateway.heartbeats import Heartbeats
-from control.gateway.settings import GatewaySettings
 from control.identity import Caller
 from control.images.contents import Contents
 from control.images.names import ImageNames
 from control.images.peers import Peers
 from control.images.registry import ImageRegistry
+from control.ingress.controller import run_ingress_controller
 from control.insight.state import Collector
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
 from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
@@ -103,10 +96,13 @@ from control.registry import REGISTRY
 from control.registry.custom.kinds import Converter
 from control.rpc import CallerResolver, Metadata
 from control.scheduler.offers import Offers
+from control.sessions.heartbeats import Heartbeats
+from control.sessions.service import SessionService
+from control.sessions.settings import SessionSettings
 from control.store.encryption import DecryptionError, ValueCipher, key_ids_on_disk
 from control.store.etcd.store import EtcdStore
 from control.store.interface import KeyValue, StoreError
-from steersman.cancellation import is_cancelled
+from steersman._shared.cancellation import is_cancelled
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
 from steersman.errors import ApiError
@@ -226,7 +222,7 @@ class Member:
         self._state = Collector(self._stored, lambda: self.store.revision)
         self._targets = Targets(self._stored)
         access = StreamAccess(self.context, self._calls)
-        self.gateway = Gateway(
+        self.gateway = SessionService(
             self.client,
             self.store,
             self.heartbeats,
@@ -236,7 +232,7 @@ class Member:
             access.authorize,
             clock,
             entropy,
-            GatewaySettings(
+            SessionSettings(
                 lease_s=config.node_lease_s,
                 cluster_cidr=config.cluster_cidr,
                 service_cidr=config.service_cidr,
@@ -376,7 +372,7 @@ class Member:
         self._prepared_term = self.leadership.term
         parts: dict[str, Part] = {
             "join tokens": self._keep_tokens,
-            "gateway": self.gateway.lead,
+            "gateway": partial(self.gateway.lead, partial(run_ingress_controller, self.client, self.clock)),
             "controllers": self._run_controllers,
             "python policies": PolicyControllers(
                 self._policies, self.handlers, self.client, self.clock, self.entropy

@@ -95,7 +95,7 @@ _NO_STRUCTS: Final = _names("""
     WebhookConversion.clientConfig
 """)
 
-# Always written, though optional. (An EndpointSlice's lists belong here, too: see docs/kubernetes-answers.md.)
+# Always written, though optional. (An EndpointSlice's lists belong here, too: see docs/reference/differences.md.)
 _WRITTEN: Final = _names("""
     AzureFilePersistentVolumeSource.secretNamespace CSINodeDriver.topologyKeys ClusterRole.rules
     ControllerRevision.revision Event.reportingComponent Event.reportingInstance FlowSchemaSpec.matchingPrecedence

@@ -16,7 +16,7 @@ from functools import cache
 from typing import Any, Final
 
 from control.registry.resources import Document, Resource
-from steersman.intree import DRIVERS
+from steersman._shared.intree import DRIVERS
 
 _CONTAINER: Final = (
     "env[].valueFrom.fileKeyRef",

@@ -44,8 +44,8 @@ from control.views import (
 )
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
 from steersman import ApiError, AsyncClient, Cache
+from steersman._shared.localvolumes import SELECTED_NODE
 from steersman.clock import Clock, rfc3339
-from steersman.localvolumes import SELECTED_NODE
 from steersman.types import Namespace, Node
 from steersman.types.core import ObjectReference
 from steersman.types.meta import Condition

@@ -19,7 +19,7 @@ from control.views import (
     VolumeAttachment,
 )
 from steersman import quantity
-from steersman.localvolumes import PROVISIONER
+from steersman._shared.localvolumes import PROVISIONER
 from steersman.selectors import from_label_selector
 
 WAIT: Final = "WaitForFirstConsumer"

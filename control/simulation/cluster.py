@@ -29,19 +29,13 @@ from control.api.webhooks.admission import WebhooksAndPolicies
 from control.api.webhooks.client import WebhookClient, shown
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import Prometheus
-from control.controllers import (
-    announcer,
-    cronjob,
-    eventexpiry,
-    loadbalancer,
-    nodelease,
-    nodelifecycle,
-    podautoscaler,
-    serviceaccounts,
-    ttlafterfinished,
-)
-from control.controllers.addresspool import parse_pool
+from control.controllers.auth import serviceaccounts
+from control.controllers.cleanup import eventexpiry, ttlafterfinished
 from control.controllers.manager import ControllerManager
+from control.controllers.network import announcer, loadbalancer
+from control.controllers.network.addresspool import parse_pool
+from control.controllers.nodes import nodelease, nodelifecycle
+from control.controllers.workloads import cronjob, podautoscaler
 from control.registry import REGISTRY
 from control.simulation.nodes import SimulatedNodes
 from control.store.local import LocalStore

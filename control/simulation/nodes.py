@@ -19,7 +19,7 @@ from steersman.v1 import node_pb2
 
 BEAT_S: Final = 1.0  # between heartbeats
 ACT_S: Final = 1.0  # that an agent takes to act on a change
-DEAF_S: Final = 4.0  # as `control.gateway.heartbeats` has it
+DEAF_S: Final = 4.0  # as `control.sessions.heartbeats` has it
 SAMPLES_S: Final = 15  # between the agents' samples
 
 

@@ -28,14 +28,14 @@ from control import registry
 from control.api.audit.messages import attributes_of
 from control.api.local import LocalTransport
 from control.api.reports import FORMAT, Header
-from control.controllers import nodelifecycle
+from control.controllers.nodes import nodelifecycle
 from control.scheduler import service as scheduler
 from control.simulation.cluster import SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from control.store import snapshot
 from control.store.interface import Cause, Delete, Put, StoreError, Txn
 from control.store.mvcc import to_datetime
-from steersman.cli.output import print_json, print_line
+from steersman.cli.common.output import print_json, print_line
 from steersman.clock import ManualClock
 from steersman.frames import read_frame
 from steersman.transport import DEFAULT_TIMEOUT_S

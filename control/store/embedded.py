@@ -67,7 +67,7 @@ from control.store.interface import (
 from control.store.metrics import StoreMetrics
 from control.store.mvcc import Budget, Version, validate
 from control.store.watch import Watcher
-from steersman.cancellation import cancel_and_wait
+from steersman._shared.cancellation import cancel_and_wait
 from steersman.clock import Clock, Entropy
 
 GIB = 1 << 30

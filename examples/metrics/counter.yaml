@@ -1,5 +1,5 @@
 # A web server that tells Prometheus how many requests it had, and an autoscaler that follows that number. Nobody calls it: it
-# counts to five each second by itself. docs/monitoring.md walks through it; it needs a lab raised with --monitoring.
+# counts to five each second by itself. docs/operating/monitoring.md walks through it; it needs a lab raised with --monitoring.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

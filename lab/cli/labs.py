@@ -13,7 +13,7 @@ import steersman_servers
 from lab.cli.options import DEFAULT, timeout_option, which_lab
 from lab.output import timed
 from lab.topology import GRPC_PORT, MACHINE_NAME, PROMETHEUS_PORT, REST_PORT, STORES, LabError, Topology
-from steersman.cli.output import format_option, print_json
+from steersman.cli.common.output import format_option, print_json
 
 LISTED_VOLUMES = 10
 

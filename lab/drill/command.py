@@ -14,9 +14,9 @@ from click.core import ParameterSource
 from lab.cli.options import which_lab
 from lab.output import Command, timed
 from lab.topology import LabError
-from steersman.cli.durations import DURATION
-from steersman.cli.output import format_option, print_json, print_rows
-from steersman.cli.session import Session
+from steersman.cli.common.durations import DURATION
+from steersman.cli.common.output import format_option, print_json, print_rows
+from steersman.cli.common.session import Session
 
 SHORTEST_S, LONGEST_S = 1, 3600
 INTERRUPTED = 130

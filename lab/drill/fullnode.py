@@ -16,7 +16,7 @@ from lab.drill.verdict import Promise, Verdict
 from lab.output import Progress
 from lab.topology import LabError, Topology
 from node.metrics.host import Host
-from node.runtime.cgroups import memory_limit_file
+from node.runtime.oci.cgroups import memory_limit_file
 from steersman import ApiError, Client
 from steersman.clock import SystemEntropy
 from steersman.types import Pod

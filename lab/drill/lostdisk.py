@@ -21,7 +21,8 @@ from lab.output import Progress
 from lab.patience import patience
 from lab.topology import LabError, Topology
 from node.volumes.volumes import MADE
-from steersman import ApiError, Client, localvolumes
+from steersman import ApiError, Client
+from steersman._shared import localvolumes
 from steersman._volumes import recovery
 from steersman._volumes.listing import MISSING, list_volumes
 from steersman.client import AsyncClient

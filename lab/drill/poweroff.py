@@ -18,7 +18,7 @@ from lab.drill.lostdisk import POD, ROWS, database, eventually
 from lab.drill.verdict import Promise, Verdict
 from lab.output import Progress
 from lab.topology import Host, LabError, Topology
-from node import credentials
+from node.controlplane import credentials
 from steersman import ApiError, Client
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Pod

@@ -17,7 +17,7 @@ from lab.output import Progress
 from lab.topology import LabError, check_name
 from steersman import config as configuration
 from steersman import kubeconfig
-from steersman.cli.drain import drain_node
+from steersman.cli.admin.drain import drain_node
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport

@@ -12,8 +12,8 @@ import click
 from lab.lifecycle.provider import run
 from lab.output import Command, timed
 from lab.topology import LabError
-from steersman.cli.output import format_option, print_json, print_line, print_rows
-from steersman.cli.session import Session
+from steersman.cli.common.output import format_option, print_json, print_line, print_rows
+from steersman.cli.common.session import Session
 
 Document = dict[str, Any]
 

@@ -22,11 +22,11 @@ from typing import Any, Final
 from lab.topology import SWITCH_ADDRESS, Topology
 from lab.uplink.nodes import PROVIDER_API
 from lab.uplink.resolver import MachineZone
-from net.dns import DnsServer
-from net.dns_upstream import PORT, Upstream
-from net.netns import NamespaceThread
-from net.resolvconf import DEFAULT_PATH, ResolvConf
-from steersman import logs
+from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
+from net.dns.server import DnsServer
+from net.dns.upstream import PORT, Upstream
+from net.kernel.netns import NamespaceThread
+from steersman._shared import logs
 from steersman.clock import SystemClock
 from steersman.images._logins import lookup
 from steersman.images.reference import parse

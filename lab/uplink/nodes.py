@@ -10,8 +10,9 @@ from typing import Final
 
 from lab.invoker import TRUST_VARIABLES, Invoker
 from lab.topology import Topology
-from lab.uplink import credential_provider, proxy
-from node.files import write_atomically
+from lab.uplink import credential_provider
+from lab.uplink import httpproxy as proxy
+from node.host.files import write_atomically
 
 IMAGE_CACHE: Final = Path("/var/cache/steersman/images")  # shared by all labs of the machine
 SOCKET_DIRECTORY: Final = "/run/lab-uplink"  # where a node sees the directory of the daemon's socket

@@ -6,7 +6,7 @@ import ipaddress
 from pathlib import Path
 
 from lab.topology import LAB_REGISTRY, MACHINE_ADDRESS, MACHINE_NAME, SEGMENT, UPLINK_NETWORK
-from net.dns_records import NO_SUCH_NAME, NO_SUCH_RECORD, OUTSIDE, A, Answer, Record, Zone
+from net.dns.records import NO_SUCH_NAME, NO_SUCH_RECORD, OUTSIDE, A, Answer, Record, Zone
 
 
 class MachineZone(Zone):

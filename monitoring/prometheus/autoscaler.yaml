@@ -1,4 +1,4 @@
-# What the autoscaler asks this Prometheus for, beside CPU and memory (docs/monitoring.md): metrics that many applications
+# What the autoscaler asks this Prometheus for, beside CPU and memory (docs/operating/monitoring.md): metrics that many applications
 # have. Add your own.
 # irate looks at the last two scrapes only, so that pods follow a load at once; the autoscaler's own rules keep them steady.
 prometheus: http://monitoring:9090

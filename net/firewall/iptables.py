@@ -13,7 +13,7 @@ from typing import Final
 from net.firewall.marks import MARK, MASK
 from net.firewall.programs import run
 from net.firewall.ruleset import COMMENT, Action, Chain, Rule, Scope, Table, misplaced, narrowest
-from net.iptables import LOCK_S
+from net.services.iptables import LOCK_S
 
 NFT, LEGACY = "iptables-nft", "iptables-legacy"
 BUILT_IN: Final = {"INPUT": "input", "FORWARD": "forward", "OUTPUT": "output"}

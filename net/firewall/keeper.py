@@ -18,11 +18,11 @@ from net import metrics
 from net.firewall import firewalld, iptables, marks, nftables
 from net.firewall.marks import Openings
 from net.firewall.ruleset import Table, default_denials
-from net.links import NetworkError
-from net.netns import NamespaceThread
-from net.nft import Nftables, NftError
+from net.kernel.links import NetworkError
+from net.kernel.netns import NamespaceThread
+from net.kernel.nft import Nftables, NftError
 from net.view import HostNetwork
-from steersman.cancellation import cancel_and_wait
+from steersman._shared.cancellation import cancel_and_wait
 
 log = logging.getLogger(__name__)
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from net.ipam import gateway
-from net.nft import translated_by_us
+from net.kernel.nft import translated_by_us
+from net.kernel.ruleset import PROTOCOLS
 from net.plan import BRIDGE, TUNNEL, VXLAN_PORT
-from net.ruleset import PROTOCOLS
 from net.view import HostNetwork, OpenPort
 
 TABLE: Final = "ip steersman-firewall"

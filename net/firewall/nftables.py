@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from net.firewall import marks
 from net.firewall.ruleset import COMMENT, HOOKS, Action, Chain, Rule, Scope, Table, misplaced, narrowest
-from net.nft import Nftables, NftError
-from net.ruleset import TABLE as SERVICE_TABLE
+from net.kernel.nft import Nftables, NftError
+from net.kernel.ruleset import TABLE as SERVICE_TABLE
 
 Json = Mapping[str, Any]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 from typing import Final
 
-from net.links import NetworkError
+from net.kernel.links import NetworkError
 
 TIMEOUT_S: Final = 60.0  # firewall-cmd waits while firewalld reloads
 

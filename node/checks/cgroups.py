@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from node.checks.system import PRIVILEGED_CONTAINER, System, exists, read_text
-from node.runtime.cgroups import ROOT, Cgroups
+from node.runtime.oci.cgroups import ROOT, Cgroups
 from steersman._doctor.findings import Finding, error, ok, warning
 
 CHECK: Final = "cgroups"

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from net.firewall.keeper import Firewall, Suspect
-from net.links import NetworkError
+from net.kernel.links import NetworkError
 from net.plan import BRIDGE, TUNNEL, VXLAN_PORT
 from net.view import HostNetwork
 from steersman._doctor.findings import Finding, ok, skipped, warning

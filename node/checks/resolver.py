@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
 
-from net.resolvconf import DEFAULT_PATH, ResolverConfig, parse_resolv_conf
+from net.dns.resolvconf import DEFAULT_PATH, ResolverConfig, parse_resolv_conf
 from node.checks import ports
 from node.checks.system import System, exists, read_text
-from node.etcfiles import MAX_SEARCH_PATHS
+from node.podspec.etcfiles import MAX_SEARCH_PATHS
 from steersman._doctor.findings import Finding, ok, warning
 
 CHECK: Final = "resolver"

@@ -9,10 +9,10 @@ from typing import Final
 
 import msgspec
 
-from net import resolvconf
+from net.dns import resolvconf
 from node.checks import addresses, clock, firewall, host, limits, ports, processes, resolver, runtime, storage, system
 from node.checks.system import read_text
-from node.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile
+from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile
 from node.pods.checkpoint import NetworkRecord
 from steersman import _validity
 from steersman._doctor import certificates

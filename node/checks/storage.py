@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from node.checks.system import System, exists, read_text
-from node.mounts import unescaped
+from node.host.mounts import unescaped
 from node.pressure.settings import DISK_RESERVE
 from steersman._doctor.findings import Finding, error, ok, warning
 

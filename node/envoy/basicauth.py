@@ -17,7 +17,7 @@ from urllib.parse import parse_qs, urlencode
 from aiohttp import web
 
 from node.envoy.passwords import matches
-from node.isolation import in_thread
+from node.host.isolation import in_thread
 from steersman.types import Secret
 from steersman.types.proxy import BasicAuth
 

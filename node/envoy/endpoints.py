@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from net.service import reached_inside
+from net.services.rules import reached_inside
 from node.envoy.clusters import port_of
 from steersman.types import EndpointSlice, Service
 
 
 def addresses(service: Service | None, port: str, slices: Iterable[EndpointSlice]) -> list[tuple[str, int]]:
-    """Those that are ready. When none is, those that still serve, as for a Service's own address (`net.service.targets_of`)."""
+    """The ready endpoints, or else the ones still serving, as in `net.services.rules.targets_of`."""
     wanted = port_of(service, port)
     if wanted is None:
         return []

@@ -19,14 +19,14 @@ from typing import Any, Final
 
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
-from net.mesh import DSCP, INBOUND, OUTBOUND
+from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
 from node.envoy import filters, tracing
 from node.envoy.api import cluster_pb2, core_pb2, http_connection_manager_pb2, listener_pb2, tcp_proxy_pb2, tls_pb2
 from node.envoy.clusters import cluster_name
 from node.envoy.resources import address, duration, extension, from_agent, packed, struct
 from node.envoy.secrets import Pair
 from node.envoy.tracing import Tracing
-from steersman import mesh
+from steersman._shared import mesh
 from steersman.types import ObjectMeta, Service
 from steersman.types.core import ServicePort
 from steersman.types.proxy import Backend, HashBy, ProxyHost, Route
@@ -68,7 +68,7 @@ class Member:
         namespaces: the folder in which a client's network namespace is found by its address.
         domain: of the cluster.
         authority: the cluster's CA, PEM.
-        modes: the Services in the mesh and how (`steersman.mesh`), by key.
+        modes: the Services in the mesh and how (`steersman._shared.mesh`), by key.
         secured: the pods whose nodes' proxies take part.
         identities: certificates by address: of pods here, and of this host.
     """

@@ -19,9 +19,9 @@ import aiohttp
 import msgspec
 
 from net.view import OpenPort
-from node.assignments import Assignments, Difference
 from node.envoy.process import EnvoyProcess, find
-from node.isolation import Sleep
+from node.host.isolation import Sleep
+from node.state.assignments import Assignments, Difference
 from steersman.clock import Clock
 from steersman.types.proxy import PORTS, ProxyPorts
 

@@ -7,9 +7,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
-from net.endpointslicecache import EndpointSliceCache
+from net.services.endpointslicecache import EndpointSliceCache
 from net.view import NetworkView
-from node.assignments import Assignments
 from node.envoy import mesh, tracing
 from node.envoy.basicauth import BasicAuthServer
 from node.envoy.configuration import Configuration, Inputs
@@ -17,7 +16,8 @@ from node.envoy.mesh import Member
 from node.envoy.resources import LISTENERS, ROUTES, Snapshot
 from node.envoy.secrets import Pair, self_signed
 from node.envoy.server import DiscoveryServer
-from node.files import write_atomically
+from node.host.files import write_atomically
+from node.state.assignments import Assignments
 from steersman.clock import Clock
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 

@@ -13,15 +13,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from node.assignments import Assignments
 from node.events import EventRecorder
-from node.isolation import InThread, Sleep
+from node.host.isolation import InThread, Sleep
 from node.metrics.exposition import Page, labels
+from node.state.assignments import Assignments
 from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
 from steersman import quantity
+from steersman._shared.localvolumes import is_local
 from steersman.clock import Clock, rfc3339
-from steersman.localvolumes import is_local
 from steersman.references import claim_name
 from steersman.types.core import Pod, Volume
 from steersman.v1 import node_pb2

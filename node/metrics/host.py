@@ -15,7 +15,7 @@ from typing import Final
 
 from node.metrics import cgroups
 from node.metrics.cgroups import TICK_NS, Cgroup
-from node.runtime import cgroups as trees
+from node.runtime.oci import cgroups as trees
 
 LOOPBACK: Final = "lo"
 

@@ -22,7 +22,7 @@ from urllib.parse import parse_qs
 import msgspec
 from prometheus_client import REGISTRY, generate_latest
 
-from node.isolation import in_thread
+from node.host.isolation import in_thread
 from node.metrics import cadvisor, exposition, resource, summary
 from node.metrics.agent import NodeMetrics
 from node.metrics.summary import Rates

@@ -18,8 +18,8 @@ from typing import Final
 
 from node.metrics.cgroups import Cgroup
 from node.metrics.host import Host
-from node.runtime.cgroups import container_path
 from node.runtime.interface import Container, Runtime, RuntimeFailure
+from node.runtime.oci.cgroups import container_path
 from steersman.clock import Clock
 from steersman.v1 import node_pb2
 

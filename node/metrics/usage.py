@@ -18,8 +18,8 @@ from typing import Final
 from node.metrics.cgroups import Cgroup
 from node.metrics.host import Filesystem, Host, Interface
 from node.metrics.volumes import VolumeReader, VolumeReading
-from node.runtime.cgroups import container_path, pod_path
 from node.runtime.interface import Container, ContainerKey, Runtime, RuntimeFailure, log_directory
+from node.runtime.oci.cgroups import container_path, pod_path
 from steersman.clock import Clock
 
 SHARED_S: Final = 1.0  # a round serves requests this long: a Prometheus asks for several pages at once

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from node import sysctls
+from node.host import sysctls
 from node.pods import hostports
 from node.pods.allocations import Allocations
 from node.pods.host import PodHost
-from node.resources import qos_class
+from node.podspec.resources import qos_class
 from steersman.types.core import Pod
 
 CRITICAL_PRIORITY = 2_000_000_000  # of system-cluster-critical

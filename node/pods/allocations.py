@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from node.resources import GUARANTEED, pod_requests, qos_class
+from node.podspec.resources import GUARANTEED, pod_requests, qos_class
 from steersman import quantity
 from steersman.types.core import Pod
 

@@ -34,7 +34,7 @@ class PodRecord(Struct):
 
 
 class LeaseRecord(Struct):
-    """The terms of `node.fencing`. `acknowledged` is on the monotonic clock of the boot named `boot_id`."""
+    """The terms of `node.controlplane.fencing`. `acknowledged` is on the monotonic clock of the boot named `boot_id`."""
 
     boot_id: str
     acknowledged: float

@@ -19,9 +19,7 @@ import logging
 from collections.abc import Awaitable
 from typing import Protocol, TypeVar
 
-from node import probes
-from node.environment import ConfigError
-from node.pods import backoff, termination
+from node.pods import backoff, probes, termination
 from node.pods.credentialproviders import ProviderError
 from node.pods.credentials import node_auths, pull_auths
 from node.pods.hooks import run_hook
@@ -32,9 +30,10 @@ from node.pods.spec import container_spec as build_spec
 from node.pods.spec import key_of
 from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from node.pods.status import default_waiting_state, is_sidecar
+from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.volumes.interface import VolumeError
-from steersman.cancellation import cancel_and_wait
+from steersman._shared.cancellation import cancel_and_wait
 from steersman.clock import parse_time, rfc3339
 from steersman.types.core import Container, Pod
 

@@ -18,8 +18,8 @@ import msgspec
 import yaml
 
 from node.pods.credentials import MALFORMED, fitting, listed, matches, place_of
+from node.runtime.images.reference import parse
 from node.runtime.interface import RegistryAuth
-from node.runtime.reference import parse
 from steersman.clock import Clock
 
 EVERY_IMAGE = "**"

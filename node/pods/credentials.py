@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 
 from node.runtime import interface as rt
-from node.runtime.reference import DEFAULT_DOMAIN, parse
+from node.runtime.images.reference import DEFAULT_DOMAIN, parse
 from steersman.images._logins import DOCKER_HUB_NAMES
 from steersman.types.core import Pod, Secret
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from node import probes
+from node.pods import probes
 from node.pods.host import PodHost
 from steersman.types.core import LifecycleHandler
 

@@ -10,19 +10,19 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 
-from net.resolvconf import ResolvConf
-from node.assignments import Assignments
-from node.environment import Surroundings
+from net.dns.resolvconf import ResolvConf
 from node.events import EventRecorder
-from node.isolation import InThread, in_thread
+from node.host.isolation import InThread, in_thread
 from node.metrics import NodeMetrics
 from node.pods.allocations import Allocations
 from node.pods.checkpoint import Checkpoint
 from node.pods.credentialproviders import CredentialProvider
 from node.pods.exits import ExitWatch
 from node.pods.hostports import HostPorts
+from node.podspec.environment import Surroundings
 from node.runtime.interface import Runtime
-from node.tokens import ServiceAccountTokens
+from node.state.assignments import Assignments
+from node.state.tokens import ServiceAccountTokens
 from node.volumes.volumes import Volumes
 from steersman.clock import Clock
 from steersman.types.core import ContainerPort

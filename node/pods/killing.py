@@ -12,7 +12,7 @@ import logging
 from collections.abc import Callable
 from contextlib import suppress
 
-from node import probes
+from node.pods import probes
 from node.pods.hooks import run_hook
 from node.pods.host import PodHost
 from node.runtime import interface as rt

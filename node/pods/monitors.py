@@ -7,7 +7,7 @@ from typing import Protocol
 
 from node.pods import storage
 from node.pods.container import PodContext
-from node.tokens import ServiceAccountTokens, TokenError
+from node.state.tokens import ServiceAccountTokens, TokenError
 from steersman.clock import parse_time
 
 log = logging.getLogger(__name__)

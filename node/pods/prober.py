@@ -10,10 +10,10 @@ from __future__ import annotations
 import asyncio
 from typing import Protocol
 
-from node import probes
+from node.pods import probes
 from node.pods.host import PodHost
 from node.pods.state import ContainerLocal
-from steersman.cancellation import cancel_and_wait
+from steersman._shared.cancellation import cancel_and_wait
 from steersman.types.core import Container, Probe
 
 STARTUP, READINESS, LIVENESS = "Startup", "Readiness", "Liveness"

@@ -22,7 +22,7 @@ from node.pods.allocations import DEFERRED, Refusal
 from node.pods.container import PodContext, Stopping
 from node.pods.state import ContainerLocal, PodLocal, ResizeLocal, Running
 from node.pods.status import RESIZE_IN_PROGRESS, RESIZE_PENDING
-from node.resources import larger, pod_resources, resources
+from node.podspec.resources import larger, pod_resources, resources
 from node.runtime import interface as rt
 from steersman import quantity
 from steersman.clock import rfc3339

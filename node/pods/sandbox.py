@@ -10,11 +10,12 @@ import dataclasses
 from pathlib import Path
 from typing import Protocol
 
-from node import etcfiles, sysctls
-from node.files import write_atomically
+from node.host import sysctls
+from node.host.files import write_atomically
 from node.pods.container import PodContext, Stopping
 from node.pods.resize import bounds
 from node.pods.state import Running, Terminated
+from node.podspec import etcfiles
 from node.runtime import interface as rt
 from node.volumes.interface import mounted
 from steersman.clock import rfc3339

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from node import etcfiles
-from node.environment import command_line, environment
 from node.pods.host import PodHost
 from node.pods.state import PodLocal
-from node.resources import resources
+from node.podspec import etcfiles
+from node.podspec.environment import command_line, environment
+from node.podspec.resources import resources
 from node.runtime import interface as rt
 from steersman.types.core import Capabilities, Container, Pod, PodSecurityContext, SeccompProfile, SecurityContext
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
-from node.resources import qos_class
+from node.podspec.resources import qos_class
 from steersman.types.core import Container, Pod, VolumeMount
 
 READY_TO_START = "PodReadyToStartContainers"

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from node.pods.host import PodHost
-from node.resources import effective_limit
+from node.podspec.resources import effective_limit
 from node.runtime import interface as rt
 from node.volumes.usage import tree_size
 from steersman import quantity

@@ -26,7 +26,6 @@ from typing import Any, TypeVar
 
 from msgspec import UNSET
 
-from node.environment import ConfigError
 from node.pods import admission, backoff, monitors, sandbox, storage
 from node.pods.container import ContainerWorker, Stopping
 from node.pods.host import NoAddressError, PodHost
@@ -34,10 +33,11 @@ from node.pods.refresh import Refresh
 from node.pods.resize import Resize, amounts, with_amounts
 from node.pods.state import ContainerLocal, PodLocal, Waiting
 from node.pods.status import default_waiting_state, is_sidecar, pod_status
+from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
-from node.tokens import TokenError, projected_tokens
+from node.state.tokens import TokenError, projected_tokens
 from node.volumes.interface import VolumeError, VolumeWaits
-from steersman.cancellation import cancel_and_wait
+from steersman._shared.cancellation import cancel_and_wait
 from steersman.clock import rfc3339
 from steersman.types.core import Pod
 

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from node.pods.admission import is_critical
+from node.podspec.resources import pod_request
 from node.pressure.settings import INODES, MEMORY, STORAGE
-from node.resources import pod_request
 from steersman.types.core import Pod
 
 # Unlike the kubelet, we spare a pod whose eviction would hardly help a disk. It must free both of these:

@@ -15,7 +15,7 @@ from pathlib import Path
 from node.metrics.cgroups import number
 from node.metrics.host import Host, filesystem
 from node.pressure.settings import MEMORY, PressureSettings, Threshold
-from node.runtime.cgroups import ROOT, memory_limit_file
+from node.runtime.oci.cgroups import ROOT, memory_limit_file
 
 log = logging.getLogger(__name__)
 

@@ -21,7 +21,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from node.runtime import reference
+from node.runtime.images import reference
 from node.runtime.interface import (
     ERR_IMAGE_NEVER_PULL,
     ERR_IMAGE_PULL,
@@ -46,7 +46,7 @@ from node.runtime.interface import (
     Stats,
     Stream,
 )
-from node.runtime.logs import timestamp
+from node.runtime.stdio.logs import timestamp
 from steersman.clock import Clock
 
 

@@ -19,18 +19,19 @@ import grpc
 import grpc.aio
 from google.protobuf import empty_pb2
 
-from node.runtime import attachments, execs, logreader, pause
-from node.runtime import spec as oci
-from node.runtime.adoption import Reconciler
 from node.runtime.background import BackgroundTasks
-from node.runtime.cgroups import Cgroups, container_path
 from node.runtime.client import CALL_S, Containerd, explained, failure
 from node.runtime.containerd import snapshots_pb2
-from node.runtime.containers import Containers
-from node.runtime.creation import ContainerCreator
-from node.runtime.events import EventStream
-from node.runtime.garbage import GarbageCollector
-from node.runtime.handlers import Handlers
+from node.runtime.containers import execs, pause
+from node.runtime.containers.adoption import Reconciler
+from node.runtime.containers.creation import ContainerCreator
+from node.runtime.containers.events import EventStream
+from node.runtime.containers.garbage import GarbageCollector
+from node.runtime.containers.sandboxes import Sandboxes
+from node.runtime.containers.starts import ContainerStarter
+from node.runtime.containers.tracking import Containers
+from node.runtime.images.pull import Images
+from node.runtime.images.sources import PullSettings
 from node.runtime.interface import (
     RUNTIME_UNAVAILABLE,
     Attachment,
@@ -51,14 +52,14 @@ from node.runtime.interface import (
     SandboxSpec,
     Stats,
 )
-from node.runtime.logs import LogWriter
-from node.runtime.pull import Images
-from node.runtime.sandboxes import Sandboxes
-from node.runtime.seccomp import SeccompProfiles
-from node.runtime.sources import PullSettings
-from node.runtime.starts import ContainerStarter
+from node.runtime.oci import spec as oci
+from node.runtime.oci.cgroups import Cgroups, container_path
+from node.runtime.oci.handlers import Handlers
+from node.runtime.oci.seccomp import SeccompProfiles
+from node.runtime.stdio import attachments, logreader
+from node.runtime.stdio.logs import LogWriter
+from steersman._shared.limits import allow_all_open_files
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
-from steersman.limits import allow_all_open_files
 
 
 class ContainerdRuntime:

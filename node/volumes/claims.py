@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from node.environment import ConfigError, Surroundings
-from node.persistentvolumes import PersistentVolume
+from node.podspec.environment import ConfigError, Surroundings
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.local import LocalPlugin
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import Use, VolumePlugin
-from steersman.intree import DRIVERS
+from steersman._shared.intree import DRIVERS
 from steersman.references import claim_name
 from steersman.types.core import Pod, Volume
 

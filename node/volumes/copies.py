@@ -19,8 +19,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from node.commands import run
-from node.files import write_atomically
+from node.host.commands import run
+from node.host.files import write_atomically
 from node.volumes import diskimage
 
 FIFREEZE, FITHAW = 0xC0045877, 0xC0045878  # linux/fs.h

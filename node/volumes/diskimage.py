@@ -21,8 +21,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
-from node import mounts as kernel
-from node.commands import run
+from node.host import mounts as kernel
+from node.host.commands import run
 
 CONTROL: Final = Path("/dev/loop-control")
 MEBIBYTE: Final = 1 << 20

@@ -1,6 +1,6 @@
 """Watches the volumes that were provisioned on this node, reports their state, and repairs those that turned read-only.
 
-The control plane keeps each report in annotations of the PersistentVolume (`steersman.localvolumes`), so the record that
+The control plane keeps each report in annotations of the PersistentVolume (`steersman._shared.localvolumes`), so the record that
 a volume has data outlives this node's disk. A state is reported until the PersistentVolume shows it, so reports need no
 acknowledgement. Each volume is checked in a thread of its own: a disk that hangs delays no other volume.
 """
@@ -15,11 +15,11 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from node.environment import ConfigError
-from node.isolation import InThread, Sleep
-from node.persistentvolumes import PersistentVolume
+from node.host.isolation import InThread, Sleep
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, inventory, provisioned, shared
-from steersman import localvolumes as local
+from steersman._shared import localvolumes as local
 from steersman.v1 import node_pb2
 
 log = logging.getLogger(__name__)

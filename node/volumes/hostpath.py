@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from node.environment import ConfigError
+from node.podspec.environment import ConfigError
 from node.volumes import provisioned, shared
 from node.volumes.interface import make_directory
 from node.volumes.plugin import Use, VolumePlugin, VolumeUsage
-from steersman.localvolumes import is_local
+from steersman._shared.localvolumes import is_local
 from steersman.types.core import HostPathVolumeSource
 
 

@@ -15,11 +15,11 @@ from typing import Any, Final
 
 import msgspec
 
-from node.files import write_atomically
-from node.persistentvolumes import PersistentVolume
+from node.host.files import write_atomically
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned
 from steersman import quantity
-from steersman.localvolumes import DEFAULT_PARENT
+from steersman._shared.localvolumes import DEFAULT_PARENT
 
 log = logging.getLogger(__name__)
 

@@ -6,13 +6,13 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from node.commands import run
-from node.environment import ConfigError
+from node.host.commands import run
+from node.podspec.environment import ConfigError
 from node.volumes import provisioned
 from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import Use, VolumePlugin, VolumeUsage, of_file_system
 from node.volumes.podmounts import PodMounts
-from steersman.localvolumes import is_local
+from steersman._shared.localvolumes import is_local
 
 
 @dataclass(slots=True)

@@ -8,7 +8,7 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-from node.environment import ConfigError
+from node.podspec.environment import ConfigError
 from node.volumes.plugin import Use, VolumePlugin
 from node.volumes.podmounts import PodMounts
 

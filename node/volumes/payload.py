@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any
 
-from node.environment import ConfigError, Surroundings, field_value, resource_value
-from node.tokens import token_spec
+from node.podspec.environment import ConfigError, Surroundings, field_value, resource_value
+from node.state.tokens import token_spec
 from node.volumes.interface import group_of
 from steersman.types.core import (
     ConfigMapVolumeSource,

@@ -3,7 +3,7 @@ name it in `claims.sources`.
 
     set_up ─► (refresh, measure)* ─► tear_down
 
-All of it runs in threads (`node.isolation`) and may wait as long as its storage does: only that pod waits. Any
+All of it runs in threads (`node.host.isolation`) and may wait as long as its storage does: only that pod waits. Any
 step may be the last one of an agent that is killed. So `set_up` begins where an earlier one stopped, and `tear_down`
 goes by what is on the disk and in the kernel.
 """
@@ -17,8 +17,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar
 
-from node.environment import Surroundings
-from node.persistentvolumes import PersistentVolume
+from node.podspec.environment import Surroundings
+from node.state.persistentvolumes import PersistentVolume
 from steersman.types.core import Pod
 
 

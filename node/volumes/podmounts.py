@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from node import mounts as kernel
-from node.commands import run
+from node.host import mounts as kernel
+from node.host.commands import run
 from node.volumes.interface import make_directory
 from node.volumes.plugin import Use
 

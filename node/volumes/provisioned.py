@@ -26,17 +26,17 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
-from node import mounts as kernel
-from node.environment import ConfigError
-from node.files import write_atomically
-from node.isolation import InThread, Sleep
-from node.persistentvolumes import PersistentVolume
+from node.host import mounts as kernel
+from node.host.files import write_atomically
+from node.host.isolation import InThread, Sleep
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, quota, shared
 from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
 from steersman import quantity
-from steersman.localvolumes import (
+from steersman._shared.localvolumes import (
     ADOPTED,
     COPY_OF,
     DIRECTORY,

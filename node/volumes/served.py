@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from node.environment import ConfigError, Surroundings
+from node.podspec.environment import ConfigError, Surroundings
 from node.volumes import claims
 from node.volumes.plugin import Use, VolumePlugin, VolumeUsage
 from steersman.types.core import Pod, Volume

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from node.environment import ConfigError
-from node.persistentvolumes import PersistentVolume
-from steersman.localvolumes import LAYOUT, LOSS_ACCEPTED, missing_message
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
+from steersman._shared.localvolumes import LAYOUT, LOSS_ACCEPTED, missing_message
 
 
 def is_shared(volume: PersistentVolume) -> bool:

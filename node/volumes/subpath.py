@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from node import mounts as kernel
+from node.host import mounts as kernel
 
 
 def held(top: Path, parts: Iterable[str], place: Path) -> Path:

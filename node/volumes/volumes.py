@@ -5,7 +5,7 @@ up after a crash is unmounting and deleting that directory. Secrets lie in a mem
 the disk. What outlives its pod is never mounted anywhere below a directory that is deleted with all it holds: parts of
 claims (subPath) have a place of their own, from which only empty directories are removed.
 
-Everything here waits for disks, and what a hostPath leads to may never answer: it is called in threads (`node.isolation`).
+Everything here waits for disks, and what a hostPath leads to may never answer: it is called in threads (`node.host.isolation`).
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from node import mounts as kernel
-from node.environment import ConfigError, Surroundings, sub_path
+from node.host import mounts as kernel
+from node.podspec.environment import ConfigError, Surroundings, sub_path
 from node.runtime.interface import Device, Mount
 from node.volumes import claims, hostpath
 from node.volumes.atomicwriter import DATA, write_payload

@@ -1,25 +1,6 @@
-"""Annotations for what Kubernetes has no field for."""
+"""Deprecated: this module is internal to the servers. Its released names keep working."""
 
-from __future__ import annotations
+from steersman._shared.annotations import *  # noqa: F403
+from steersman.deprecation import warn_internal_module
 
-from typing import Final
-
-from steersman.types import KubeObject
-
-# On a pod, "lease": its node stops it when the control plane has not answered for the node's lease. So it never runs
-# twice, and its replacement needs no confirmation; but it does not outlive an absence of the control plane.
-FENCING: Final = "steersman.io/fencing"
-BY_LEASE: Final = "lease"
-
-# On a Deployment, "true": a rollout that misses its deadline goes back by itself. The names of the ReplicaSets that
-# failed so are noted.
-ROLLBACK: Final = "steersman.io/rollback"
-ROLLED_BACK: Final = "steersman.io/rolled-back"
-
-# On a Service of type LoadBalancer: the node that announces its address on the network. Written by the control plane.
-ANNOUNCED_BY: Final = "steersman.io/announced-by"
-
-
-def fenced_by_lease(pod: KubeObject) -> bool:
-    """Whether a pod asks to be stopped when its node's lease ends."""
-    return pod.metadata.annotations.get(FENCING) == BY_LEASE
+warn_internal_module(__name__)

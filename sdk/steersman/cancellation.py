@@ -1,23 +1,6 @@
-"""Ending tasks. gRPC raises CancelledError also for calls that ended, which is no reason to stop."""
+"""Deprecated: this module is internal to the servers. Its released names keep working."""
 
-from __future__ import annotations
+from steersman._shared.cancellation import *  # noqa: F403
+from steersman.deprecation import warn_internal_module
 
-import asyncio
-from typing import Any
-
-
-def is_cancelled() -> bool:
-    """Whether the current task is being cancelled; true outside of tasks."""
-    task = asyncio.current_task()
-    return task is None or task.cancelling() > 0
-
-
-async def cancel_and_wait(task: asyncio.Future[Any]) -> None:
-    """End a task, and raise what it failed with.
-
-    A caller that is cancelled meanwhile ends, too. Suppressing CancelledError around `await task` would let it go on.
-    """
-    task.cancel()
-    await asyncio.wait((task,))
-    if not task.cancelled():
-        task.result()
+warn_internal_module(__name__)

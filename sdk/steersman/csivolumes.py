@@ -1,15 +1,6 @@
-"""How the control plane and the nodes know volumes of drivers (CSI), with Kubernetes' names."""
+"""Deprecated: this module is internal to the servers. Its released names keep working."""
 
-from __future__ import annotations
+from steersman._shared.csivolumes import *  # noqa: F403
+from steersman.deprecation import warn_internal_module
 
-import hashlib
-
-
-def attachment_name(driver: str, handle: str, node: str) -> str:
-    """The VolumeAttachment of a volume and a node."""
-    return "csi-" + hashlib.sha256(f"{handle}{driver}{node}".encode()).hexdigest()
-
-
-def name_on_node(driver: str, handle: str) -> str:
-    """What a node's `status.volumesInUse` calls a volume that is mounted there, or may be."""
-    return f"kubernetes.io/csi/{driver}^{handle}"
+warn_internal_module(__name__)

@@ -85,3 +85,9 @@ class _RenamedNames:
 def renamed_names(module: str, **names: str) -> Callable[[str], Any]:
     """The `__getattr__` of a module with renamed members: Old="New"."""
     return _RenamedNames(module, names)
+
+
+def warn_internal_module(module: str) -> None:
+    """Warn the importer of a released module that now lives in `steersman._shared`."""
+    message = f"{module} is deprecated: it is internal to Steersman's servers, and gains no new features"
+    warnings.warn(message, DeprecationWarning, stacklevel=3)

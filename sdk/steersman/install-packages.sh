@@ -142,5 +142,5 @@ refreshed=true
 select_packages && install_selected && exit 0
 say "Cannot install ${required[*]:-${optional[*]}}: $problem"
 say "Steersman never removes, upgrades or reconfigures an installed package."
-[ "$manager" = apt ] || say "On Rocky Linux and RHEL, busybox comes from EPEL and containerd from Docker's repository (docs/requirements.md)."
+[ "$manager" = apt ] || say "On Rocky Linux and RHEL, busybox comes from EPEL and containerd from Docker's repository (docs/start/requirements.md)."
 die "To review the changes and decide yourself, run: sudo $command ${required[*]:-${optional[*]}}"

@@ -1,6 +1,6 @@
-"""Kubernetes' well-known labels that several parts read."""
+"""Deprecated: this module is internal to the servers. Its released names keep working."""
 
-from typing import Final
+from steersman._shared.labels import *  # noqa: F403
+from steersman.deprecation import warn_internal_module
 
-ZONE_LABEL: Final = "topology.kubernetes.io/zone"
-REGION_LABEL: Final = "topology.kubernetes.io/region"
+warn_internal_module(__name__)

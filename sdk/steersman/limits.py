@@ -1,13 +1,6 @@
-"""What the kernel allows a process."""
+"""Deprecated: this module is internal to the servers. Its released names keep working."""
 
-import sys
+from steersman._shared.limits import *  # noqa: F403
+from steersman.deprecation import warn_internal_module
 
-
-def allow_all_open_files() -> None:
-    """Raise the limit on open files as far as it goes: the usual 1,024 are too few for all connections and pipes."""
-    if sys.platform == "win32":  # it has no such limit
-        return
-    import resource  # noqa: PLC0415 - Windows lacks it
-
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+warn_internal_module(__name__)

@@ -86,7 +86,7 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
 
 
 def _apply(cluster: SimulatedCluster, file: Path) -> None:
-    from steersman.cli.policy import described  # noqa: PLC0415 - only for tests of policies
+    from steersman.cli.insight.policy import described  # noqa: PLC0415 - only for tests of policies
 
     name, source = file.stem.replace("_", "-").lower(), file.read_text(encoding="utf-8")
     spec = {"source": source, "functions": described(name, source)}

@@ -17,7 +17,7 @@ The parts are {", ".join(NAMES)}. Lint, unit and sim need nothing but Python;
 the others make network namespaces and containers, and need root.
 A test that fails is run once more, alone, after the others:
 if it passes then, it is reported as unsteady, and the check does not fail.
-How to write tests that keep this quick: docs/testing.md."""
+How to write tests that keep this quick: docs/internals/testing.md."""
 
 
 def main() -> None:

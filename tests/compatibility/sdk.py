@@ -8,6 +8,7 @@ from __future__ import annotations
 import ast
 import inspect
 import pkgutil
+import warnings
 from collections.abc import Iterator
 from importlib import import_module
 from types import ModuleType
@@ -28,8 +29,18 @@ def entries() -> dict[str, Any]:
     for info in pkgutil.walk_packages(steersman.__path__, "steersman."):
         if not info.name.startswith(OTHERS) and "._" not in info.name:
             found[info.name] = "module"
-            found.update(_module(import_module(info.name)))
+            module = _implementation(info.name)
+            found.update((key.replace(module.__name__, info.name, 1), value) for key, value in _module(module))
     return found
+
+
+def _implementation(name: str) -> ModuleType:
+    """A module, or for a deprecated one the internal module whose names it exports."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)
+        module = import_module(name)
+    moved = "warn_internal_module" in vars(module) and name != "steersman.deprecation"
+    return import_module(name.replace("steersman.", "steersman._shared.")) if moved else module
 
 
 def _module(module: ModuleType) -> Iterator[tuple[str, str]]:

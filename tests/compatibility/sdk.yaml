@@ -201,6 +201,7 @@ steersman.deprecation: module
 steersman.deprecation.renamed: '(old, new)'
 steersman.deprecation.renamed_names: '(module, **names)'
 steersman.deprecation.renamed_parameters: (**names)
+steersman.deprecation.warn_internal_module: (module)
 steersman.errors: module
 steersman.errors.ApiError: 'class Exception (reason, message, *, code=0, group='''', kind='''', name='''', causes=(), retry_after=0, continue_token='''')'
 steersman.errors.ApiError.from_proto: (status)
@@ -350,6 +351,7 @@ steersman.kubeconfig.server_of: (cluster)
 steersman.kubeconfig.without: '(present, name, successor='''')'
 steersman.kubeconfig.write: '(path, content)'
 steersman.labels: module
+steersman.labels.NODE_RESTRICTION: value
 steersman.labels.REGION_LABEL: value
 steersman.labels.ZONE_LABEL: value
 steersman.limits: module

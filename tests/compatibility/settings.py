@@ -15,7 +15,7 @@ from typing import Any
 import click
 import yaml
 
-from steersman.cli.groups import ExtensibleGroup
+from steersman.cli.common.groups import ExtensibleGroup
 from steersman.cli.main import steer
 
 REMEDY = "read the old name where the new one is not given"

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from control.controllers.nodelifecycle import LEASE_S
+from control.controllers.nodes.nodelifecycle import LEASE_S
 from lab import faults, hosts
 from steersman import ApiError, Client
 from steersman.types import Node, Pod

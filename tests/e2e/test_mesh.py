@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from steersman import mesh
+from steersman._shared import mesh
 from steersman.types import Node
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 

@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from lab.topology import GRPC_PORT
-from node import mounts
+from node.host import mounts
 from tests.e2e.raised import STEER, Lab, deployment, pod, service
 
 Document = dict[str, Any]

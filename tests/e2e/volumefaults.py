@@ -28,7 +28,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from steersman.localvolumes import DEFAULT_PARENT, LAYOUT
+from steersman._shared.localvolumes import DEFAULT_PARENT, LAYOUT
 from steersman.types import Pod
 from tests.e2e.raised import Document, Lab, eventually, own_topology, pod, uptime
 
@@ -36,7 +36,7 @@ COUNT = (
     "i=$(tail -n 1 /data/rows 2>/dev/null || echo 0); while sleep 0.05; do i=$((i+1)); "
     "echo $i >>/data/rows && sync -d /data/rows && echo $i; done"
 )
-MOVE_S = 20.0  # promised in docs/storage.md
+MOVE_S = 20.0  # promised in docs/operating/storage.md
 PODS = 6  # that are set up while the agent dies
 KILLS = 3
 

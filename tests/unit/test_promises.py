@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = {page for place in ("*.md", "[!.]*/*.md", "docs/*/*.md", "examples/*/*.md") for page in ROOT.glob(place)}
+PAGES = {page for place in ("*.md", "[!.]*/*.md", "docs/**/*.md", "examples/*/*.md") for page in ROOT.glob(place)}
 
 
 @cache
@@ -19,7 +19,9 @@ def names() -> frozenset[str]:
     return frozenset(name for each in found for name in each)
 
 
-@pytest.mark.parametrize("page", ["store.md", "raft.md", "security.md", "architecture.md"])
+@pytest.mark.parametrize(
+    "page", ["internals/store.md", "internals/raft.md", "operating/security.md", "internals/architecture.md"]
+)
 def test_every_test_that_a_page_names_exists(page: str) -> None:
     text = (ROOT / "docs" / page).read_text()
     gone = [path for path in re.findall(r"`(tests/[\w/.]+)`", text) if not (ROOT / path).exists()]
@@ -30,7 +32,7 @@ def test_every_test_that_a_page_names_exists(page: str) -> None:
     assert gone == [], "the page names tests that are not there"
 
 
-@pytest.mark.parametrize("page", ["store.md", "raft.md"])
+@pytest.mark.parametrize("page", ["internals/store.md", "internals/raft.md"])
 def test_every_promise_has_a_test(page: str) -> None:
     rows = [
         line for line in (ROOT / "docs" / page).read_text().splitlines() if line.startswith("| ") and "test" in line

@@ -1,4 +1,4 @@
-"""A stand-in for the user's machine and the internet, cut off from this machine's network. See docs/testing.md.
+"""A stand-in for the user's machine and the internet, cut off from this machine's network. See docs/internals/testing.md.
 
 with World.create(tmp_path / "world") as world:
     page = world.run("curl", "-sS", f"https://{names.WEB}/").stdout

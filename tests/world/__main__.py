@@ -24,7 +24,7 @@ name_option = click.option("--name", "world", default="world", callback=_world, 
 
 @click.group()
 def main() -> None:
-    """Run programs in a test world: a workstation and a stand-in for the internet. See docs/testing.md."""
+    """Run programs in a test world: a workstation and a stand-in for the internet. See docs/internals/testing.md."""
     if os.geteuid() != 0:
         raise click.ClickException("only root can create and enter network namespaces: run it with sudo")
 

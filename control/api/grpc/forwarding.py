@@ -27,7 +27,7 @@ from control.api.errors import no_leader
 from control.api.grpc.forwarding_client import CALL_BYTES, RESPONSES, BrokenError, ForwardingClient
 from control.api.leadership import Leadership
 from control.identity import Caller, forwarded_metadata, identified
-from steersman.cancellation import is_cancelled
+from steersman._shared.cancellation import is_cancelled
 from steersman.clock import Clock, Entropy
 from steersman.errors import DETAILS_KEY, ApiError
 from steersman.transport import CHANNEL_OPTIONS

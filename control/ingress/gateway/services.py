@@ -15,7 +15,7 @@ from control.ingress.gateway.listeners import Labels
 from control.ingress.gateway.references import Lookup, Problem
 from control.ingress.gateway.views import GRPCRoute, HTTPRoute, ParentReference
 from control.ingress.rules import ALL, Rule, rank
-from steersman import mesh
+from steersman._shared import mesh
 from steersman.types import Service
 from steersman.types.proxy import Backend, Route
 

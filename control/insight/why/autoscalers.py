@@ -102,9 +102,9 @@ def _inactive(
                 findings=findings,
             )
     remedies = {
-        "FailedGetPodsMetric": "see whether a Prometheus is configured for the cluster (docs/monitoring.md)",
-        "FailedGetObjectMetric": "see whether a Prometheus is configured for the cluster (docs/monitoring.md)",
-        "FailedGetExternalMetric": "see whether a Prometheus is configured for the cluster (docs/monitoring.md)",
+        "FailedGetPodsMetric": "see whether a Prometheus is configured for the cluster (docs/operating/monitoring.md)",
+        "FailedGetObjectMetric": "see whether a Prometheus is configured for the cluster (docs/operating/monitoring.md)",
+        "FailedGetExternalMetric": "see whether a Prometheus is configured for the cluster (docs/operating/monitoring.md)",
         "AmbiguousSelector": "delete all but one of them",
     }
     return Explanation(

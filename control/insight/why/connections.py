@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from control.insight.why.explanation import Explanation, Grade, listed
 from control.insight.why.view import View
-from steersman import networkpolicies as rules
+from steersman._shared import networkpolicies as rules
 from steersman.answers import Finding
 from steersman.selectors import from_labels
 from steersman.types import Namespace, Pod, Service

@@ -51,7 +51,7 @@ def examine(view: View, service: Service) -> Iterator[Explanation]:
                 grade=Grade.WRONG,
                 state="has no address outside the cluster yet",
                 cause="none could be given to it",
-                remedy="see docs/network.md on addresses for load balancers",
+                remedy="see docs/operating/network.md on addresses for load balancers",
                 findings=warnings(view, service),
             )
     ports = listed(f"{port.port} -> {port.target_port or port.port}" for port in spec.ports)

@@ -1,6 +1,6 @@
 """The core group's storage: PersistentVolume and PersistentVolumeClaim.
 
-New ones get a finalizer that keeps them while they are in use; `control.controllers.persistentvolumes` takes it away.
+New ones get a finalizer that keeps them while they are in use; `control.controllers.storage.persistentvolumes` takes it away.
 Source: Kubernetes' core defaulting and validation.
 """
 

@@ -12,5 +12,5 @@ How the parts fit:
     administration  what `steer cluster` shows, and what it refuses
     store      all of it together, as a `Store`
 
-docs/decisions/013-etcd-backend.md gives the reasons.
+docs/internals/decisions/013-etcd-backend.md gives the reasons.
 """

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import grpc
 
-from node.environment import ConfigError
+from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import csi_pb2_grpc
 

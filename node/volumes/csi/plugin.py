@@ -19,8 +19,8 @@ from typing import Any, Final
 
 import msgspec
 
-from node.environment import ConfigError
-from node.persistentvolumes import CSIDriver, PersistentVolumeClaim
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import CSIDriver, PersistentVolumeClaim
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import request
 from node.volumes.csi.driver import STATS_S, Capability, Driver, DriverError, Drivers

@@ -19,7 +19,7 @@ from typing import Literal
 import msgspec
 from msgspec import Struct, field
 
-from steersman.csivolumes import name_on_node
+from steersman._shared.csivolumes import name_on_node
 
 log = logging.getLogger(__name__)
 

@@ -15,8 +15,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from node.environment import ConfigError
-from node.isolation import InThread, Sleep
+from node.host.isolation import InThread, Sleep
+from node.podspec.environment import ConfigError
 from node.volumes.csi import registration_pb2 as registration
 from node.volumes.csi import registration_pb2_grpc
 from node.volumes.csi.driver import Driver, DriverError, Drivers, call, introduced

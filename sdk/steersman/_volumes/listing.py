@@ -10,7 +10,7 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from steersman import localvolumes as local
+from steersman._shared import localvolumes as local
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import streams_pb2

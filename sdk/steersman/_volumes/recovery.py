@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from steersman import localvolumes as local
 from steersman import quantity
+from steersman._shared import localvolumes as local
 from steersman._volumes.listing import HOSTNAME, MISSING, ORPHANED, TERMINATING, Volume
 from steersman.client import AsyncClient
 from steersman.errors import ApiError

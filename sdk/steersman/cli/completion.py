@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 from click.shell_completion import get_completion_class
 
-from steersman.cli.session import program
+from steersman.cli.common.session import program
 
 
 @click.command()

@@ -13,69 +13,69 @@ from pathlib import Path
 
 import click
 
-from steersman.cli.arguments import reorder_arguments
-from steersman.cli.durations import seconds_of
-from steersman.cli.groups import ExtensibleGroup
-from steersman.cli.session import Session
+from steersman.cli.common.arguments import reorder_arguments
+from steersman.cli.common.durations import seconds_of
+from steersman.cli.common.groups import ExtensibleGroup
+from steersman.cli.common.session import Session
 
 # command -> its module
 COMMANDS = {
-    "annotate": "label",
-    "api-resources": "discovery",
-    "api-versions": "discovery",
-    "apply": "apply",
-    "attach": "attach",
-    "auth": "auth",
-    "autoscale": "autoscale",
-    "certificate": "certificates",
-    "cluster": "cluster",
-    "cluster-info": "discovery",
+    "annotate": "objects.label",
+    "api-resources": "objects.discovery",
+    "api-versions": "objects.discovery",
+    "apply": "objects.apply",
+    "attach": "containers.attach",
+    "auth": "access.auth",
+    "autoscale": "workloads.autoscale",
+    "certificate": "access.certificates",
+    "cluster": "admin.cluster",
+    "cluster-info": "objects.discovery",
     "completion": "completion",
-    "compose": "compose",
-    "config": "config",
-    "cordon": "drain",
-    "cp": "cp",
-    "create": "create",
-    "debug": "debug",
-    "delete": "delete",
-    "describe": "describe",
-    "diff": "diff",
-    "doctor": "doctor",
-    "drain": "drain",
-    "edit": "edit",
-    "events": "events",
-    "exec": "exec",
-    "explain": "explain",
-    "expose": "expose",
-    "get": "get",
-    "history": "diff",
-    "image": "image",
-    "kubeconfig": "kubeconfig",
-    "label": "label",
-    "logs": "logs",
-    "package": "package",
-    "patch": "patch",
-    "policy": "policy",
-    "port-forward": "portforward",
-    "replace": "apply",
-    "replay": "replay",
-    "report": "report",
-    "rollout": "rollout",
-    "run": "run",
-    "scale": "scale",
-    "set": "set",
-    "taint": "taint",
-    "token": "cluster",
-    "top": "top",
-    "trace": "trace",
-    "ui": "ui",
-    "uncordon": "drain",
-    "undo": "undo",
-    "version": "cluster",
-    "volume": "volume",
-    "wait": "wait",
-    "whatif": "whatif",
-    "why": "why",
+    "compose": "apps.compose",
+    "config": "access.config",
+    "cordon": "admin.drain",
+    "cp": "containers.cp",
+    "create": "objects.create",
+    "debug": "containers.debug",
+    "delete": "objects.delete",
+    "describe": "objects.describe",
+    "diff": "insight.diff",
+    "doctor": "admin.doctor",
+    "drain": "admin.drain",
+    "edit": "objects.edit",
+    "events": "objects.events",
+    "exec": "containers.exec",
+    "explain": "objects.explain",
+    "expose": "workloads.expose",
+    "get": "objects.get",
+    "history": "insight.diff",
+    "image": "apps.image",
+    "kubeconfig": "access.kubeconfig",
+    "label": "objects.label",
+    "logs": "containers.logs",
+    "package": "apps.package",
+    "patch": "objects.patch",
+    "policy": "insight.policy",
+    "port-forward": "containers.portforward",
+    "replace": "objects.apply",
+    "replay": "insight.replay",
+    "report": "insight.report",
+    "rollout": "workloads.rollout",
+    "run": "containers.run",
+    "scale": "workloads.scale",
+    "set": "objects.set",
+    "taint": "admin.taint",
+    "token": "admin.cluster",
+    "top": "containers.top",
+    "trace": "insight.trace",
+    "ui": "insight.ui",
+    "uncordon": "admin.drain",
+    "undo": "insight.undo",
+    "version": "admin.cluster",
+    "volume": "admin.volume",
+    "wait": "objects.wait",
+    "whatif": "insight.whatif",
+    "why": "insight.why",
 }
 
 
@@ -162,7 +162,7 @@ def run(words: list[str], name: str = "steer") -> int:
 
 
 def _failed(error: Exception) -> int:
-    from steersman.cli.errors import print_errors  # noqa: PLC0415 - not needed unless something failed
+    from steersman.cli.common.errors import print_errors  # noqa: PLC0415 - not needed unless something failed
     from steersman.config import ConfigError  # noqa: PLC0415
     from steersman.errors import ApiError  # noqa: PLC0415
 

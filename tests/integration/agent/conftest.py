@@ -17,15 +17,15 @@ from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.ca.files import PkiFolder, create_ca, create_member, create_user
 from control.ca.tokens import JoinTokens
-from control.gateway.gateway import Gateway
-from control.gateway.heartbeats import Heartbeats
-from control.gateway.settings import GatewaySettings
 from control.identity import Caller, member
+from control.sessions.heartbeats import Heartbeats
+from control.sessions.service import SessionService
+from control.sessions.settings import SessionSettings
 from control.store.local import LocalStore
-from node import mounts
 from node.agent import Agent, AgentConfig
-from node.credentials import IdentityFile
-from node.enrolment import Enrolment
+from node.controlplane.credentials import IdentityFile
+from node.controlplane.enrolment import Enrolment
+from node.host import mounts
 from node.runtime.fake import FakeRuntime
 from node.runtime.interface import Container
 from steersman.client import AsyncClient
@@ -123,7 +123,7 @@ class Plane:
 
     async def start(self) -> None:
         await self.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
-        self.gateway = Gateway(
+        self.gateway = SessionService(
             self.client,
             self.store,
             self.heartbeats,
@@ -133,7 +133,7 @@ class Plane:
             self.authorize,
             self.clock,
             self.entropy,
-            GatewaySettings(lease_s=self.lease_s, heartbeat_s=min(0.5, self.lease_s / 20)),
+            SessionSettings(lease_s=self.lease_s, heartbeat_s=min(0.5, self.lease_s / 20)),
         )
         self.server = GrpcServer(self.address, self.pki, [self.gateway.add_to])
         self.bootstrap = GrpcServer(

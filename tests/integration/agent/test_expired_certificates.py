@@ -17,9 +17,9 @@ from control.ca.certificates import server_names
 from control.main import pki as pki_commands
 from control.member.certificate import ServingCertificate
 from control.store.interface import Cause, Delete, Txn
-from node import credentials
-from node.credentials import Identity, IdentityFile, JoinError
-from node.enrolment import Enrolment
+from node.controlplane import credentials
+from node.controlplane.credentials import Identity, IdentityFile, JoinError
+from node.controlplane.enrolment import Enrolment
 from steersman.clock import SystemClock
 from steersman.config import ClusterConfig, ConfigError
 from steersman.transport import GrpcTransport
@@ -57,7 +57,7 @@ async def test_a_node_that_was_off_runs_pods_again_without_a_token(plane: Any, s
 async def test_a_running_agent_renews_once_the_control_plane_is_back(
     plane: Any, stopped: Any, until: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node.enrolment.START_PATIENCE_S", 0.0)
+    monkeypatch.setattr("node.controlplane.enrolment.START_PATIENCE_S", 0.0)
     IdentityFile(stopped.data).save(expired(plane, stopped.identity))
     await plane.resign()
     await stopped.start(token="")

@@ -16,7 +16,7 @@ from node.metrics import MetricsServer, NodeMetrics
 from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
 from node.metrics.usage import Reader, Size
-from node.probes import Target, act, check
+from node.pods.probes import Target, act, check
 from node.runtime.fake import FakeRuntime
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe

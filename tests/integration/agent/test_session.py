@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from node import credentials
-from node.credentials import IdentityFile, JoinError
-from node.enrolment import Enrolment
+from node.controlplane import credentials
+from node.controlplane.credentials import IdentityFile, JoinError
+from node.controlplane.enrolment import Enrolment
 from steersman.errors import ApiError
 from steersman.types import ConfigMap, Event, Node
 from steersman.types.meta import ObjectMeta

@@ -14,17 +14,17 @@ import grpc
 import msgspec
 import pytest
 
-from node import mounts
-from node.environment import ConfigError, Surroundings
-from node.isolation import in_thread
-from node.persistentvolumes import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from node.host import mounts
+from node.host.isolation import in_thread
+from node.podspec.environment import ConfigError, Surroundings
+from node.state.persistentvolumes import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from node.volumes.csi.driver import Capability, Drivers, introduced, recounted
 from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
 from node.volumes.interface import VolumeError, VolumeWaits
 from node.volumes.volumes import Volumes
-from steersman.csivolumes import attachment_name
+from steersman._shared.csivolumes import attachment_name
 from steersman.types import Pod
 from steersman.types.core import Secret
 from tests.csi_driver import EVERYTHING, Driver, Trouble

@@ -16,9 +16,9 @@ from msgspec.structs import replace
 
 from control.ingress import ingresses, rules
 from control.ingress.views import Ingress
-from node.assignments import Assignments
 from node.envoy.proxy import Proxy
 from node.envoy.secrets import Pair
+from node.state.assignments import Assignments
 from steersman.clock import SystemClock
 from steersman.types import EndpointSlice, ObjectMeta, Secret, Service
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts

@@ -241,7 +241,7 @@ class Run:
         host.set_clock(0.0)
 
     async def jump(self, host: Host, ahead_s: float) -> bool:
-        """Set a member's clock if it answers, and say whether it did. One still starting would believe it (docs/store.md)."""
+        """Set a member's clock if it answers, and return whether it did. A starting member would accept the wrong time."""
         process = host.process
         with contextlib.suppress(aiohttp.ClientError, TimeoutError):
             await self.ask(host, "/livez")

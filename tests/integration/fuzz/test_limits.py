@@ -160,7 +160,7 @@ def test_the_metrics_of_a_custom_kind_go_with_its_definition(member: RestMember)
 
 def _run_with_faults(*arguments: Any) -> None:
     """Be a member whose StatefulSet controller has two faults that no limit covers."""
-    from control.controllers import statefulset
+    from control.controllers.workloads import statefulset
     from control.watchdog import WATCHDOG
 
     def reconcile(view: statefulset.View, now: Any) -> Any:

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime import imagecache
-from node.runtime.imagecache import ImageCache
+from node.runtime.images import imagecache
+from node.runtime.images.imagecache import ImageCache
 from steersman.images._errors import RegistryError
 from tests.patience import wait_until
 

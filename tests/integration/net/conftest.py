@@ -15,10 +15,10 @@ from typing import Any
 import pytest
 
 from net.ipam import Ipam
-from net.netns import enter
+from net.kernel.netns import enter
 from net.network import PodNetwork
 from net.view import HostNetwork, NetworkView
-from steersman.annotations import ANNOUNCED_BY
+from steersman._shared.annotations import ANNOUNCED_BY
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import EndpointSlice, Node, Service
 from steersman.types.core import ContainerPort

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 from dnslib import QTYPE, DNSRecord
 
-from net.links import NetworkError
+from net.kernel.links import NetworkError
 from net.plan import pod_link
 from tests.integration.net.packets import answering, tcp, udp
 from tests.patience import PATIENCE_S, until

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from net import ipvs
-from net.proxy import MODES as ALL
+from net.services import ipvs
+from net.services.modes import MODES as ALL
 from tests.integration.net.packets import answering, tcp, udp
 from tests.patience import PATIENCE_S
 

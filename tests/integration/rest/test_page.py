@@ -19,7 +19,7 @@ import yaml
 from playwright.async_api import Page, async_playwright
 
 from steersman import config as configuration
-from steersman.cli.localproxy import LocalProxy
+from steersman.cli.insight.dashboardserver import LocalProxy
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from tests.integration.served import Cluster, Rest

@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from lab import images
-from node.runtime.cgroups import Cgroups
+from node.runtime.images.sources import PullSettings
 from node.runtime.interface import ContainerKey, ContainerSpec, Exited, Image, LogOptions, Sandbox, SandboxSpec
+from node.runtime.oci.cgroups import Cgroups
 from node.runtime.runtime import ContainerdRuntime
-from node.runtime.sources import PullSettings
 from steersman.clock import SystemEntropy
 from steersman.images._hosts import Hosts
 from tests.integration.registries import docker_registry

@@ -6,8 +6,8 @@ import pytest
 
 from node.checks import cgroups, system
 from node.metrics.host import Host
-from node.runtime.cgroups import container_path
 from node.runtime.interface import Resources, RuntimeFailure
+from node.runtime.oci.cgroups import container_path
 
 
 def test_the_host_check_reports_the_missing_controller():

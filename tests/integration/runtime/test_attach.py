@@ -5,9 +5,9 @@ import contextlib
 
 import pytest
 
-from node.connections import DialError, dial
+from node.host.connections import DialError, dial
 from node.runtime.interface import NotFound
-from node.runtime.logs import TAP_BYTES
+from node.runtime.stdio.logs import TAP_BYTES
 from tests.patience import PATIENCE_S
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from lab import images
-from node import mounts
+from node.host import mounts
 from node.runtime.interface import Mount
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab import images
-from node.mounts import mount_tmpfs, unmount
+from node.host.mounts import mount_tmpfs, unmount
 from node.runtime.interface import Mount, Resources, RuntimeFailure, Security
 
 ROOT = Path("/sys/fs/cgroup")

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from lab import images
-from node.mounts import unmount
-from node.runtime.imagecache import ImageCache
+from node.host.mounts import unmount
+from node.runtime.images.imagecache import ImageCache
 from node.runtime.interface import ERR_IMAGE_PULL, INVALID_IMAGE_NAME, RegistryAuth, RuntimeFailure
 from steersman.images import _client
 from tests.integration.registries import MockRegistry, index_of, noisy_image

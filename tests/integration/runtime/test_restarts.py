@@ -112,7 +112,7 @@ async def test_a_start_that_a_crash_cut_off_leaves_nothing(bench, containerd):
 async def test_what_containerd_makes_for_an_agent_that_died_is_removed_though_it_comes_late(
     bench, containerd, monkeypatch
 ):
-    monkeypatch.setattr("node.runtime.garbage.SWEEP_S", 0.1)
+    monkeypatch.setattr("node.runtime.containers.garbage.SWEEP_S", 0.1)
     spec = await bench.spec("sleep", "1000")
     await bench.again()
     await bench.runtime.start()

@@ -4,7 +4,7 @@ import pytest
 
 from control.insight.why.pulls import pull_advice
 from lab.images import ARCHITECTURE
-from node.runtime import clusterimages, pull
+from node.runtime.images import clusterimages, pull
 from node.runtime.interface import ERR_IMAGE_NEVER_PULL, ClusterRegistryUnavailable, RuntimeFailure
 from steersman.images import _client
 from steersman.images._manifests import STAND_IN

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from node.runtime import standby
-from node.runtime.logs import PIPE_BYTES
+from node.runtime.stdio import standby
+from node.runtime.stdio.logs import PIPE_BYTES
 from tests.patience import PATIENCE_S, wait_until
 
 AGENT = """

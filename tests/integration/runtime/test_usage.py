@@ -12,8 +12,8 @@ from node.metrics import cadvisor, resource
 from node.metrics.host import Host
 from node.metrics.sampler import Sampler
 from node.metrics.usage import Reader, Size
-from node.runtime.cgroups import container_path
 from node.runtime.interface import Resources
+from node.runtime.oci.cgroups import container_path
 from steersman.clock import ManualClock, SystemClock
 from tests.patience import wait_until
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from node import mounts
-from node.commands import run
+from node.host import mounts
+from node.host.commands import run
 from node.volumes import provisioned
 from node.volumes.nfs import NfsPlugin
 from node.volumes.plugin import Use

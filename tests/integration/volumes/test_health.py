@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from node import mounts
-from node.commands import run
-from node.environment import ConfigError, Surroundings
+from node.host import mounts
+from node.host.commands import run
+from node.podspec.environment import ConfigError, Surroundings
 from node.volumes import diskimage, health, inventory, provisioned, shared
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import Use
-from steersman import localvolumes as local
+from steersman._shared import localvolumes as local
 from steersman.types import Pod
 from tests.integration.volumes.test_sizes import MIB, Disk, disk, fill, free  # noqa: F401 - disk is a fixture
 from tests.patience import wait_until

@@ -12,14 +12,14 @@ from typing import Any
 
 import pytest
 
-from node import mounts
-from node.commands import run
-from node.environment import ConfigError
-from node.persistentvolumes import PersistentVolume
+from node.host import mounts
+from node.host.commands import run
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, provisioned
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import Use
-from steersman.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from steersman.types import Pod
 from tests.patience import wait_until
 

@@ -6,11 +6,11 @@ import asyncio
 from typing import Any
 from unittest.mock import Mock
 
-from control.gateway.documents import VolumeDocument
-from control.gateway.localvolumes import LocalVolumeReports
+from control.sessions.documents import VolumeDocument
+from control.sessions.localvolumes import LocalVolumeReports
 from steersman import ApiError
+from steersman._shared.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, PROVISIONER, name_on_node
 from steersman._volumes import listing, recovery
-from steersman.localvolumes import ACTUAL_CAPACITY, DISK_FULL, PROBLEM, PROVISIONER, name_on_node
 from steersman.types import Node, Pod
 from steersman.v1 import node_pb2
 

@@ -22,7 +22,7 @@ from control.simulation.forecast import forecast
 from control.simulation.loop import SimulatedLoop
 from control.simulation.process import Simulation
 from steersman import ApiError, AsyncClient
-from steersman.cli.drain import drain_node
+from steersman.cli.admin.drain import drain_node
 from steersman.clock import ManualClock
 from steersman.simulation import Simulation as Copy
 from steersman.v1 import simulation_pb2 as pb

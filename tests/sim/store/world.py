@@ -148,7 +148,7 @@ class StoreWorld(World):
     def _as_retried(self, call: Call) -> Call:
         """A call that the path carried out again may have found its own work, and may have taken effect again.
 
-        (Idempotent writes are promised at least once, not exactly once; see docs/store.md.)
+        (Idempotent writes are promised at least once, not exactly once; see docs/internals/store.md.)
         """
         found = call.expect[1] if call.expect is not None else ""
         if call.kind == "update" and call.outcome == "conflict" and self.executions.get(found, 1) > 1:

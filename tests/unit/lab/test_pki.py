@@ -10,7 +10,7 @@ import pytest
 
 from lab import etcd, monitoring, pki, topology
 from lab.topology import Topology
-from node import credentials
+from node.controlplane import credentials
 
 
 def test_certificates_that_nothing_else_renews_are_renewed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from control.gateway import proxyservice
+from control.ingress import proxyservice
 from lab.services import Backends, Listener, listeners
 from lab.topology import Topology
 from steersman.types import EndpointSlice, Service

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net import conntrack, nft, watch
-from net.ruleset import RuleTable
+from net.kernel import conntrack, nft, watch
+from net.kernel.ruleset import RuleTable
 from net.view import HostNetwork
 
 

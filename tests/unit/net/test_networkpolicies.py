@@ -1,11 +1,11 @@
 from __future__ import annotations
 
-from net.conntrack import TCP, Entry
-from net.mesh import INBOUND
+from net.kernel.conntrack import TCP, Entry
+from net.kernel.mesh import INBOUND
+from net.kernel.ruleset import NO_RULES, RuleTable
 from net.networkpolicies import NetworkPolicies, policy_rules
-from net.ruleset import NO_RULES, RuleTable
 from net.view import PolicyView
-from steersman.networkpolicies import read
+from steersman._shared.networkpolicies import read
 from steersman.types import Namespace, Pod
 from steersman.types.networking import NetworkPolicy, PodPeer
 

@@ -13,11 +13,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from node import mounts
-from node.addresses import AddressBook
-from node.assignments import Assignments
 from node.events import EventRecorder
+from node.host import mounts
 from node.metrics import NodeMetrics
+from node.network.addresses import AddressBook
 from node.pods.checkpoint import Checkpoint
 from node.pods.exits import ExitWatch
 from node.pods.host import ClusterFacts, NodeFacts, PodHost
@@ -25,6 +24,7 @@ from node.pods.state import PodLocal
 from node.pods.worker import PodWorker
 from node.runtime.fake import FakeRuntime
 from node.runtime.interface import Container
+from node.state.assignments import Assignments
 from node.volumes.volumes import Volumes
 from steersman.clock import ManualClock
 from steersman.types import ConfigMap, Pod, Secret

@@ -17,7 +17,7 @@ import msgspec
 
 from net.view import NetworkView, PolicyView
 from node.agent import Agent, AgentConfig
-from node.environment import Surroundings
+from node.podspec.environment import Surroundings
 from node.runtime.fake import FakeRuntime
 from node.runtime.interface import RuntimeFailure
 from steersman.clock import SeededEntropy, SystemClock

@@ -12,7 +12,7 @@ from node.pressure.eviction import EvictionManager
 from node.pressure.settings import PressureSettings, thresholds
 from node.pressure.signals import Reading, Signals
 from node.pressure.usage import PodUsage
-from node.runtime.cgroups import Cgroups
+from node.runtime.oci.cgroups import Cgroups
 from steersman.types import Pod
 
 MI = 1 << 20

@@ -7,11 +7,11 @@ import shutil
 
 import pytest
 
-from node import mounts
-from node.credentials import IdentityFile
+from node.controlplane.credentials import IdentityFile
+from node.host import mounts
 from node.pods.state import Running
-from node.runtime import records
 from node.runtime.containerd import containers_pb2
+from node.runtime.containers import records
 from node.runtime.interface import Container, ContainerKey
 from steersman.clock import ManualClock
 from tests.compatibility.stored_data import FORMATS, unpack

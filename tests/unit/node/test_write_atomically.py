@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.files import write_atomically
+from node.host.files import write_atomically
 
 
 def test_a_write_that_breaks_off_leaves_the_file_as_it_was(tmp_path):

@@ -2,9 +2,9 @@
 
 import pytest
 
+from steersman._shared.localvolumes import DATA_MISSING, PROBLEM
 from steersman._volumes import recovery, removal
 from steersman._volumes.listing import HOSTNAME, Listing, compare
-from steersman.localvolumes import DATA_MISSING, PROBLEM
 
 NODES = [{"metadata": {"name": name, "labels": {HOSTNAME: f"{name}.lan"}}} for name in ("n1", "n2")]
 

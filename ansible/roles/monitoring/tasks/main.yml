@@ -1,4 +1,4 @@
-# Debian's Prometheus with the files of monitoring/prometheus, as `steer lab up --monitoring` has them. docs/monitoring.md
+# Debian's Prometheus with the files of monitoring/prometheus, as `steer lab up --monitoring` has them. docs/operating/monitoring.md
 # says what they do.
 - name: Foretell nothing that hangs on certificates which are still to be made
   ansible.builtin.meta: end_host

@@ -6,16 +6,16 @@ import importlib
 import pkgutil
 
 from control import controllers
-from control.controllers.controller import Controller
+from control.controllers.framework.controller import Controller
 from control.controllers.manager import CONTROLLERS
 
 
 def test_every_controller_is_started() -> None:
     modules = [
-        importlib.import_module(one.name) for one in pkgutil.iter_modules(controllers.__path__, "control.controllers.")
+        importlib.import_module(one.name) for one in pkgutil.walk_packages(controllers.__path__, "control.controllers.")
     ]
     defined = {
-        f"{module.__name__.rpartition('.')[2]}:{name}"
+        f"{module.__name__.removeprefix('control.controllers.')}:{name}"
         for module in modules
         for name, one in vars(module).items()
         if isinstance(one, type)

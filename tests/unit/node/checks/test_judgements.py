@@ -5,7 +5,7 @@ from ipaddress import IPv4Address, IPv4Network
 
 import pytest
 
-from net.resolvconf import ResolverConfig
+from net.dns.resolvconf import ResolverConfig
 from node.checks import addresses, clock, limits, ports, resolver, runtime, selinux, servers
 from node.checks.system import System
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from node.assignments import Assignments
 from node.events import EventRecorder
 from node.metrics.claims import ClaimUsage
-from node.persistentvolumes import PersistentVolume, PersistentVolumeClaim
+from node.state.assignments import Assignments
+from node.state.persistentvolumes import PersistentVolume, PersistentVolumeClaim
 from node.volumes.plugin import VolumeUsage
 from node.volumes.volumes import Volumes
+from steersman._shared.localvolumes import PROVISIONED_BY, PROVISIONER
 from steersman.clock import ManualClock
-from steersman.localvolumes import PROVISIONED_BY, PROVISIONER
 from steersman.types import Pod
 from tests.unit.node.conftest import ManualTime, at_once
 

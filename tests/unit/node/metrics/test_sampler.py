@@ -10,8 +10,8 @@ from typing import cast
 from node.metrics.cgroups import Cgroup
 from node.metrics.host import Host
 from node.metrics.sampler import Sampler
-from node.runtime.cgroups import container_path
 from node.runtime.interface import Container, ContainerKey, Runtime
+from node.runtime.oci.cgroups import container_path
 from steersman.clock import ManualClock
 from steersman.v1 import node_pb2
 

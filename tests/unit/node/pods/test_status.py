@@ -10,8 +10,8 @@ from node.nodestatus import HostFacts, NodeStatus, Observer
 from node.pods.backoff import crashes_after, restart_delay, restarts, retry_delay
 from node.pods.state import ContainerLocal, PodLocal, Running, Terminated, Waiting
 from node.pods.status import phase, pod_status
+from node.podspec.resources import pod_requests, pod_resources, qos_class, resources
 from node.pressure.settings import PressureSettings
-from node.resources import pod_requests, pod_resources, qos_class, resources
 from node.runtime.interface import ContainerKey
 from node.streams import RefusedError, log_attempt
 from steersman.types import Pod

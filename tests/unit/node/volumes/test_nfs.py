@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from node.environment import ConfigError
-from node.persistentvolumes import PersistentVolume
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes import nfs, podmounts
 from node.volumes.plugin import Use
 from steersman.types import Pod

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from node.environment import Surroundings
-from node.persistentvolumes import PersistentVolume, PersistentVolumeClaim
+from node.podspec.environment import Surroundings
 from node.runtime.interface import Device
+from node.state.persistentvolumes import PersistentVolume, PersistentVolumeClaim
 from node.volumes.interface import VolumeError
 from node.volumes.plugin import Use, VolumePlugin
 from node.volumes.volumes import Volumes

@@ -6,23 +6,16 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from steersman.cli import (
-    autoscale,
-    discovery,
-    durations,
-    label,
-    mergepatch,
-    output,
-    rollout_status,
-    taint,
-    wait,
-)
-from steersman.cli import exec as exec_command
-from steersman.cli import set as set_command
-from steersman.cli.arguments import reorder_arguments
-from steersman.cli.descriptions import description
-from steersman.cli.descriptions.page import human_duration
+from steersman.cli.admin import taint
+from steersman.cli.common import durations, mergepatch, output
+from steersman.cli.common.arguments import reorder_arguments
+from steersman.cli.containers import exec as exec_command
 from steersman.cli.main import run, steer
+from steersman.cli.objects import discovery, label, wait
+from steersman.cli.objects import set as set_command
+from steersman.cli.objects.descriptions import description
+from steersman.cli.objects.descriptions.page import human_duration
+from steersman.cli.workloads import autoscale, rollout_status
 from steersman.client import ObjectList
 from steersman.types import DaemonSet, Deployment, StatefulSet
 from steersman.v1 import objects_pb2 as pb

@@ -12,7 +12,9 @@ from pathlib import Path
 import pytest
 
 from steersman import streams
-from steersman.cli import cp, edit, main
+from steersman.cli import main
+from steersman.cli.containers import cp
+from steersman.cli.objects import edit
 
 EVERY_COMMAND = """
 import sys

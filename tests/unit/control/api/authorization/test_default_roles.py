@@ -6,7 +6,7 @@ import datetime as dt
 
 from control.api.authorization import Access, default_roles, reconcile
 from control.api.authorization.rules import allows
-from control.controllers import clusterroleaggregation
+from control.controllers.auth import clusterroleaggregation
 from control.identity import ACCOUNT_PREFIX, AUTHENTICATED, Caller, member
 from control.views import AggregationRule, ClusterRole
 from steersman.types.meta import LabelSelector, ObjectMeta

@@ -6,7 +6,7 @@ import pytest
 
 from control.ingress.gateway.definitions import definitions
 from steersman.errors import ApiError
-from tests.unit.control.gateway.plane import Plane
+from tests.unit.control.sessions.plane import Plane
 
 
 async def test_the_api_takes_them() -> None:

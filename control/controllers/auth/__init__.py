@@ -1,0 +1,1 @@
+"""Controllers of identities and permissions: certificates, service accounts and aggregated roles."""

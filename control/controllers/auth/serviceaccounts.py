@@ -1,0 +1,120 @@
+"""What belongs to every namespace stays there: the account `default` and the ConfigMap `kube-root-ca.crt`.
+
+A namespace begins with both (the API makes them in its transaction); this puts back what somebody deletes or changes,
+and makes them in namespaces of a cluster that is older than they are. A namespace that is being deleted is left alone.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import dataclass
+from typing import Any, Final
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.intents import Create, Failure, Patch, Plan, Result
+from control.views import ServiceAccount
+from steersman import ApiError
+from steersman.types import ConfigMap, Namespace
+
+NAME: Final = "service-account-controller"
+ACCOUNT: Final = "default"
+ROOT_CA: Final = "kube-root-ca.crt"
+KEY: Final = "ca.crt"
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    has_account: whether the account is there.
+    config_map: the data of the ConfigMap; None: it is not there.
+    root_ca: what it should contain.
+    """
+
+    namespace: str
+    has_account: bool
+    config_map: dict[str, str] | None
+    root_ca: str
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the runtime's shape
+    """Make what is missing."""
+    plan = Plan()
+    where = {"namespace": view.namespace}
+    if not view.has_account:
+        document: dict[str, Any] = {
+            "apiVersion": "v1",
+            "kind": "ServiceAccount",
+            "metadata": {"name": ACCOUNT, **where},
+        }
+        plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no service account {ACCOUNT}")
+    if view.config_map is None:
+        document = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"name": ROOT_CA, **where},
+            "data": {KEY: view.root_ca},
+        }
+        plan.add(Create(document, view.namespace), f"namespace {view.namespace} has no {ROOT_CA}")
+    elif view.config_map != {KEY: view.root_ca}:
+        others = dict.fromkeys(view.config_map.keys() - {KEY})
+        patch = {"data": {**others, KEY: view.root_ca}}
+        plan.add(
+            Patch(ConfigMap, ROOT_CA, patch, view.namespace),
+            f"{ROOT_CA} in namespace {view.namespace} does not hold the cluster's CA",
+        )
+    return plan.result()
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """Attributes:
+    root_ca: the CA with which pods verify the API server (PEM).
+    """
+
+    root_ca: str
+
+
+class ServiceAccountController(Controller[str, View]):
+    """Looks at a namespace when it appears, and when one of the two in it changes."""
+
+    name = NAME
+    options = Options
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext, options: Options) -> None:
+        self._client = context.client
+        self._namespaces = context.cache(Namespace)
+        self._accounts = context.cache(ServiceAccount)
+        self._config_maps = context.informers.metadata("v1/ConfigMap", keep=lambda obj: obj.name == ROOT_CA)
+        self._root_ca = options.root_ca
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def appeared(old: Namespace | None, new: Namespace | None) -> None:
+            if new is not None and old is None:
+                enqueue(new.name, new.metadata.revision)
+
+        def account(old: Any, new: Any) -> None:
+            if new is None and old.name == ACCOUNT:
+                enqueue(old.namespace, self._accounts.revision)
+
+        def config_map(old: Any, new: Any) -> None:
+            changed = new if new is not None else old
+            if changed.name == ROOT_CA and (old is not None or new is None):
+                enqueue(changed.namespace, self._config_maps.revision)
+
+        self._namespaces.subscribe(appeared)
+        self._accounts.subscribe(account)
+        self._config_maps.subscribe(config_map)
+
+    async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
+        namespace = self._namespaces.get("", key)
+        if namespace is None or namespace.deleting:
+            return None
+        config_map: dict[str, str] | None = None
+        if self._config_maps.get(key, ROOT_CA) is not None:
+            try:
+                config_map = dict((await self._client.get(ConfigMap, ROOT_CA, key)).data)
+            except ApiError as error:
+                if error.reason != "NotFound":
+                    raise
+        return View(key, self._accounts.get(key, ACCOUNT) is not None, config_map, self._root_ca)

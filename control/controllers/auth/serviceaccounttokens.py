@@ -1,0 +1,127 @@
+"""Secrets of type kubernetes.io/service-account-token: filled with a token of the account that they name.
+
+Such a token never expires; it is for clients that cannot ask for tokens by itself. The Secret names its account in an
+annotation; this adds the token, the cluster's CA and the namespace, and the account's uid. It removes the Secret when
+the account is gone (or replaced by another of the same name), which invalidates the token.
+"""
+
+from __future__ import annotations
+
+import base64
+import datetime as dt
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.controllers.framework.intents import Delete, Failure, Patch, Plan, Result
+from control.views import ServiceAccount
+from steersman import ApiError
+from steersman.types import Secret
+
+NAME: Final = "tokens-controller"
+TYPE: Final = "kubernetes.io/service-account-token"
+ACCOUNT_NAME: Final = "kubernetes.io/service-account.name"
+ACCOUNT_UID: Final = "kubernetes.io/service-account.uid"
+
+Sign = Callable[[str, str, str, str], str]  # namespace, account, its uid, the Secret's name -> token
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    account_uid: of the account that the Secret names; empty: there is none.
+    wanted: what the Secret should hold: a fresh token where it has none.
+    """
+
+    secret: Secret
+    account_uid: str
+    wanted: Mapping[str, str]
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the runtime's shape
+    """Fill the Secret, or remove it."""
+    plan, secret = Plan(), view.secret
+    annotations = secret.metadata.annotations
+    account, uid = annotations.get(ACCOUNT_NAME, ""), annotations.get(ACCOUNT_UID, "")
+    if not view.account_uid or (uid and uid != view.account_uid):
+        plan.add(
+            Delete(Secret, secret.name, secret.namespace, uid=secret.uid),
+            f"the service account {secret.namespace}/{account} of Secret {secret.name} is gone",
+        )
+        return plan.result()
+    patch: dict[str, Any] = {}
+    missing = {key: value for key, value in view.wanted.items() if secret.data.get(key) != value}
+    if missing:
+        patch["data"] = missing
+    if uid != view.account_uid:
+        patch["metadata"] = {"annotations": {ACCOUNT_UID: view.account_uid}}
+    if patch:
+        plan.add(
+            Patch(Secret, secret.name, patch, secret.namespace, uid=secret.uid),
+            f"Secret {secret.namespace}/{secret.name} gets the token of service account {account}",
+        )
+    return plan.result()
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """Attributes:
+    root_ca: the CA with which a token's holder verifies the API server (PEM).
+    sign: makes a token.
+    """
+
+    root_ca: str
+    sign: Sign
+
+
+class ServiceAccountTokenController(Controller[NamespacedName, View]):
+    """Looks at a Secret that names an account when it or the account changes."""
+
+    name = NAME
+    options = Options
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext, options: Options) -> None:
+        self._client = context.client
+        self._accounts = context.cache(ServiceAccount)
+        self._secrets = context.informers.metadata("v1/Secret", keep=lambda obj: ACCOUNT_NAME.encode() in obj.json)
+        self._root_ca = options.root_ca
+        self._sign = options.sign
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def secret(old: Any, new: Any) -> None:  # noqa: ARG001
+            if new is not None and not new.deleting and ACCOUNT_NAME in new.metadata.annotations:
+                enqueue((new.namespace, new.name), new.metadata.revision)
+
+        def account(old: Any, new: Any) -> None:
+            if old is not None and new is not None and old.uid == new.uid:
+                return
+            changed = new if new is not None else old
+            for held in self._secrets.list(changed.namespace):
+                if held.metadata.annotations.get(ACCOUNT_NAME) == changed.name:
+                    enqueue((held.namespace, held.name), self._accounts.revision)
+
+        self._secrets.subscribe(secret)
+        self._accounts.subscribe(account)
+
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
+        namespace, name = key
+        if self._secrets.get(namespace, name) is None:
+            return None
+        try:
+            secret: Secret = await self._client.get(Secret, name, namespace)
+        except ApiError as error:
+            if error.reason == "NotFound":
+                return None
+            raise
+        if secret.type != TYPE or secret.deleting:
+            return None
+        account = self._accounts.get(namespace, secret.metadata.annotations.get(ACCOUNT_NAME, ""))
+        uid = account.uid if account is not None and not account.deleting else ""
+        wanted = {"ca.crt": self._root_ca, "namespace": namespace}
+        encoded = {key: base64.b64encode(value.encode()).decode() for key, value in wanted.items()}
+        if uid and not secret.data.get("token"):
+            token = self._sign(namespace, account.name, uid, name) if account is not None else ""
+            encoded["token"] = base64.b64encode(token.encode()).decode()
+        return View(secret, uid, encoded)

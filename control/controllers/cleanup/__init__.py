@@ -1,0 +1,1 @@
+"""Controllers that delete objects: garbage collection, terminating namespaces, finished Jobs and old Events."""

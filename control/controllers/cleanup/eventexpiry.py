@@ -1,0 +1,59 @@
+"""Event expiry: Events are deleted after an hour (Kubernetes' --event-ttl).
+
+An event written by hand may carry an old timestamp: it stays for an hour after it was written all the same.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import dataclass
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.controllers.framework.intents import Delete, Failure, Result
+from control.views import EventAge
+from steersman.clock import parse_time
+
+NAME = "event-expiry-controller"
+EVENT_TTL_S = 3600.0
+SLACK_S = 1.0  # several that expire together go in one batch
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The event that may have expired."""
+
+    event: EventAge
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Delete the event when it was last seen, and written, an hour ago."""
+    event = view.event
+    timestamps = (event.last_timestamp, event.event_time, event.metadata.creation_timestamp)
+    ages = [(now - parse_time(text)).total_seconds() for text in timestamps if text]
+    left = EVENT_TTL_S - min(ages) if ages else 0.0
+    if left > 0:
+        return Result(requeue_after=left + SLACK_S)
+    last_seen = timestamps[0] or timestamps[1] or timestamps[2]
+    reason = f"event {event.name} was last seen {last_seen}, more than {EVENT_TTL_S:g} s ago"
+    return Result((Delete(EventAge, event.name, event.namespace, uid=event.uid),), None, (reason,))
+
+
+class EventExpiryController(Controller[NamespacedName, View]):
+    """Looks at each event once an hour after it was last seen."""
+
+    name = NAME
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._events = context.cache(EventAge)
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def changed(old: EventAge | None, new: EventAge | None) -> None:
+            if old is None and new is not None:
+                enqueue((new.namespace, new.name), new.metadata.revision)
+
+        self._events.subscribe(changed)
+
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
+        event = self._events.get(*key)
+        return View(event) if event is not None else None

@@ -1,0 +1,56 @@
+"""Finished Jobs go when they have been finished for spec.ttlSecondsAfterFinished (KEP-592)."""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import dataclass
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.controllers.framework.intents import NOTHING, Delete, Failure, Result
+from control.views import Job
+from steersman.clock import parse_time
+
+NAME = "ttl-after-finished-controller"
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The Job to decide about."""
+
+    job: Job
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Delete the Job, pods first, when its time is over."""
+    job = view.job
+    ttl = job.spec.ttl_seconds_after_finished
+    times = [c.last_transition_time for c in job.status.conditions if c.type in ("Complete", "Failed")]
+    if ttl is None or job.deleting or not job.status.finished or not times:
+        return NOTHING
+    left = (parse_time(times[0]) - now).total_seconds() + ttl
+    if left > 0:
+        return Result(requeue_after=left)
+    reason = f"Job {job.name} finished at {times[0]}, more than {ttl} s ago"
+    delete = Delete(Job, job.name, job.namespace, job.uid, job.metadata.revision, propagation="Foreground")
+    return Result((delete,), None, (reason,))
+
+
+class TTLAfterFinishedController(Controller[NamespacedName, View]):
+    """Looks at a Job when it changes and when its time is over."""
+
+    name = NAME
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._jobs = context.cache(Job)
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def changed(old: Job | None, new: Job | None) -> None:  # noqa: ARG001
+            if new is not None and new.status.finished and new.spec.ttl_seconds_after_finished is not None:
+                enqueue((new.namespace, new.name), new.metadata.revision)
+
+        self._jobs.subscribe(changed)
+
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
+        job = self._jobs.get(*key)
+        return View(job) if job is not None else None

@@ -1,0 +1,1 @@
+"""Controllers of Services: EndpointSlices, Endpoints and load balancer addresses."""

@@ -1,0 +1,183 @@
+"""Which node announces the address of a load balancer: a live one, and another soon after that one falls silent.
+
+A node answers for an address on the network until another one is chosen. The choice is stored in an annotation of the
+Services that have the address, which is how the nodes learn of it. It depends on the address and the nodes' names, so
+that addresses spread over the nodes, and it holds for as long as the node can serve. A node that falls silent is given
+up long before it counts as lost: the one that takes over asks the network first whether another host still answers
+(`net/services/announcements.py`).
+
+With externalTrafficPolicy Local only a node with ready endpoints will do. While no node is heard from at all, which is more
+likely our network than all of theirs, everything stays as it is.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import hashlib
+import ipaddress
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.intents import NORMAL, Failure, Patch, Plan, RecordEvent, Result
+from control.controllers.network.addresspool import AddressPool
+from control.controllers.network.endpointslice import service_of
+from control.controllers.network.loadbalancer import addresses
+from control.controllers.nodes.nodelifecycle import LEASE_S, REUNION_S, Heartbeats, heartbeat_period
+from control.events import reference
+from steersman._shared.annotations import ANNOUNCED_BY
+from steersman.types import EndpointSlice, Node, Service
+
+NAME: Final = "announcer"
+SILENT_S: Final = 2.2  # two missed heartbeats of a second each, plus a margin: under 3 s including the takeover
+EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node's label
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    address: of the load balancer.
+    services: those that have it.
+    nodes: seconds since each node that could announce it was heard from.
+    serving: for each Service with externalTrafficPolicy Local, the nodes with ready endpoints.
+    deaf: no node at all is heard from.
+    silent_s: after how many seconds a node counts as gone; longer where heartbeats are rarer.
+    """
+
+    address: str
+    services: tuple[Service, ...]
+    nodes: Mapping[str, float]
+    serving: tuple[frozenset[str], ...] = ()
+    deaf: bool = False
+    silent_s: float = SILENT_S
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
+    """Name the node, and look again when it could have fallen silent."""
+    plan = Plan()
+    if view.deaf:
+        plan.again(SILENT_S)
+        return plan.result()
+    present = next((by for one in view.services if (by := one.metadata.annotations.get(ANNOUNCED_BY))), "")
+    chosen = choose(view, present)
+    if not chosen:
+        plan.again(SILENT_S)
+        return plan.result()
+    plan.again(max(view.silent_s - view.nodes.get(chosen, 0.0), 0.0) + 0.01)
+    for service in view.services:
+        if service.metadata.annotations.get(ANNOUNCED_BY) == chosen:
+            continue
+        event = RecordEvent(
+            reference(service), NORMAL, "nodeAssigned", f'announcing {view.address} from node "{chosen}"'
+        )
+        patch = {"metadata": {"annotations": {ANNOUNCED_BY: chosen}}}
+        plan.add(
+            Patch(Service, service.name, patch, service.namespace, uid=service.uid, done=event),
+            f"{chosen} announces {view.address} for {service.key}, after {present or 'nobody'}",
+        )
+    return plan.result()
+
+
+def choose(view: View, present: str) -> str:
+    """The node that announces an address; "" when none can, in which case nothing changes."""
+    alive = {name for name, silence in view.nodes.items() if silence < view.silent_s}
+    able = alive.intersection(*view.serving)
+    if present in able:
+        return present
+    if not able and present in alive:
+        return present  # no node has endpoints: a move would change nothing
+    return max(able or alive, key=lambda name: _weight(view.address, name), default="")
+
+
+def _weight(address: str, node: str) -> bytes:
+    return hashlib.sha256(f"{address}/{node}".encode()).digest()
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """Attributes:
+    heartbeats: when each node was last heard from.
+    pool: addresses outside of it are announced by others.
+    lease: the nodes' lease duration, which bounds the time between their heartbeats.
+    """
+
+    heartbeats: Heartbeats
+    pool: AddressPool
+    lease: float = LEASE_S
+
+
+class Announcer(Controller[str, View]):
+    """Looks at an address when its Services, their endpoints or the nodes change, and when its node could have fallen silent."""
+
+    name = NAME
+    options = Options
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext, options: Options) -> None:
+        self._services = context.cache(Service, announced=self._announced)
+        self._slices = context.cache(EndpointSlice, service=service_of)
+        self._nodes = context.cache(Node)
+        self._heartbeats, self._pool, self._clock = options.heartbeats, options.pool, context.clock
+        self._lease = options.lease
+        self._began = self._clock.monotonic()
+
+    def _announced(self, service: Service) -> tuple[str, ...]:
+        """The index "announced": Services by the addresses that nodes announce for them."""
+        if service.spec.type != "LoadBalancer":
+            return ()
+        return tuple(
+            one for one in addresses(service) if one in self._pool and not ipaddress.ip_address(one).is_loopback
+        )
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def service_changed(old: Service | None, new: Service | None) -> None:
+            for address in {address for one in (old, new) if one is not None for address in self._announced(one)}:
+                enqueue(address, self._services.revision)
+
+        def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
+            for namespaced_name in service_of(new or old):  # type: ignore[arg-type]
+                service = self._services.get(*namespaced_name.split("/"))
+                if service is not None and service.spec.external_traffic_policy == "Local":
+                    for address in self._announced(service):
+                        enqueue(address, self._slices.revision)
+
+        def node_changed(old: Node | None, new: Node | None) -> None:
+            if old is not None and new is not None and _fit(old) == _fit(new):
+                return
+            for address in {address for service in self._services.list() for address in self._announced(service)}:
+                enqueue(address, self._nodes.revision)
+
+        self._services.subscribe(service_changed)
+        self._slices.subscribe(slice_changed)
+        self._nodes.subscribe(node_changed)
+
+    async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
+        services = tuple(self._services.by_index("announced", key))
+        if not services:
+            return None
+        now, nodes = self._clock.monotonic(), self._nodes.list()
+        listening_since = self._began + len(nodes) * REUNION_S
+        silences = {}
+        for node in nodes:
+            if _fit(node):
+                last_heartbeat = self._heartbeats.last(node.name) or 0.0
+                silences[node.name] = max(
+                    now - (last_heartbeat if last_heartbeat >= self._began else listening_since), 0.0
+                )
+        serving = tuple(self._serving(one) for one in services if one.spec.external_traffic_policy == "Local")
+        silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease)
+        return View(key, services, silences, serving, self._heartbeats.deaf, silent_s)
+
+    def _serving(self, service: Service) -> frozenset[str]:
+        return frozenset(
+            endpoint.node_name
+            for piece in self._slices.by_index("service", service.key)
+            for endpoint in piece.endpoints
+            if endpoint.node_name and endpoint.conditions.ready is not False
+        )
+
+
+def _fit(node: Node) -> bool:
+    """Whether a node may announce addresses at all."""
+    return node.ready and not node.deleting and bool(node.internal_ip) and EXCLUDED not in node.metadata.labels

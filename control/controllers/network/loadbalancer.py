@@ -1,0 +1,220 @@
+"""Addresses for Services of type LoadBalancer, from the pool that the administrator names.
+
+All such Services are looked at together, so that two never get what only one can have. A Service keeps its address for as long as
+it wants one, even if the pool has changed since. It gets the address that it asks for (`spec.loadBalancerIP`), else a
+free one, else one that others have on other ports. Which node announces an address on the network is decided elsewhere
+(`announcer`).
+
+Services with a `loadBalancerClass` other than ours are left to others, and so are all while there is no pool.
+Source: Kubernetes' service controller, whose place this takes; the rules of sharing are MetalLB's.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import ipaddress
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
+from control.controllers.network.addresspool import AddressPool
+from control.events import reference
+from steersman._shared.annotations import ANNOUNCED_BY
+from steersman.types import Service
+
+NAME: Final = "service-lb-controller"
+CLASS: Final = "steersman.io/load-balancer"  # spec.loadBalancerClass of Services that want ours and no other
+ALL: Final = "all Services"  # the one key
+
+
+class NoAddressError(Exception):
+    """A Service cannot have an address; the message says why, and what to do."""
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    services: those of type LoadBalancer, and those that were and still say so in their status.
+    changed: keys of the Services that changed since the last look: only these get events about their problems.
+    """
+
+    services: tuple[Service, ...]
+    pool: AddressPool
+    changed: frozenset[str] = frozenset()
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
+    """Give addresses to those that have none, the oldest first, and take them from those that are no longer load balancers."""
+    plan = Plan()
+    balanced = [service for service in view.services if service.spec.type == "LoadBalancer"]
+    for service in view.services:
+        if service.spec.type != "LoadBalancer":
+            plan.add(_status(service, ""), f"{service.key} is no load balancer any more")
+            if ANNOUNCED_BY in service.metadata.annotations:
+                plan.add(_let_go(service))
+    ours = [service for service in balanced if is_ours(service)]
+    if not view.pool:
+        _complain_of_no_pool(ours, view, plan)
+        return plan.result()
+    held = _Held()
+    for service in balanced:
+        for address in addresses(service):
+            held.add(address, service)
+    for service in sorted(ours, key=lambda one: (one.metadata.creation_timestamp, one.key)):
+        wanted, present = service.spec.load_balancer_ip, addresses(service)
+        if service.deleting or (present and wanted in ("", *present)):
+            continue
+        try:
+            address = _choose(service, view.pool, held)
+        except NoAddressError as error:
+            if service.key in view.changed:
+                text = f'Failed to allocate IP for "{service.key}": {error}'
+                plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
+            continue
+        held.add(address, service)
+        plan.add(_status(service, address), f"{service.key} gets {address}")
+    return plan.result()
+
+
+def is_ours(service: Service) -> bool:
+    """Whether this controller gives the Service its address."""
+    return service.spec.load_balancer_class in (None, CLASS) and not any(
+        ingress.hostname for ingress in service.status.load_balancer.ingress
+    )
+
+
+def addresses(service: Service) -> tuple[str, ...]:
+    """Where a Service's load balancer answers."""
+    return tuple(ingress.ip for ingress in service.status.load_balancer.ingress if ingress.ip)
+
+
+def mode_of(address: str) -> str:
+    """ "VIP": nodes serve what is sent to the address. One of 127/8 belongs to the machine of a lab, which passes it on."""
+    return "Proxy" if ipaddress.ip_address(address).is_loopback else "VIP"
+
+
+def _complain_of_no_pool(services: Iterable[Service], view: View, plan: Plan) -> None:
+    for service in services:
+        if service.key in view.changed and not addresses(service) and not service.deleting:
+            text = (
+                "This cluster has no addresses to give: start steer-control with --load-balancer-addresses, or install "
+                "another load balancer"
+            )
+            plan.add(RecordEvent(reference(service), NORMAL, "NoLoadBalancerAddresses", text))
+
+
+# --- choosing ---------------------------------------------------------------------------------------------------------
+
+
+@dataclass(slots=True)
+class _Held:
+    """Which Services have which address."""
+
+    by_address: dict[str, dict[str, Service]] = field(default_factory=dict)
+
+    def add(self, address: str, service: Service) -> None:
+        self.by_address.setdefault(address, {})[service.key] = service
+
+    def in_the_way(self, address: str, service: Service) -> str:
+        """Why a Service cannot have an address beside those that have it; "" when it can."""
+        for key, other in self.by_address.get(address, {}).items():
+            if key == service.key:
+                continue
+            for port in sorted(_ports(other) & _ports(service)):
+                return f"{key} has port {port[1]}/{port[0]} of {address}"
+            if not _go_together(other, service):
+                return f"{key} has {address}, and with externalTrafficPolicy Local only Services of the same pods share one"
+        return ""
+
+
+def _choose(service: Service, pool: AddressPool, held: _Held) -> str:
+    """Raises NoAddressError."""
+    wanted = service.spec.load_balancer_ip
+    if wanted:
+        if wanted not in pool:
+            raise NoAddressError(f"spec.loadBalancerIP {wanted} is not in --load-balancer-addresses {pool.text}")
+        if why := held.in_the_way(wanted, service):
+            raise NoAddressError(why)
+        return wanted
+    for address in pool:
+        if address not in held.by_address:
+            return address
+    for address in pool:
+        if not held.in_the_way(address, service):
+            return address
+    raise NoAddressError(f"every address of --load-balancer-addresses {pool.text} is taken on these ports")
+
+
+def _ports(service: Service) -> set[tuple[str, int]]:
+    return {(port.protocol, port.port) for port in service.spec.ports}
+
+
+def _go_together(one: Service, other: Service) -> bool:
+    """Whether one node can serve both: with Local it must have pods of both."""
+    return "Local" not in (one.spec.external_traffic_policy, other.spec.external_traffic_policy) or (
+        one.namespace == other.namespace and one.spec.selector == other.spec.selector
+    )
+
+
+# --- writing ----------------------------------------------------------------------------------------------------------
+
+
+def _status(service: Service, address: str) -> Patch:
+    balancer: dict[str, Any] = {"ingress": [{"ip": address, "ipMode": mode_of(address)}] if address else None}
+    event = RecordEvent(reference(service), NORMAL, "IPAllocated", f'Assigned IP ["{address}"]') if address else None
+    return Patch(
+        Service,
+        service.name,
+        {"status": {"loadBalancer": balancer}},
+        service.namespace,
+        subresource="status",
+        uid=service.uid,
+        revision=service.metadata.resource_version if address else "",  # it may want no address by now
+        done=event,
+    )
+
+
+def _let_go(service: Service) -> Patch:
+    patch = {"metadata": {"annotations": {ANNOUNCED_BY: None}}}
+    return Patch(Service, service.name, patch, service.namespace, uid=service.uid)
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """What `--load-balancer-addresses` says."""
+
+    pool: AddressPool
+
+
+class LoadBalancerController(Controller[str, View]):
+    """Looks at all Services that want an address when one of them changes."""
+
+    name = NAME
+    options = Options
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext, options: Options) -> None:
+        self._services = context.cache(Service, balanced=balanced)
+        self._pool = options.pool
+        self._changed: set[str] = set()
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def changed(old: Service | None, new: Service | None) -> None:
+            if not any(one is not None and balanced(one) for one in (old, new)):
+                return
+            if new is not None and (old is None or old.spec != new.spec):
+                self._changed.add(new.key)
+            enqueue(ALL, new.metadata.revision if new is not None else self._services.revision)
+
+        self._services.subscribe(changed)
+
+    async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
+        changed, self._changed = frozenset(self._changed), set()
+        return View(tuple(self._services.by_index("balanced", key)), self._pool, changed)
+
+
+def balanced(service: Service) -> tuple[str, ...]:
+    """The index "balanced": Services that want an address from outside, or have one."""
+    return (ALL,) if service.spec.type == "LoadBalancer" or service.status.load_balancer.ingress else ()

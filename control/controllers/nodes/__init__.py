@@ -1,0 +1,1 @@
+"""Controllers of nodes: leases, detection of lost nodes, and eviction by taints."""

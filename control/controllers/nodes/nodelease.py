@@ -1,0 +1,93 @@
+"""Leases of nodes: in `kube-node-lease` each records when its node was last heard from, for people and tools that look
+there.
+
+Heartbeats stay in the leader's memory, and nothing is decided by these objects (`nodelifecycle` decides, by the
+heartbeats themselves). So they are renewed once in a while, not at every heartbeat; the Lease of a silent node keeps
+its last time. A Lease goes with its Node, which owns it.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import dataclass
+from typing import Final
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.intents import Create, Failure, Patch, Plan, Result
+from control.controllers.nodes.nodelifecycle import Options
+from steersman.clock import parse_time, rfc3339_micro
+from steersman.types import Lease, Namespace, Node
+
+NAME: Final = "node-lease-controller"
+NAMESPACE: Final = "kube-node-lease"
+RENEW_S: Final = 60.0  # how old a live node's renewal time may be; each renewal is a write
+DURATION_S: Final = 240  # four renewals, as a kubelet's
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    node: whose Lease it is.
+    lease: None: it has none yet.
+    silence: seconds since the node was last heard from; None: this leader never heard from it.
+    """
+
+    node: Node
+    lease: Lease | None
+    silence: float | None
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Create or renew the Lease of a node that was heard from since the last renewal."""
+    plan = Plan(requeue_after=RENEW_S)
+    if view.silence is None:
+        return plan.result()
+    node, lease = view.node, view.lease
+    last_heartbeat = now - dt.timedelta(seconds=view.silence)
+    spec = {"holderIdentity": node.name, "leaseDurationSeconds": DURATION_S, "renewTime": rfc3339_micro(last_heartbeat)}
+    if lease is None:
+        owner = {"apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.uid}
+        metadata = {"name": node.name, "namespace": NAMESPACE, "ownerReferences": [owner]}
+        document = {"apiVersion": Lease.API_VERSION, "kind": Lease.KIND, "metadata": metadata, "spec": spec}
+        plan.add(Create(document, NAMESPACE), f"node {node.name} has no lease")
+        return plan.result()
+    renewed = lease.spec.renew_time
+    if not renewed or (last_heartbeat - parse_time(renewed)).total_seconds() > RENEW_S / 2:
+        # Half of the interval, because this check may come a little early.
+        patch = Patch(Lease, node.name, {"spec": spec}, NAMESPACE, uid=lease.uid)
+        plan.add(patch, f"node {node.name} was heard from since its lease was renewed")
+    return plan.result()
+
+
+class NodeLeaseController(Controller[str, View]):
+    """Looks at a node when it appears or its readiness changes, and once in a while."""
+
+    name = NAME
+    options = Options
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext, options: Options) -> None:
+        self._nodes, self._leases = context.cache(Node), context.cache(Lease)
+        self._namespaces = context.cache(Namespace)
+        self._heartbeats = options.heartbeats
+        self._clock = context.clock
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def changed(old: Node | None, new: Node | None) -> None:
+            if new is not None and (old is None or _ready(old) != _ready(new)):
+                enqueue(new.name, new.metadata.revision)
+
+        self._nodes.subscribe(changed)
+
+    async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
+        node = self._nodes.get("", key)
+        if node is None or node.deleting or self._namespaces.get("", NAMESPACE) is None:
+            return None
+        last_heartbeat = self._heartbeats.last(key)
+        silence = self._clock.monotonic() - last_heartbeat if last_heartbeat is not None else None
+        return View(node, self._leases.get(NAMESPACE, key), silence)
+
+
+def _ready(node: Node) -> str:
+    condition = node.condition("Ready")
+    return condition.status if condition is not None else ""

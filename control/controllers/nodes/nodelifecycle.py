@@ -1,0 +1,414 @@
+"""Node life cycle: notice lost nodes, keep new pods off them, and have the pods that were there replaced.
+
+Heartbeats stay in the leader's memory and come here as the seconds since the last one. A node is silent when that is
+more than its lease plus a margin; a new leader, which has heard from no node yet, counts from the start of its
+leadership plus a second for each hundred nodes, or from the node's creation if that is later. A silent node's Ready
+becomes Unknown, its pods' Ready becomes False, and it gets the taint `unreachable`; its pods are evicted when they no
+longer tolerate it (DefaultTolerationSeconds of admission). `tainteviction` decides which of them are replaced, and
+when.
+
+Silent is not dead: the agent and its pods run on without us. So when many nodes are silent at once, which is then more
+likely our network than all of theirs, their pods are replaced slowly or not at all (`nodezones`), and while no node is
+heard from, not even their readiness is changed: Services go on with what they have. In either case, pods that remain on
+a silent node get the `status.reason` NodeNotReady.
+
+A node that is back reports its status again; the taints follow its Ready condition. Who writes what: Ready and the
+pressure conditions are the agent's while it is heard from and ours while it is silent; the taints
+`node.kubernetes.io/*` of the conditions and of `spec.unschedulable` are ours alone.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import math
+from dataclasses import dataclass, field, replace
+from typing import Protocol
+
+import msgspec
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.intents import NORMAL, WARNING, Failure, Patch, Plan, RecordEvent, Result
+from control.controllers.nodes import tainteviction
+from control.controllers.nodes.nodezones import Zones
+from control.events import reference
+from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE
+from control.scheduler.volumes import is_exclusive
+from control.views import NODE_NOT_READY, PersistentVolumeClaim, Pod
+from steersman import ApiError
+from steersman._shared.annotations import fenced_by_lease
+from steersman.clock import parse_time, rfc3339
+from steersman.types import Node
+from steersman.types.core import Taint
+from steersman.types.meta import Condition
+
+NAME = "node-controller"
+LEASE_S = 8.0
+# Beyond the lease: covers a heartbeat's travel time and the drift of clocks; lengthens fail-over by as much.
+MARGIN_S = 2.0
+# After a node counts as lost, until its pods say so. Most pods have been evicted by then, and need no further write.
+UNKNOWN_AFTER_S = 10.0
+CHECK_SLACK_S = 0.05  # look just after the lease ends, not just before
+LOOK_AGAIN_S = 5.0  # while so many nodes are silent that evictions are paused
+AGENT_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
+CONDITION_TAINTS = {  # condition type -> taint when it is True
+    "MemoryPressure": "node.kubernetes.io/memory-pressure",
+    "DiskPressure": "node.kubernetes.io/disk-pressure",
+    "PIDPressure": "node.kubernetes.io/pid-pressure",
+    "NetworkUnavailable": "node.kubernetes.io/network-unavailable",
+}
+OURS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
+REUNION_S = 0.01  # for each node, until a new leader can have heard from all of them
+HEARTBEATS_PER_S = 100.0  # that a leader handles cheaply
+HEARTBEATS_PER_LEASE = 4  # at least, however large the cluster is
+
+
+def heartbeat_period(nodes: int, lease_s: float, shortest_s: float = 1.0) -> float:
+    """Seconds between two heartbeats of a node: the more nodes, the longer, as far as the lease allows."""
+    return max(shortest_s, min(nodes / HEARTBEATS_PER_S, lease_s / HEARTBEATS_PER_LEASE))
+
+
+class Heartbeats(Protocol):
+    """What the gateway knows of nodes' sessions."""
+
+    def last(self, node_name: str) -> float | None:
+        """Monotonic seconds of the last heartbeat that this leader received; None when it received none."""
+        ...
+
+    @property
+    def deaf(self) -> bool:
+        """Whether no node at all was heard from lately."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    name: the node's.
+    node: None when pods are bound to a node that does not exist.
+    pods: bound to it.
+    silence: seconds since it was last heard from, or since this leader began.
+    lease: seconds after its last acknowledged heartbeat that the agent may run pods that are fenced by it.
+    missing: seconds since it was first noticed that the node does not exist.
+    turn: in how many seconds its pods may be replaced, if it is lost; infinity: not while so many nodes are lost.
+    deaf: no node at all is heard from.
+    exclusive: the uids of its pods with volumes that one node at a time may use.
+    """
+
+    name: str
+    node: Node | None
+    pods: tuple[Pod, ...]
+    silence: float
+    lease: float
+    missing: float = 0.0
+    failure: Failure | None = field(default=None)
+    turn: float = 0.0
+    deaf: bool = False
+    exclusive: frozenset[str] = frozenset()
+
+    @property
+    def grace(self) -> float:
+        """How long a node may be silent."""
+        return self.lease + MARGIN_S
+
+    @property
+    def silent(self) -> bool:
+        return self.silence >= self.grace
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Conditions, taints, evictions."""
+    plan = Plan()
+    if view.node is None:
+        _remove_stranded(view, plan)
+        return plan.result()
+    status = _ready_status(view.node)
+    lost = view.silent and status != "Unknown"
+    if not view.silent:
+        plan.again(view.grace - view.silence + CHECK_SLACK_S)
+    # first: it is conditional on the revision seen
+    taints = _taint(view, view.node, "Unknown" if lost else status, now, plan)
+    if lost:
+        _mark_unknown(view, now, plan)
+    if not view.silent:
+        if not any(taint.key == UNREACHABLE for taint in taints):  # else the agent's next status lifts it
+            tainteviction.evict(view.pods, taints, view.name, now, plan)
+        return plan.result()
+    if not view.deaf:
+        _mark_pods_unready(view, now, plan)
+    _mark_pods_unknown(view, plan)
+    _replace(view, taints, now, plan)
+    return plan.result()
+
+
+def _ready_status(node: Node) -> str:
+    condition = node.condition("Ready")
+    return condition.status if condition is not None else "False"
+
+
+def _mark_unknown(view: View, now: dt.datetime, plan: Plan) -> None:
+    node = view.node
+    assert node is not None
+    timestamp = rfc3339(now)
+    conditions = []
+    for kind in AGENT_CONDITIONS:
+        old = node.condition(kind)
+        if old is not None:
+            reason, message = "NodeStatusUnknown", "Kubelet stopped posting node status."
+        else:
+            reason, message = "NodeStatusNeverUpdated", "Kubelet never posted node status."
+        conditions.append(
+            Condition(
+                type=kind,
+                status="Unknown",
+                reason=reason,
+                message=message,
+                last_transition_time=timestamp,
+                last_heartbeat_time=old.last_heartbeat_time if old is not None else "",
+            ).to_dict()
+        )
+    plan.add(
+        Patch(
+            Node,
+            node.name,
+            {"status": {"conditions": conditions}},
+            format="strategic",
+            subresource="status",
+            uid=node.uid,
+            done=RecordEvent(reference(node), NORMAL, "NodeNotReady", f"Node {node.name} status is now: NodeNotReady"),
+        ),
+        f"node {node.name} is lost: no heartbeat for {view.silence:.1f} s, its lease is {view.lease:g} s",
+    )
+
+
+def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> tuple[Taint, ...]:
+    """Bring our taints in line with the conditions; returns the taints as they then are.
+
+    Pods are made to leave (NoExecute) when the node's turn for eviction comes.
+
+    Users' NoExecute taints get the time from which tolerations count, if they have none.
+    """
+    wanted: list[tuple[str, str]] = []
+    if ready in ("Unknown", "False"):
+        key = UNREACHABLE if ready == "Unknown" else NOT_READY
+        wanted.append((key, NO_SCHEDULE))
+        if view.turn <= 0:
+            wanted.append((key, NO_EXECUTE))
+        else:
+            plan.again(min(view.turn, LOOK_AGAIN_S))
+    if node.spec.unschedulable:
+        wanted.append((UNSCHEDULABLE, NO_SCHEDULE))
+    for kind, key in CONDITION_TAINTS.items():
+        condition = node.condition(kind)
+        if condition is not None and condition.status == "True":
+            wanted.append((key, NO_SCHEDULE))
+    present = {(taint.key, taint.effect): taint for taint in node.spec.taints}
+    stay = [taint for taint in node.spec.taints if taint.key not in OURS or (taint.key, taint.effect) in wanted]
+    kept = [
+        msgspec.structs.replace(taint, time_added=_rounded_up(now))
+        if taint.effect == NO_EXECUTE and not taint.time_added
+        else taint
+        for taint in stay
+    ]
+    added = [
+        Taint(key=key, effect=effect, time_added=_rounded_up(now))
+        for key, effect in wanted
+        if (key, effect) not in present
+    ]
+    taints = (*kept, *added)
+    if taints == node.spec.taints:
+        return taints
+    gone = [taint for taint in node.spec.taints if taint not in stay]
+    if view.turn == math.inf and (added or gone):
+        message = (
+            f"Pods of node {node.name} are not replaced: so many nodes are not ready that the control plane's "
+            "network may be the cause"
+        )
+        plan.add(RecordEvent(reference(node), WARNING, "NodeEvictionPaused", message))
+    changes = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in gone]
+    plan.add(
+        Patch(
+            Node,
+            node.name,
+            {"spec": {"taints": [taint.to_dict() for taint in taints]}},
+            uid=node.uid,
+            revision=node.metadata.resource_version,
+        ),
+        f"taints of node {node.name}: {' '.join(changes)}",
+    )
+    return taints
+
+
+def _rounded_up(now: dt.datetime) -> str:
+    """The next whole second: times are written in seconds, and an eviction must not come early."""
+    return rfc3339(now if now.microsecond == 0 else now + dt.timedelta(seconds=1))
+
+
+def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
+    """Take the pods out of their Services, since their health is unknown; and report what becomes of them."""
+    timestamp = rfc3339(now)
+    for pod in view.pods:
+        before = pod.condition("Ready")
+        if pod.finished or (before is not None and before.reason == NODE_NOT_READY):
+            continue
+        message = f"Node {view.name} is not heard from."
+        if tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive) and not fenced_by_lease(pod):
+            message += (
+                " The pod may still run there, and is not replaced before the node is back, the pod is deleted with --force,"
+                f" or the node has the taint {tainteviction.OUT_OF_SERVICE}."
+            )
+        condition = Condition(
+            type="Ready", status="False", reason=NODE_NOT_READY, message=message, last_transition_time=timestamp
+        )
+        event = RecordEvent(reference(pod), WARNING, NODE_NOT_READY, f"Node is not ready: {message}")
+        plan.add(
+            tainteviction.with_condition(pod, condition, event),
+            f"pod {pod.key} counts as not ready: node {view.name} is not",
+        )
+
+
+def _mark_pods_unknown(view: View, plan: Plan) -> None:
+    """Give the pods a `status.reason`, which `get pods` prints instead of Running. The agent's next report removes it.
+
+    This does not affect Services, so it is also done while no node is heard from.
+    """
+    pods = [pod for pod in view.pods if not pod.finished and not pod.deleting and not pod.status.reason]
+    if pods and view.silence < view.grace + UNKNOWN_AFTER_S:
+        plan.again(view.grace + UNKNOWN_AFTER_S - view.silence + CHECK_SLACK_S)
+        return
+    status = {"reason": NODE_NOT_READY, "message": f"Node {view.name} does not report, so the pod's state is unknown."}
+    for pod in pods:
+        revision = pod.metadata.resource_version  # the agent may be back, and its report must win
+        plan.add(
+            Patch(
+                Pod, pod.name, {"status": status}, pod.namespace, subresource="status", uid=pod.uid, revision=revision
+            ),
+            f"the state of pod {pod.key} is unknown: node {view.name} does not report",
+        )
+
+
+def _replace(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan: Plan) -> None:
+    """Have the pods of a silent node replaced, where that is safe without the node's confirmation."""
+    leaving = []
+    for pod in view.pods:
+        fenced = tainteviction.fence_over(pod, view.grace)
+        if tainteviction.out_of_service(pod, taints):
+            tainteviction.remove(pod, plan, f"node {view.name} is out of service")
+        elif view.silence >= fenced:
+            tainteviction.remove(pod, plan, f"node {view.name} has stopped it by now, for its lease is over")
+        elif fenced < math.inf:
+            plan.again(fenced - view.silence)
+        elif not tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive):
+            leaving.append(pod)
+    tainteviction.evict(leaving, taints, view.name, now, plan)
+
+
+def _remove_stranded(view: View, plan: Plan) -> None:
+    """Pods of a node that somebody deleted go as soon as they would have been replaced had it been lost."""
+    for pod in view.pods:
+        seconds = tainteviction.tolerated(pod)
+        wait = 0.0 if pod.finished else view.grace + (seconds if seconds < math.inf else 0.0)
+        if view.missing < wait:
+            plan.again(wait - view.missing)
+            continue
+        tainteviction.remove(pod, plan, f"its node {view.name} does not exist any more")
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """Attributes:
+    heartbeats: when each node was last heard from.
+    lease: seconds after its last acknowledged heartbeat that an agent may run pods; the gateway gives agents the same
+    value.
+    """
+
+    heartbeats: Heartbeats
+    lease: float = LEASE_S
+
+
+class NodeLifecycle(Controller[str, View]):
+    """Looks at a node when it or its pods change, and when its silence could have become too long."""
+
+    name = NAME
+    options = Options
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext, options: Options) -> None:
+        self._client = context.client
+        self._nodes = context.cache(Node)
+        self._pods = context.cache(Pod, node=node_of)
+        self._heartbeats = options.heartbeats
+        self._clock = context.clock
+        self._lease = options.lease
+        self._began = self._clock.monotonic()
+        self._missing: dict[str, float] = {}
+        self._claims = context.cache(PersistentVolumeClaim)
+        self._zones = Zones()
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def node_changed(old: Node | None, new: Node | None) -> None:
+            node = new or old
+            assert node is not None
+            if new is None:
+                self._zones.forget(node.name)
+            elif old is None or _ready_status(old) != _ready_status(new):
+                self._zones.note(new, ready=_ready_status(new) == "True")
+            enqueue(node.name, new.metadata.revision if new else self._nodes.revision)
+
+        def pod_changed(old: Pod | None, new: Pod | None) -> None:
+            if new is None or not new.spec.node_name:
+                return
+            bound = old is None or old.spec.node_name != new.spec.node_name
+            node = self._nodes.get("", new.spec.node_name)
+            if node is None or (bound and any(t.effect == NO_EXECUTE for t in node.spec.taints)):
+                enqueue(new.spec.node_name, new.metadata.revision)
+
+        self._nodes.subscribe(node_changed)
+        self._pods.subscribe(pod_changed)
+
+    async def observe(self, key: str, failure: Failure | None) -> View | None:
+        node = self._nodes.get("", key)
+        pods = tuple(self._pods.by_index("node", key))
+        now = self._clock.monotonic()
+        if node is None:
+            if not pods or await self._exists(key):
+                self._missing.pop(key, None)
+                return None
+            since = self._missing.setdefault(key, now)
+            return View(key, None, pods, 0.0, self._lease, now - since, failure)
+        self._missing.pop(key, None)
+        last_heartbeat = self._heartbeats.last(key)
+        expected = self._began + math.floor(len(self._nodes) * REUNION_S)
+        silence = max(
+            now - (last_heartbeat if last_heartbeat is not None and last_heartbeat >= self._began else expected), 0.0
+        )
+        if last_heartbeat is None:  # a node that someone wrote by hand has as long as any other to be heard from
+            age = (self._clock.now() - parse_time(node.metadata.creation_timestamp)).total_seconds()
+            silence = min(silence, max(age, 0.0))
+        view = View(key, node, pods, silence, self._lease, 0.0, failure)
+        ready = not view.silent and _ready_status(node) == "True"
+        self._zones.note(node, ready=ready)
+        if ready:
+            return view
+        turn, deaf = self._zones.turn(key, now) if pods else 0.0, self._heartbeats.deaf
+        return replace(view, turn=turn, deaf=deaf, exclusive=frozenset(p.uid for p in pods if self._is_exclusive(p)))
+
+    def _is_exclusive(self, pod: Pod) -> bool:
+        """Whether a pod has a volume that one node at a time may use."""
+        names = [
+            volume.persistent_volume_claim.claim_name for volume in pod.spec.volumes if volume.persistent_volume_claim
+        ]
+        return any(is_exclusive(self._claims.get(pod.namespace, name)) for name in names)
+
+    async def _exists(self, name: str) -> bool:
+        try:
+            await self._client.get(Node, name)
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+            return False
+        return True
+
+
+def node_of(pod: Pod) -> tuple[str, ...]:
+    """The index "node": by the node that a pod is bound to."""
+    return (pod.spec.node_name,) if pod.spec.node_name else ()

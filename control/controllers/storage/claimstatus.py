@@ -1,0 +1,55 @@
+"""The capacity and conditions of a claim whose volume the cluster provisioned, from what the volume's node reports."""
+
+from __future__ import annotations
+
+import datetime as dt
+from typing import Any, Final
+
+from control.controllers.framework.intents import NORMAL, WARNING, Plan, RecordEvent, UpdateStatus
+from control.events import reference
+from control.views import PersistentVolume, PersistentVolumeClaim
+from steersman import quantity
+from steersman._shared import localvolumes as local
+from steersman.clock import rfc3339
+from steersman.types import Node
+
+RESIZE_PENDING: Final = "FileSystemResizePending"
+OWN_CONDITIONS: Final = (RESIZE_PENDING, *local.PROBLEMS)
+
+
+def sync_status(
+    claim: PersistentVolumeClaim, volume: PersistentVolume, node: Node | None, now: dt.datetime, plan: Plan
+) -> None:
+    """Update the status of a bound claim. `node` is the volume's node; None if it is not in the cluster."""
+    requested = volume.spec.capacity["storage"]
+    actual = volume.metadata.annotations.get(local.ACTUAL_CAPACITY, requested)  # unreported: it is created at full size
+    messages = _problems(volume, node)
+    if quantity.units(actual) < quantity.units(requested):
+        messages[RESIZE_PENDING] = (
+            "Waiting for user to (re-)start a pod to finish file system resize of volume on node."
+        )
+    before = {condition.type: condition for condition in claim.status.conditions if condition.type in OWN_CONDITIONS}
+    capacity = {**volume.spec.capacity, "storage": actual}
+    if claim.status.capacity == capacity and messages == {kind: old.message for kind, old in before.items()}:
+        return
+    conditions: list[dict[str, Any]] = [
+        condition.to_dict() for condition in claim.status.conditions if condition.type not in OWN_CONDITIONS
+    ]
+    for kind, message in messages.items():
+        since = before[kind].last_transition_time if kind in before else rfc3339(now)
+        conditions.append({"type": kind, "status": "True", "message": message, "lastTransitionTime": since})
+        if kind in local.PROBLEMS and kind not in before:
+            plan.add(RecordEvent(reference(claim), WARNING, kind, message))
+    if before.keys() & local.PROBLEMS and not messages.keys() & local.PROBLEMS:
+        plan.add(RecordEvent(reference(claim), NORMAL, "VolumeRecovered", f"Volume {volume.name} is usable again"))
+    status = {"capacity": capacity, "conditions": conditions or None}
+    plan.add(UpdateStatus(PersistentVolumeClaim, claim.name, status, claim.namespace, uid=claim.uid))
+
+
+def _problems(volume: PersistentVolume, node: Node | None) -> dict[str, str]:
+    annotations = volume.metadata.annotations
+    if node is None and volume.spec.local is not None:
+        return {local.DATA_MISSING: local.node_gone_message(volume)}
+    if annotations.get(local.PROBLEM) in local.PROBLEMS:
+        return {annotations[local.PROBLEM]: annotations.get(local.PROBLEM_MESSAGE, "")}
+    return {}

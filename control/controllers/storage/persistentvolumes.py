@@ -1,0 +1,423 @@
+"""Volumes and claims: which claim has which PersistentVolume, and that neither goes while it is in use.
+
+A claim takes the volume that names it (claimRef), else the smallest free one that has its class, modes, labels and
+size. The volume's claimRef is written first, conditional on the revision that was seen, and is authoritative; what the
+claim says follows from it, so a stop in between leaves nothing half bound. A claim of a class that waits for its first
+consumer gets its volume when the scheduler, or the pod's author, has chosen the node. A claim that no volume fits is
+handed to the class's provisioner (`provisioning`); a claim without a class gets the default one, if there is one by
+now.
+
+A volume whose claim is gone is Released. One that was made here is then deleted, if its reclaim policy says so, and
+goes when its node has deleted the directory; drivers' volumes are left to the drivers, and all others are kept.
+Finalizers hold a bound volume, and a claim that a pod uses, until that is over. Source: Kubernetes' persistent volume
+and protection controllers.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import dataclass
+from typing import Any, Final
+
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
+from control.controllers.framework.intents import (
+    NORMAL,
+    WARNING,
+    Delete,
+    Failure,
+    Patch,
+    Plan,
+    RecordEvent,
+    Result,
+    UpdateStatus,
+)
+from control.controllers.storage.claimstatus import sync_status
+from control.controllers.storage.provisioning import claim_reference, directory_is_gone, is_copied, provision
+from control.events import reference
+from control.scheduler.nodeselector import selects
+from control.scheduler.pod import claims_of
+from control.scheduler.volumes import requested_size, size, unfit, waits
+from control.views import PersistentVolume, PersistentVolumeClaim, Pod, StorageClass
+from steersman import ApiError
+from steersman._shared.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
+from steersman.clock import rfc3339
+from steersman.references import claim_names
+from steersman.types import Node, core
+
+NAME: Final = "persistentvolume-binder"
+VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"  # given by the API when the object is made
+CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
+BOUND_BY: Final = "pv.kubernetes.io/bound-by-controller"  # annotation: the binding was our choice
+COMPLETED: Final = "pv.kubernetes.io/bind-completed"  # annotation of a claim that has its volume
+OLD_CLASS: Final = "volume.beta.kubernetes.io/storage-class"  # annotation: a claim's class, before 1.6
+DEFAULT: Final = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
+
+Key = tuple[str, str]  # namespace, name of a claim; "" and the name of a volume
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """A claim or a volume, and what it may belong to.
+
+    Attributes:
+        claim, volume: the one to decide about, and the other one, if it has one.
+        volumes: all of them, where a claim has none yet.
+        storage_class: of a claim that has no volume yet.
+        waits: whether that class waits for a pod, which has got no node yet.
+        placed: the node of a pod that names the claim and was put there without the scheduler.
+        default_class: the one that a claim without any gets.
+        original: the volume of the claim that this one is to copy.
+        node: where the claim's pod goes, or where the volume is.
+        used: whether pods use the claim; looked up only when it is being deleted.
+    """
+
+    claim: PersistentVolumeClaim | None = None
+    volume: PersistentVolume | None = None
+    volumes: tuple[PersistentVolume, ...] = ()
+    storage_class: StorageClass | None = None
+    waits: bool = False
+    node: Node | None = None
+    used: bool = False
+    of_claim: bool = True
+    placed: str = ""
+    default_class: str = ""
+    original: PersistentVolume | None = None
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Bring one claim or one volume a step further."""
+    plan = Plan()
+    if view.of_claim:
+        assert view.claim is not None
+        _claim(view, view.claim, now, plan)
+    else:
+        assert view.volume is not None
+        _volume(view.volume, view, now, plan)
+    return plan.result()
+
+
+# --- claims ---------------------------------------------------------------------------------------------------------
+
+
+def _claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, plan: Plan) -> None:
+    if claim.deleting:
+        if not view.used and CLAIM_FINALIZER in claim.metadata.finalizers:
+            plan.add(_let_go(claim, CLAIM_FINALIZER), f"no pod uses {claim.key}")
+    elif claim.spec.volume_name:
+        _sync_claim(claim, view, now, plan)
+    else:
+        _find(view, claim, plan)
+
+
+def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan: Plan) -> None:
+    """Record the claim's volume in the claim."""
+    volume = view.volume
+    if volume is None:
+        if claim.status.phase == "Bound":
+            plan.add(_phase(claim, "Lost"), f"volume {claim.spec.volume_name} of {claim.key} is gone")
+            text = "Bound claim has lost its PersistentVolume. Any data on the volume is lost!"
+            plan.add(RecordEvent(reference(claim), WARNING, "ClaimLost", text))
+    elif _is_of(volume, claim):
+        if not _has(volume, claim):
+            plan.add(_take(volume, claim, chosen=False), f"{claim.key} names {volume.name}")
+        elif claim.status.phase != "Bound":
+            status = {
+                "phase": "Bound",
+                "accessModes": list(volume.spec.access_modes),
+                "capacity": dict(volume.spec.capacity),
+            }
+            if volume.spec.volume_attributes_class_name:
+                status["currentVolumeAttributesClassName"] = volume.spec.volume_attributes_class_name
+            plan.add(UpdateStatus(PersistentVolumeClaim, claim.name, status, claim.namespace, uid=claim.uid))
+        elif is_local(volume) and requested_size(claim) <= size(volume):
+            sync_status(claim, volume, view.node, now, plan)
+        else:
+            _grow(claim, volume, plan)
+    elif claim.status.phase == "Bound":
+        plan.add(_phase(claim, "Lost"), f"volume {volume.name} of {claim.key} has another claim")
+
+
+def _grow(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:
+    """Give a claim the size that it now requests. The node of a local volume grows it, and reports when it has."""
+    if requested_size(claim) > size(volume) and is_local(volume):
+        capacity = {"storage": claim.spec.resources.requests["storage"]}
+        plan.add(
+            Patch(PersistentVolume, volume.name, {"spec": {"capacity": capacity}}, uid=volume.uid), f"{claim.key} grows"
+        )
+    elif volume.spec.csi is not None:  # its driver's resizer expands it, and its nodes report the new size
+        if requested_size(claim) > size(volume):
+            text = "waiting for an external controller to expand this PVC"
+            plan.add(RecordEvent(reference(claim), NORMAL, "ExternalExpanding", text))
+    elif claim.status.capacity != volume.spec.capacity:
+        status = {"capacity": dict(volume.spec.capacity)}
+        plan.add(UpdateStatus(PersistentVolumeClaim, claim.name, status, claim.namespace, uid=claim.uid))
+
+
+def _find(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
+    """Choose a volume, or take the one that was chosen."""
+    mine = [volume for volume in view.volumes if volume.spec.claim_ref is not None and _is_of(volume, claim)]
+    chosen = next((volume for volume in mine if _has(volume, claim)), None)
+    if chosen is not None and not is_copied(chosen, view.node):
+        plan.reasons.append(f"{chosen.name} is still being copied")
+        return
+    if chosen is not None:
+        annotations = {COMPLETED: "yes"}
+        if BOUND_BY in chosen.metadata.annotations:
+            annotations[BOUND_BY] = "yes"
+        patch = {"metadata": {"annotations": annotations}, "spec": {"volumeName": chosen.name}}
+        plan.add(
+            Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid),
+            f"{chosen.name} is bound to {claim.key}",
+        )
+        return
+    fitting = [volume for volume in mine if not unfit(volume, claim)]
+    made = view.waits or claim.spec.data_source is not None
+    free = () if made else (v for v in view.volumes if v.spec.claim_ref is None and _suits(v, claim, view.node))
+    best = min([*fitting] or [*free], key=size, default=None)
+    if best is not None:
+        plan.add(
+            _take(best, claim, chosen=best.spec.claim_ref is None),
+            f"{best.name} is the smallest volume for {claim.key}",
+        )
+    elif view.waits and view.placed:
+        selection = {"metadata": {"annotations": {SELECTED_NODE: view.placed}}}
+        plan.add(
+            Patch(PersistentVolumeClaim, claim.name, selection, claim.namespace, uid=claim.uid), "its pod is there"
+        )
+    elif view.waits:
+        text = "waiting for first consumer to be created before binding"
+        plan.add(RecordEvent(reference(claim), NORMAL, "WaitForFirstConsumer", text))
+    elif view.storage_class is not None:
+        provision(claim, view.storage_class, view.node, view.original, plan)
+    elif _may_get_class(claim) and view.default_class:
+        chosen_class = {"spec": {"storageClassName": view.default_class}}
+        change = Patch(PersistentVolumeClaim, claim.name, chosen_class, claim.namespace, uid=claim.uid)
+        plan.add(change, f"{view.default_class} is the default class by now")
+    elif not claim.spec.storage_class_name:
+        text = "no persistent volumes available for this claim and no storage class is set"
+        plan.add(RecordEvent(reference(claim), NORMAL, "FailedBinding", text))
+
+
+def _may_get_class(claim: PersistentVolumeClaim) -> bool:
+    """Whether a claim has no class because there was no default one. An empty name asks for none."""
+    return claim.spec.class_name is None and OLD_CLASS not in claim.metadata.annotations
+
+
+def _suits(volume: PersistentVolume, claim: PersistentVolumeClaim, node: Node | None) -> bool:
+    """Whether a volume is for a claim, and can be used on the node that was chosen, if one was."""
+    affinity = volume.spec.node_affinity
+    required = affinity.required if affinity is not None else None
+    return not unfit(volume, claim) and (node is None or required is None or selects(required, node))
+
+
+def _is_of(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    """Whether a volume is bound to this claim, or may be."""
+    held = volume.spec.claim_ref
+    return held is None or (
+        (held.namespace, held.name) == (claim.namespace, claim.name) and held.uid in ("", claim.uid)
+    )
+
+
+def _has(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    held = volume.spec.claim_ref
+    return held is not None and held.uid == claim.uid
+
+
+def _take(volume: PersistentVolume, claim: PersistentVolumeClaim, *, chosen: bool) -> Patch:
+    patch: dict[str, Any] = {"spec": {"claimRef": claim_reference(claim)}}
+    if chosen:
+        patch["metadata"] = {"annotations": {BOUND_BY: "yes"}}
+    return Patch(PersistentVolume, volume.name, patch, uid=volume.uid, revision=volume.metadata.resource_version)
+
+
+# --- volumes --------------------------------------------------------------------------------------------------------
+
+
+def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) -> None:
+    held, claim = volume.spec.claim_ref, view.claim
+    if held is None or not held.uid:
+        phase = "Available"
+    elif claim is None or claim.uid != held.uid:
+        phase = "Failed" if _reclaimed_by_nobody(volume) else "Released"
+    else:
+        phase = "Bound" if claim.spec.volume_name == volume.name else volume.status.phase or "Available"
+    if volume.deleting:
+        if phase != "Bound" and VOLUME_FINALIZER in volume.metadata.finalizers:
+            plan.add(_let_go(volume, VOLUME_FINALIZER), f"no claim has {volume.name}")
+        elif phase != "Bound" and FINALIZER in volume.metadata.finalizers and directory_is_gone(volume, view.node):
+            plan.add(_let_go(volume, FINALIZER), f"the directory of {volume.name} is gone")
+    elif phase != volume.status.phase:
+        _set_phase(volume, phase, now, plan)
+    elif phase == "Released" and is_local(volume) and volume.spec.persistent_volume_reclaim_policy == "Delete":
+        plan.add(Delete(PersistentVolume, volume.name, uid=volume.uid), f"the claim of {volume.name} is gone")
+
+
+def _reclaimed_by_nobody(volume: PersistentVolume) -> bool:
+    """Whether a volume is to be recycled or deleted, and is neither ours nor a driver's."""
+    driver = volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations
+    return volume.spec.persistent_volume_reclaim_policy != "Retain" and not driver
+
+
+def _set_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Plan) -> None:
+    status = {"phase": phase, "lastPhaseTransitionTime": rfc3339(now), "reason": None, "message": None}
+    if phase == "Failed":
+        verb = volume.spec.persistent_volume_reclaim_policy
+        text = "its claim is gone, and nobody but you can delete what it holds: do so, then delete the PersistentVolume"
+        status |= {"reason": f"VolumeFailed{verb}", "message": text}
+        plan.add(RecordEvent(reference(volume), WARNING, f"VolumeFailed{verb}", text))
+    change = UpdateStatus(PersistentVolume, volume.name, status, uid=volume.uid)
+    plan.add(change, f"{volume.name} is {phase}")
+
+
+def _phase(claim: PersistentVolumeClaim, phase: str) -> UpdateStatus:
+    return UpdateStatus(PersistentVolumeClaim, claim.name, {"phase": phase}, claim.namespace, uid=claim.uid)
+
+
+def _let_go(obj: PersistentVolume | PersistentVolumeClaim, finalizer: str) -> Patch:
+    kept = [name for name in obj.metadata.finalizers if name != finalizer]
+    patch = {"metadata": {"finalizers": kept}}
+    return Patch(type(obj), obj.name, patch, obj.namespace, uid=obj.uid, revision=obj.metadata.resource_version)
+
+
+class PersistentVolumeController(Controller[Key, View]):
+    """Looks at a claim and its volume when either changes; at pending claims when a volume does."""
+
+    name = NAME
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._client = context.client
+        self._claims = context.cache(PersistentVolumeClaim)
+        self._volumes = context.cache(PersistentVolume)
+        self._classes = context.cache(StorageClass)
+        self._pods = context.cache(Pod)
+        self._nodes = context.cache(Node)
+        self._placed: dict[Key, str] = {}  # by claim: the node of a pod that names it
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
+            claim = new or old
+            assert claim is not None
+            cause = self._claims.revision
+            enqueue((claim.namespace, claim.name), cause)
+            if claim.spec.volume_name:
+                enqueue(("", claim.spec.volume_name), cause)
+
+        def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
+            volume = new or old
+            assert volume is not None
+            cause = self._volumes.revision
+            enqueue(("", volume.name), cause)
+            for claim in self._claims.list():
+                if not claim.spec.volume_name or claim.spec.volume_name == volume.name:
+                    enqueue((claim.namespace, claim.name), cause)
+
+        def pod_changed(old: Pod | None, new: Pod | None) -> None:
+            pod = new or old
+            assert pod is not None
+            for one in claims_of(pod):
+                self._place((pod.namespace, one.name), pod if new is not None and not pod.finished else None, enqueue)
+            if new is None or new.finished:
+                for claim in self._claims.list(pod.namespace):
+                    if claim.deleting:
+                        enqueue((claim.namespace, claim.name), self._pods.revision)
+
+        def node_changed(old: Node | None, new: Node | None) -> None:
+            if (node := new or old) is not None and (new is None or old is None):
+                for volume in self._volumes.list():
+                    if node_of(volume) == node.name and volume.spec.claim_ref is not None:
+                        enqueue((volume.spec.claim_ref.namespace, volume.spec.claim_ref.name), self._nodes.revision)
+            if new is None or old is None or old.status.volumes_in_use != new.status.volumes_in_use:
+                for volume in self._volumes.list():
+                    if volume.deleting and is_local(volume):
+                        enqueue(("", volume.name), self._nodes.revision)
+                    elif COPY_OF in volume.metadata.annotations and volume.spec.claim_ref is not None:
+                        enqueue((volume.spec.claim_ref.namespace, volume.spec.claim_ref.name), self._nodes.revision)
+
+        def class_changed(_old: StorageClass | None, new: StorageClass | None) -> None:
+            for claim in self._claims.list():
+                if new is not None and not claim.spec.volume_name and claim.spec.storage_class_name in ("", new.name):
+                    enqueue((claim.namespace, claim.name), self._classes.revision)
+
+        self._nodes.subscribe(node_changed)
+        self._classes.subscribe(class_changed)
+        self._claims.subscribe(claim_changed)
+        self._volumes.subscribe(volume_changed)
+        self._pods.subscribe(pod_changed)
+
+    def _place(self, claim: Key, pod: Pod | None, enqueue: Enqueue) -> None:
+        """Note where a claim is used; None: no longer. For pods that the scheduler placed, the claims have their
+        volumes by then.
+        """
+        if pod is None:
+            self._placed.pop(claim, None)
+        elif pod.spec.node_name and self._placed.get(claim) != pod.spec.node_name:
+            self._placed[claim] = pod.spec.node_name
+            enqueue(claim, self._pods.revision)
+
+    async def observe(self, key: Key, failure: Failure | None) -> View | None:  # noqa: ARG002
+        namespace, name = key
+        if not namespace:
+            volume = self._volumes.get("", name)
+            if volume is None:
+                return None
+            held = volume.spec.claim_ref
+            claim = self._claims.get(held.namespace, held.name) if held is not None else None
+            if held is not None and held.uid and (claim is None or claim.uid != held.uid):
+                # Data safety depends on it, so a stale cache will not do.
+                claim = await self._newest_claim(held.namespace, held.name)
+            return View(claim, volume, node=self._nodes.get("", node_of(volume)), of_claim=False)
+        claim = self._claims.get(namespace, name)
+        if claim is None:
+            return None
+        if claim.spec.volume_name:
+            volume = self._volumes.get("", claim.spec.volume_name)
+            node = self._nodes.get("", node_of(volume)) if volume is not None else None
+            return View(claim, volume, node=node, used=await self._used(claim))
+        found = self._classes.get("", claim.spec.storage_class_name) if claim.spec.storage_class_name else None
+        selected, original = claim.metadata.annotations.get(SELECTED_NODE, ""), self._original(claim)
+        if original is not None:
+            selected = node_of(original)
+        return View(
+            claim,
+            None,
+            tuple(self._volumes.list()),
+            found,
+            waits=found is not None and not selected and waits(claim, found),
+            node=self._nodes.get("", selected) if selected else None,
+            used=await self._used(claim),
+            placed=self._placed.get(key, ""),
+            default_class=self._default_class(),
+            original=original,
+        )
+
+    def _original(self, claim: PersistentVolumeClaim) -> PersistentVolume | None:
+        """The volume of the claim that this one names as its source, if it has one."""
+        source = claim.spec.data_source
+        if source is None or source.kind != claim.KIND:
+            return None
+        copied = self._claims.get(claim.namespace, source.name)
+        return (
+            self._volumes.get("", copied.spec.volume_name) if copied is not None and copied.spec.volume_name else None
+        )
+
+    def _default_class(self) -> str:
+        """The newest class that is marked as the default; "" without any."""
+        found = [one for one in self._classes.list() if "true" in map(one.metadata.annotations.get, DEFAULT)]
+        newest = max((one.metadata.creation_timestamp for one in found), default="")
+        return min((one.name for one in found if one.metadata.creation_timestamp == newest), default="")
+
+    async def _newest_claim(self, namespace: str, name: str) -> PersistentVolumeClaim | None:
+        try:
+            return await self._client.get(PersistentVolumeClaim, name, namespace)
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+            return None
+
+    async def _used(self, claim: PersistentVolumeClaim) -> bool:
+        """Whether a pod that has a node and has not finished names the claim. Read live, since data safety depends on it."""
+        if not claim.deleting:
+            return False
+        pods = await self._client.list(core.Pod, claim.namespace)
+        return any(claim.name in claim_names(pod) for pod in pods if pod.spec.node_name and not pod.finished)

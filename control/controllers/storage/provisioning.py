@@ -1,0 +1,189 @@
+"""Volumes that are made for claims: directories on the node that the claim's pod goes to (provisioner `steersman.io/local`).
+
+Where the class names a directory that all nodes have mounted (parameter `shared`), the claim gets a directory there,
+and its pods may run anywhere.
+
+Nothing is made here but the PersistentVolume; the node's agent makes the directory when a pod first mounts it, and
+deletes it when the volume is to go. A copy of another claim (`dataSource`) is made at once, by the node that has the
+original. Claims of other provisioners get the annotation that asks their provisioner to act.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from control.controllers.framework.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
+from control.events import reference
+from control.scheduler.volumes import NO_PROVISIONER, requested_size, size
+from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman._shared.localvolumes import (
+    COPY_OF,
+    DEFAULT_PARENT,
+    FINALIZER,
+    PROVISIONED_BY,
+    PROVISIONER,
+    SELECTED_NODE,
+    SIZE,
+    is_local,
+    name_on_node,
+)
+from steersman.types import Node
+
+HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label
+PROVISIONER_ANNOTATIONS: Final = (
+    "volume.kubernetes.io/storage-provisioner",
+    "volume.beta.kubernetes.io/storage-provisioner",
+)
+MODES: Final = frozenset(("ReadWriteOnce", "ReadWriteOncePod"))
+
+
+def provision(
+    claim: PersistentVolumeClaim,
+    storage_class: StorageClass,
+    node: Node | None,
+    original: PersistentVolume | None,
+    plan: Plan,
+) -> None:
+    """Have a volume made for a claim that no existing one fits. `node` is where its pod goes, or where the `original`
+    is that it copies.
+    """
+    provisioner = storage_class.provisioner
+    if provisioner == PROVISIONER:
+        _local(claim, storage_class, node, original, plan)
+    elif provisioner == NO_PROVISIONER:
+        if SELECTED_NODE in claim.metadata.annotations:
+            plan.add(_choose_again(claim), f"no volume on the chosen node fits {claim.key}")
+    else:
+        if claim.metadata.annotations.get(PROVISIONER_ANNOTATIONS[0]) != provisioner:
+            patch = {"metadata": {"annotations": dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}}
+            plan.add(Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid))
+        text = (
+            f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually "
+            "by the system administrator. "
+            "If volume creation is delayed, please verify that the provisioner is running and correctly registered."
+        )
+        plan.add(RecordEvent(reference(claim), NORMAL, "ExternalProvisioning", text))
+
+
+def _local(
+    claim: PersistentVolumeClaim,
+    storage_class: StorageClass,
+    node: Node | None,
+    original: PersistentVolume | None,
+    plan: Plan,
+) -> None:
+    if why := _refusal(claim, storage_class) or _no_copy(claim, original):
+        text = f'failed to provision volume with StorageClass "{storage_class.name}": {why}'
+        plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))
+    elif node is None:
+        plan.add(_choose_again(claim), f"the node chosen for {claim.key} is gone")
+    else:
+        document = volume_for(claim, storage_class, node, original)
+        done = RecordEvent(reference(claim), NORMAL, "ProvisioningSucceeded", "Successfully provisioned volume {name}")
+        plan.add(Create(document, done=done), f"{claim.key} gets a directory on {node.name}")
+
+
+def _is_shared(storage_class: StorageClass) -> bool:
+    """Whether the class's directory is the same one on all nodes."""
+    return storage_class.parameters.get("shared") == "true"
+
+
+def _refusal(claim: PersistentVolumeClaim, storage_class: StorageClass) -> str:
+    """Why a claim can't be a directory; "" when it can."""
+    spec = claim.spec
+    if SELECTED_NODE not in claim.metadata.annotations and spec.data_source is None:
+        return "no node was chosen: the class needs volumeBindingMode WaitForFirstConsumer"
+    if spec.selector is not None:
+        return "claim.Spec.Selector is not supported"
+    if _is_shared(storage_class):
+        return "" if spec.volume_mode == "Filesystem" else "nodes can share directories, not block devices"
+    if not MODES.issuperset(spec.access_modes):
+        return "a directory of one node can only be ReadWriteOnce or ReadWriteOncePod"
+    return ""
+
+
+def _no_copy(claim: PersistentVolumeClaim, original: PersistentVolume | None) -> str:
+    """Why a claim can't be created as a copy of its data source; "" when it can, or names nothing."""
+    source = claim.spec.data_source
+    if source is None:
+        return ""
+    if source.api_group or source.kind != claim.KIND:
+        return f"only other claims can be copied, no {source.kind}: snapshots need a storage driver (CSI)"
+    if original is None:
+        return f'persistentvolumeclaim "{source.name}", which it is to copy, is not bound'
+    if not is_local(original):
+        return f'persistentvolumeclaim "{source.name}" can\'t be copied: its volume was not made by {PROVISIONER}'
+    if original.spec.volume_mode != claim.spec.volume_mode:
+        return f"it is to copy a volume of mode {original.spec.volume_mode}, and asks for {claim.spec.volume_mode}"
+    if requested_size(claim) < size(original):
+        return f"it is to copy {original.spec.capacity['storage']}, and asks for {claim.spec.resources.requests['storage']}"
+    return ""
+
+
+def _choose_again(claim: PersistentVolumeClaim) -> Patch:
+    """Let the scheduler choose another node."""
+    forget: dict[str, Any] = {"metadata": {"annotations": {SELECTED_NODE: None}}}
+    return Patch(PersistentVolumeClaim, claim.name, forget, claim.namespace, uid=claim.uid)
+
+
+def volume_for(
+    claim: PersistentVolumeClaim, storage_class: StorageClass, node: Node, original: PersistentVolume | None = None
+) -> dict[str, Any]:
+    """The volume of a claim, bound to it from the start."""
+    name = f"pvc-{claim.uid}"
+    hostname = node.metadata.labels.get(HOSTNAME, node.name)
+    expression = {"key": HOSTNAME, "operator": "In", "values": [hostname]}
+    path = f"{storage_class.parameters.get('path', DEFAULT_PARENT).rstrip('/')}/{name}"
+    annotations = {PROVISIONED_BY: PROVISIONER, SELECTED_NODE: node.name}
+    if kept := storage_class.parameters.get("size"):
+        annotations[SIZE] = kept
+    if original is not None:
+        there = original.spec.local or original.spec.host_path
+        assert there is not None
+        annotations[COPY_OF] = there.path
+    place: dict[str, Any] = {
+        "local": {"path": path},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}},
+    }
+    if _is_shared(storage_class):
+        place = {"hostPath": {"path": path, "type": ""}}
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {
+            "name": name,
+            "annotations": annotations,
+            "finalizers": [FINALIZER],
+        },
+        "spec": {
+            "accessModes": list(claim.spec.access_modes),
+            "capacity": {"storage": claim.spec.resources.requests["storage"]},
+            "claimRef": claim_reference(claim),
+            **place,
+            "persistentVolumeReclaimPolicy": storage_class.reclaim_policy,
+            "storageClassName": storage_class.name,
+            "volumeMode": claim.spec.volume_mode,
+            **({"mountOptions": list(storage_class.mount_options)} if storage_class.mount_options else {}),
+        },
+    }
+
+
+def claim_reference(claim: PersistentVolumeClaim) -> dict[str, str]:
+    """A volume's claimRef."""
+    return {
+        "apiVersion": "v1",
+        "kind": claim.KIND,
+        "namespace": claim.namespace,
+        "name": claim.name,
+        "uid": claim.uid,
+    }
+
+
+def is_copied(volume: PersistentVolume, node: Node | None) -> bool:
+    """Whether a volume has received all of its initial data."""
+    return COPY_OF not in volume.metadata.annotations or not directory_is_gone(volume, node)
+
+
+def directory_is_gone(volume: PersistentVolume, node: Node | None) -> bool:
+    """Whether a volume's node has deleted its directory, or is gone itself."""
+    return node is None or name_on_node(volume.name) not in node.status.volumes_in_use

@@ -1,0 +1,276 @@
+"""CronJob: make a Job at each time of a schedule.
+
+Each Job is named after its scheduled time, CRONJOB-MINUTES (minutes since 1970), so that no time gets two, whichever
+member leads; an annotation holds the time, too. (`@every` with less than a minute makes one Job a minute, as in
+Kubernetes.) Status and history are read from the Jobs that exist: active are those made here that have not finished,
+and the last schedule is the latest time that any was made for. So nothing depends on whether the creation or the status
+was written first.
+
+Of several times that were missed only the last is made up for, unless startingDeadlineSeconds says that it is too
+late. Replace deletes what runs and makes the next Job when that is gone. Times are UTC unless spec.timeZone names a
+zone. Source of the rules: k8s.io/kubernetes/pkg/controller/cronjob.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+from zoneinfo import ZoneInfo
+
+import msgspec
+
+from control import cron
+from control.controllers.framework.controller import (
+    Controller,
+    ControllerContext,
+    Enqueue,
+    NamespacedName,
+    enqueue_changed,
+)
+from control.controllers.framework.dependents import Dependents
+from control.controllers.framework.intents import (
+    NORMAL,
+    WARNING,
+    Create,
+    Delete,
+    Failure,
+    Plan,
+    RecordEvent,
+    Result,
+    UpdateStatus,
+)
+from control.controllers.framework.ownerreferences import controller_reference
+from control.events import reference
+from control.views import CronJob, Job
+from steersman.clock import parse_time, rfc3339
+from steersman.types.batch import CronJobStatus
+from steersman.types.core import ObjectReference
+
+NAME = "cronjob-controller"
+SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
+SLACK_S = 0.1  # after a scheduled time: clocks of several members differ by less
+MISSED_MAX = 100  # missed times; above this, users get a warning
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    cron: whose schedule it is.
+    jobs: those that it controls.
+    """
+
+    cron: CronJob
+    jobs: tuple[Job, ...]
+
+
+class _Due(NamedTuple):
+    """The scheduled time that a Job is due for (None: none yet), and the next one after now."""
+
+    time: dt.datetime | None
+    following: dt.datetime | None
+
+
+def reconcile(view: View, now: dt.datetime) -> Result:
+    """Update the status, delete old Jobs, and make the one that is due."""
+    plan, cron_job = Plan(), view.cron
+    ours = sorted((job for job in view.jobs if _is_ours(cron_job, job)), key=_scheduled_time)
+    running = [job for job in ours if not job.status.finished]
+    _status(view, ours, running, plan)
+    if cron_job.deleting:
+        return plan.result()
+    _tidy(view, plan)
+    if cron_job.spec.suspend:
+        return plan.result()
+    zone = _zone(cron_job, plan)
+    if zone is None:
+        return plan.result()
+    due = _due(cron_job, ours, now.astimezone(zone), plan)
+    if due.following is not None:
+        plan.again((due.following - now).total_seconds() + SLACK_S)
+    if due.time is not None and all(job.name != job_name(cron_job, due.time) for job in view.jobs):
+        _start(cron_job, due.time, [job for job in running if not job.deleting], now, plan)
+    return plan.result()
+
+
+def job_name(cron_job: CronJob, scheduled: dt.datetime) -> str:
+    return f"{cron_job.name}-{int(scheduled.timestamp()) // 60}"
+
+
+def _scheduled_time(job: Job) -> str:
+    """The time that a Job was scheduled for, in UTC; "" when it is missing or cannot be parsed."""
+    try:
+        return rfc3339(parse_time(job.metadata.annotations.get(SCHEDULED, "")).astimezone(dt.UTC))
+    except ValueError:
+        return ""
+
+
+def _is_ours(cron_job: CronJob, job: Job) -> bool:
+    """Whether the Job was created by the schedule, and not by hand (`kubectl create job --from`)."""
+    scheduled = _scheduled_time(job)
+    return bool(scheduled) and job.name == job_name(cron_job, parse_time(scheduled))
+
+
+def _zone(cron_job: CronJob, plan: Plan) -> dt.tzinfo | None:
+    name = cron_job.spec.time_zone
+    if not name:
+        return dt.UTC
+    if (problem := cron.zone_problem(name)) is not None:  # time zone data differs between members' systems
+        event = RecordEvent(reference(cron_job), WARNING, "UnknownTimeZone", f'invalid timeZone: "{name}": {problem}')
+        plan.add(event, problem)
+        return None
+    return ZoneInfo(name)
+
+
+def _due(cron_job: CronJob, ours: Sequence[Job], now: dt.datetime, plan: Plan) -> _Due:
+    about, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
+    try:
+        schedule = cron.parse(cron_job.spec.schedule)
+    except ValueError as error:
+        message = f'unparseable schedule: "{cron_job.spec.schedule}" : {error}'
+        plan.add(RecordEvent(about, WARNING, "UnparseableSchedule", message), message)
+        return _Due(None, None)
+    last = _last(cron_job, ours)
+    since = parse_time(last or cron_job.metadata.creation_timestamp).astimezone(now.tzinfo)
+    if deadline is not None:
+        since = max(since, now - dt.timedelta(seconds=deadline))
+    scheduled = schedule.latest(now, since) if since < now else None
+    following = schedule.after((scheduled or since) if schedule.every else max(now, since))
+    if scheduled is None:
+        return _Due(None, following)
+    missed, at = 0, since
+    while missed <= MISSED_MAX and (found := schedule.after(at)) is not None and found <= scheduled:
+        missed, at = missed + 1, found
+    if missed > MISSED_MAX:
+        message = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
+        plan.add(RecordEvent(about, WARNING, "TooManyMissedTimes", message), message)
+    return _Due(scheduled, following)
+
+
+def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], now: dt.datetime, plan: Plan) -> None:
+    """Create the Job for a scheduled time, if the running Jobs allow it."""
+    about, deadline = reference(cron_job), cron_job.spec.starting_deadline_seconds
+    if deadline is not None and (now - scheduled).total_seconds() > deadline:
+        text = f"Missed scheduled time to start a job: {scheduled.strftime('%a, %d %b %Y %H:%M:%S %z')}"
+        plan.add(RecordEvent(about, WARNING, "MissSchedule", text), text)
+        return
+    if running and cron_job.spec.concurrency_policy == "Forbid":
+        text = "Not starting job because prior execution is running and concurrency policy is Forbid"
+        plan.add(RecordEvent(about, NORMAL, "JobAlreadyActive", text), text)
+        return
+    if running and cron_job.spec.concurrency_policy == "Replace":
+        for job in running:
+            plan.add(_delete(cron_job, job), f"delete Job {job.name}: the next one replaces it")
+        return
+    plan.add(
+        Create(
+            job_document(cron_job, scheduled),
+            cron_job.namespace,
+            done=RecordEvent(about, NORMAL, "SuccessfulCreate", "Created job {name}"),
+            failed=RecordEvent(about, WARNING, "FailedCreate", "Error creating job: "),
+        ),
+        f"create the Job of {rfc3339(scheduled)}",
+    )
+
+
+def job_document(cron_job: CronJob, scheduled: dt.datetime) -> dict[str, Any]:
+    """The Job that the template describes, for a scheduled time; every field of the template is in it."""
+    template = msgspec.json.decode(cron_job.spec.job_template)
+    meta = template.get("metadata") or {}
+    return {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {
+            **({"labels": meta["labels"]} if meta.get("labels") else {}),
+            "annotations": {**(meta.get("annotations") or {}), SCHEDULED: scheduled.isoformat().replace("+00:00", "Z")},
+            "name": job_name(cron_job, scheduled),
+            "namespace": cron_job.namespace,
+            "ownerReferences": [controller_reference(cron_job)],
+        },
+        "spec": template.get("spec") or {},
+    }
+
+
+def _delete(cron_job: CronJob, job: Job) -> Delete:
+    about = reference(cron_job)
+    return Delete(
+        Job,
+        job.name,
+        job.namespace,
+        uid=job.uid,
+        propagation="Background",
+        done=RecordEvent(about, NORMAL, "SuccessfulDelete", f"Deleted job {job.name}"),
+        failed=RecordEvent(about, WARNING, "FailedDelete", f"Error deleting job {job.name}: "),
+    )
+
+
+def _tidy(view: View, plan: Plan) -> None:
+    """Delete the oldest finished Jobs above the limits of the history."""
+    spec = view.cron.spec
+    for condition, limit in (
+        ("Complete", spec.successful_jobs_history_limit),
+        ("Failed", spec.failed_jobs_history_limit),
+    ):
+        ended = [job for job in view.jobs if job.status.holds(condition) and not job.deleting]
+        ended.sort(key=lambda job: (job.status.start_time or job.metadata.creation_timestamp, job.name))
+        for job in ended[: max(len(ended) - limit, 0)]:
+            plan.add(_delete(view.cron, job), f"delete Job {job.name}: {limit} that are {condition} are kept")
+
+
+def _last(cron_job: CronJob, ours: Sequence[Job]) -> str:
+    """The latest scheduled time that a Job was made for; "" when there was none."""
+    return max(cron_job.status.last_schedule_time or "", *(_scheduled_time(job) for job in ours), "")
+
+
+def _status(view: View, ours: Sequence[Job], running: Sequence[Job], plan: Plan) -> None:
+    cron_job, about = view.cron, reference(view.cron)
+    known = {job.uid: job for job in view.jobs}
+    for ref in cron_job.status.active:
+        if (job := known.get(ref.uid)) is None:
+            plan.add(RecordEvent(about, NORMAL, "MissingJob", f"Active job went missing: {ref.name}"))
+        elif job.status.finished:
+            condition = "Complete" if job.status.holds("Complete") else "Failed"
+            message = f"Saw completed job: {job.name}, condition: {condition}"
+            plan.add(RecordEvent(about, NORMAL, "SawCompletedJob", message))
+    ends = [job.status.completion_time for job in view.jobs if job.status.completion_time]
+    new = CronJobStatus(
+        active=tuple(_active(cron_job, job) for job in running),
+        last_schedule_time=_last(cron_job, ours) or None,
+        last_successful_time=max([*ends, cron_job.status.last_successful_time or ""]) or None,
+    )
+    old = {ref.uid for ref in cron_job.status.active}
+    times = (cron_job.status.last_schedule_time, cron_job.status.last_successful_time)
+    if old == {ref.uid for ref in new.active} and times == (new.last_schedule_time, new.last_successful_time):
+        return
+    status = {
+        "active": [ref.to_dict() for ref in new.active] or None,
+        "lastScheduleTime": new.last_schedule_time,
+        "lastSuccessfulTime": new.last_successful_time,
+    }
+    plan.add(UpdateStatus(CronJob, cron_job.name, status, cron_job.namespace, uid=cron_job.uid))
+
+
+def _active(cron_job: CronJob, job: Job) -> ObjectReference:
+    """The status' reference to a Job; an existing reference is kept even if the Job has changed since."""
+    return next((ref for ref in cron_job.status.active if ref.uid == job.uid), reference(job))
+
+
+class CronJobController(Controller[NamespacedName, View]):
+    """Looks at a CronJob when it or one of its Jobs changes, and at its scheduled times."""
+
+    name = NAME
+    subject = "CronJob"
+    reconcile = staticmethod(reconcile)
+
+    def __init__(self, context: ControllerContext) -> None:
+        self._crons = context.cache(CronJob)
+        self._jobs = Dependents(context, Job, self._crons)
+
+    def watch(self, enqueue: Enqueue) -> None:
+        enqueue_changed(self._crons, enqueue)
+        self._jobs.watch(enqueue)
+
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:  # noqa: ARG002
+        cron_job = self._crons.get(*key)
+        return View(cron_job, tuple(self._jobs.controlled_by(cron_job.uid))) if cron_job is not None else None

@@ -1,0 +1,323 @@
+"""HorizontalPodAutoscaler: every `SYNC_S`, measure, decide (`control.autoscale`), set the target's scale, and say why.
+
+Any kind with a scale subresource can be a target, custom ones too. Metrics are queried concurrently; an unanswered
+query is a metric without a number, never a zero. Two autoscalers of the same pods would fight: both then stop, and say
+so. What earlier rounds recommended is kept here in memory and starts empty with a new leader: scaling down then waits
+its full window again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from control.autoscale.adapters import Adapters, Ask
+from control.autoscale.cluster_sources import ClusterSources
+from control.autoscale.horizontal import GOT_SCALE, Condition, History, Outcome, evaluate
+from control.autoscale.metrics_cache import MetricsCache
+from control.autoscale.prometheus import Prometheus
+from control.autoscale.proposals import Measurement, Scale, source_of
+from control.autoscale.replicas import PodMetricsInfo, UnusableMetricError
+from control.controllers.framework import conditions
+from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
+from control.controllers.framework.intents import (
+    NORMAL,
+    WARNING,
+    Failure,
+    Patch,
+    Plan,
+    RecordEvent,
+    Result,
+    UpdateStatus,
+)
+from control.events import reference
+from control.views import Pod
+from steersman import ApiError, quantity
+from steersman.clock import parse_time, rfc3339
+from steersman.selectors import Selector, from_label_selector, parse
+from steersman.types.autoscaling import CrossVersionObjectReference, HorizontalPodAutoscaler, MetricSpec
+
+NAME = "horizontal-pod-autoscaler"
+SYNC_S: Final = 15.0  # Kubernetes' --horizontal-pod-autoscaler-sync-period; a metric is at most one interval old
+MEASURE_S: Final = 10.0  # for all of an autoscaler's metrics: one that hangs must not delay the other autoscalers
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """Attributes:
+    scale: the target's; None: `problem` says why it could not be read.
+    measured: for each metric.
+    history: what earlier rounds left; None: this is the first.
+    unclear: why it is not clear which pods are this autoscaler's: an event's reason, a condition's reason, a message.
+    refused: why the target's scale could not be changed in the last round.
+    """
+
+    autoscaler: HorizontalPodAutoscaler
+    scale: Scale | None
+    problem: str = ""
+    measured: tuple[Measurement, ...] = ()
+    history: History | None = None
+    unclear: tuple[str, str, str] | None = None
+    refused: str = ""
+    sync_s: float = SYNC_S
+
+
+def reconcile(view: View, now: dt.datetime) -> tuple[Result, History | None]:
+    """Decide, as intents; with what the next round must know."""
+    plan = Plan()
+    plan.again(view.sync_s)
+    about, autoscaler = reference(view.autoscaler), view.autoscaler
+    if autoscaler.deleting:
+        return Result(), view.history
+    if view.scale is None:
+        message = f"the HPA controller was unable to get the target's current scale: {view.problem}"
+        plan.add(RecordEvent(about, WARNING, "FailedGetScale", view.problem))
+        _write_status(view, _unmoved(view, Condition("AbleToScale", False, "FailedGetScale", message)), now, plan)
+        return plan.result(), view.history
+    if view.unclear is not None:
+        event, reason, message = view.unclear
+        plan.add(RecordEvent(about, WARNING, event, message))
+        inactive = Condition("ScalingActive", False, reason, message)
+        _write_status(view, _unmoved(view, GOT_SCALE, inactive), now, plan)
+        return plan.result(), view.history
+    outcome = evaluate(autoscaler, view.scale, view.measured, view.history, now)
+    for problem in outcome.problems:
+        plan.add(RecordEvent(about, WARNING, problem.reason, problem.message))
+    if any(one.type == "ScalingActive" and not one.status for one in outcome.conditions) and outcome.problems:
+        count = f"{len(outcome.problems)} invalid out of {len(autoscaler.spec.metrics)}"
+        first = outcome.problems[0]
+        message = f"invalid metrics ({count}), first error is: failed to get {first.value}: {first.message}"
+        plan.add(RecordEvent(about, WARNING, "FailedComputeMetricsReplicas", message))
+    if outcome.replicas is not None:
+        target = autoscaler.spec.scale_target_ref
+        plan.add(
+            Patch(
+                kind_of(target),
+                target.name,
+                {"spec": {"replicas": outcome.replicas}},
+                autoscaler.namespace,
+                subresource="scale",
+                done=RecordEvent(
+                    about, NORMAL, "SuccessfulRescale", f"New size: {outcome.replicas}; reason: {outcome.why}"
+                ),
+                failed=RecordEvent(
+                    about, WARNING, "FailedRescale", f"New size: {outcome.replicas}; reason: {outcome.why}; error: "
+                ),
+            ),
+            f"{view.scale.spec_replicas} -> {outcome.replicas}: {outcome.why}",
+        )
+        if view.refused:
+            message = f"the HPA controller was unable to update the target scale: {view.refused}"
+            refused = Condition("AbleToScale", False, "FailedUpdateScale", message)
+            others = (one for one in outcome.conditions if one.type != refused.type)
+            outcome = replace(outcome, conditions=(refused, *others))
+    _write_status(view, outcome, now, plan)
+    return plan.result(), outcome.history
+
+
+def _unmoved(view: View, *why: Condition) -> Outcome:
+    """The result when a condition prevents any decision."""
+    return Outcome(None, view.autoscaler.status.desired_replicas, conditions=why)
+
+
+def _write_status(view: View, outcome: Outcome, now: dt.datetime, plan: Plan) -> None:
+    autoscaler = view.autoscaler
+    status = autoscaler.status
+    held: Sequence[Any] = status.conditions
+    for wanted in outcome.conditions:
+        state = "True" if wanted.status else "False"
+        held = conditions.put(held, conditions.build(held, wanted.type, state, wanted.reason, wanted.message, now))
+    document: dict[str, Any] = {
+        "observedGeneration": autoscaler.metadata.generation or None,  # the API counts none for this kind
+        "currentReplicas": view.scale.spec_replicas if view.scale is not None else status.current_replicas,
+        "desiredReplicas": outcome.desired,
+        "conditions": conditions.documents(held),
+        "currentMetrics": list(outcome.metrics) or None,
+    }
+    if outcome.replicas is not None:
+        document["lastScaleTime"] = rfc3339(now)
+    plan.add(UpdateStatus(HorizontalPodAutoscaler, autoscaler.name, document, autoscaler.namespace, uid=autoscaler.uid))
+
+
+def kind_of(target: CrossVersionObjectReference) -> str:
+    """A reference's kind as the client names it."""
+    return f"{target.api_version}/{target.kind}" if target.api_version else target.kind
+
+
+def metrics_info(pod: Pod, resource: str) -> PodMetricsInfo:
+    """The parts of a pod that the calculation needs."""
+    condition = pod.condition("Ready")
+    restartable = tuple(c for c in pod.spec.init_containers if c.restart_policy == "Always")
+    whole = pod.spec.resources.requests
+    return PodMetricsInfo(
+        pod.name,
+        pod.status.phase,
+        pod.deleting,
+        None if condition is None else condition.status == "True",
+        parse_time(condition.last_transition_time)
+        if condition is not None and condition.last_transition_time
+        else None,
+        parse_time(pod.status.start_time) if pod.status.start_time else None,
+        {c.name: _request(c.resources.requests, resource) for c in (*pod.spec.containers, *restartable)},
+        _request(whole, resource),
+    )
+
+
+def _request(requests: Mapping[str, Any], resource: str) -> int | None:
+    return quantity.millis(requests[resource]) if resource in requests else None
+
+
+async def _no_adapters(_group: str, _versions: Sequence[str], _path: str) -> None:
+    """Where there are no APIServices there are no adapters."""
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """Attributes:
+    metrics_cache: what agents measure.
+    prometheus: where custom and external metrics are asked for; None: there are none.
+    ask_adapters: reaches servers that APIServices name for custom or external metrics.
+    sync_s: seconds between two looks at an autoscaler.
+    """
+
+    metrics_cache: MetricsCache
+    prometheus: Prometheus | None = None
+    ask_adapters: Ask = _no_adapters
+    sync_s: float = SYNC_S
+
+
+class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
+    """Looks at every autoscaler every `sync_s` seconds, and when it changes."""
+
+    name = NAME
+    subject = "HorizontalPodAutoscaler"
+    options = Options
+    observes_concurrently = True
+
+    def __init__(self, context: ControllerContext, options: Options) -> None:
+        self._client = context.client
+        self._informers = context.informers
+        self._autoscalers = context.cache(HorizontalPodAutoscaler)
+        self._pods = context.cache(Pod)
+        adapters = Adapters(options.ask_adapters)
+        self._sources = ClusterSources(
+            options.metrics_cache, options.prometheus, self._pod_names, self._resource_of, adapters
+        )
+        self._sync_s = options.sync_s
+        self._history: dict[str, History | None] = {}
+        self._selectors: dict[str, Selector] = {}  # by the autoscaler's uid
+
+    def _pod_names(self, namespace: str, selector: Selector) -> Iterable[str]:
+        return (pod.name for pod in self._pods.list(namespace, selector))
+
+    def _resource_of(self, api_version: str, kind: str) -> str:
+        """ "deployments.apps" of a Deployment, which is served at one version, whichever is named here."""
+        group = api_version.rpartition("/")[0]
+        informer = self._informers.find(group, kind)
+        if informer is None:
+            raise UnusableMetricError(f'no matches for kind "{kind}" in version "{api_version}"')
+        return f"{informer.resource}.{group}" if group else informer.resource
+
+    def watch(self, enqueue: Enqueue) -> None:
+        def changed(old: HorizontalPodAutoscaler | None, new: HorizontalPodAutoscaler | None) -> None:
+            if new is None:
+                if old is not None:
+                    self._history.pop(old.uid, None)
+                    self._selectors.pop(old.uid, None)
+            elif old is None or old.spec != new.spec:
+                enqueue((new.namespace, new.name), new.metadata.revision)
+
+        self._autoscalers.subscribe(changed)
+
+    def reconcile(self, view: View, now: dt.datetime) -> Result:
+        """Decide, and remember for the next round."""
+        result, self._history[view.autoscaler.uid] = reconcile(view, now)
+        return result
+
+    async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
+        """Read the target's scale, and measure."""
+        autoscaler: HorizontalPodAutoscaler | None = self._autoscalers.get(*key)
+        if autoscaler is None:
+            return None
+        history, refused = self._history.get(autoscaler.uid), ""
+        if failure is not None and failure.verb == "patch":
+            refused = failure.message
+            # The last scaling did not happen.
+            history = replace(history, changes=history.changes[:-1]) if history is not None else None
+        view = View(autoscaler, None, history=history, refused=refused, sync_s=self._sync_s)
+        target = autoscaler.spec.scale_target_ref
+        try:
+            document = await self._client.get(kind_of(target), target.name, key[0], subresource="scale")
+            status = document.get("status", {})
+            scale = Scale(
+                document.get("spec", {}).get("replicas", 0), status.get("replicas", 0), status.get("selector", "")
+            )
+        except ApiError as error:
+            return replace(view, problem=str(error))
+        view = replace(view, scale=scale)
+        try:
+            selector = parse(scale.selector)
+        except ValueError as error:
+            message = f"couldn't convert selector into a corresponding internal selector object: {error}"
+            return replace(view, unclear=("InvalidSelector", "InvalidSelector", message))
+        if not scale.selector:
+            message = "the HPA target's scale is missing a selector"
+            return replace(view, unclear=("SelectorRequired", "InvalidSelector", message))
+        self._selectors[autoscaler.uid] = selector
+        pods = self._pods.list(key[0], selector)
+        if competitors := self._competitors(autoscaler, pods):
+            names = ", ".join(sorted((autoscaler.name, *competitors)))
+            message = f"pods by selector {scale.selector} are controlled by multiple HPAs: {names}"
+            return replace(view, unclear=("AmbiguousSelector", "AmbiguousSelector", message))
+        measured = await asyncio.gather(
+            *(self._measure(key[0], selector, metric, pods) for metric in autoscaler.spec.metrics)
+        )
+        return replace(view, measured=tuple(measured))
+
+    def _competitors(self, autoscaler: HorizontalPodAutoscaler, pods: Sequence[Pod]) -> list[str]:
+        """The names of others with the same target, or with targets that have some of the same pods."""
+        target = autoscaler.spec.scale_target_ref
+        found = []
+        for other in self._autoscalers.list(autoscaler.namespace):
+            if other.uid == autoscaler.uid or other.deleting:
+                continue
+            theirs, selector = other.spec.scale_target_ref, self._selectors.get(other.uid)
+            same = (theirs.kind, theirs.name) == (target.kind, target.name)
+            if same or (selector is not None and any(selector.matches(pod.metadata.labels) for pod in pods)):
+                found.append(other.name)
+        return found
+
+    async def _measure(
+        self, namespace: str, selector: Selector, metric: MetricSpec, pods: Sequence[Pod]
+    ) -> Measurement:
+        source, ask = source_of(metric), self._sources
+        resource = source.name if metric.type in ("Resource", "ContainerResource") else ""
+        facts = tuple(metrics_info(pod, resource) for pod in pods)
+        try:
+            async with asyncio.timeout(MEASURE_S):
+                match metric.type:
+                    case "Resource" | "ContainerResource":
+                        samples = await ask.resource(namespace, selector, resource, source.container)
+                        return Measurement(samples, pods=facts)
+                    case "Pods":
+                        samples = await ask.pods(namespace, selector, source.metric.name, _labels(source))
+                        return Measurement(samples, pods=facts)
+                    case "Object":
+                        about = source.described_object
+                        value = await ask.object(namespace, about, source.metric.name, _labels(source))
+                        return Measurement(value=value, pods=facts)
+                    case "External":
+                        value = await ask.external(namespace, source.metric.name, _labels(source))
+                        return Measurement(value=value, pods=facts)
+        except UnusableMetricError as error:
+            return Measurement(problem=str(error))
+        except TimeoutError:
+            return Measurement(problem=f"the metric was not answered within {MEASURE_S:g} s")
+        return Measurement(problem=f"unknown metric source type {metric.type!r}")
+
+
+def _labels(source: Any) -> Selector | None:
+    return from_label_selector(source.metric.selector) if source.metric.selector is not None else None

@@ -1,0 +1,76 @@
+"""How many pods each owner has in each state, kept current pod by pod: so one more pod costs the same whether there are
+ten or ten thousand.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from control.controllers.framework.ownerreferences import is_kind
+from control.views import Pod
+from steersman import Cache
+from steersman.types import KubeObject
+
+
+class PodState(NamedTuple):
+    """What the status of its owner depends on. Most pods of one template have the same state."""
+
+    labels: tuple[tuple[str, str], ...]
+    active: bool
+    terminating: bool
+    ready: bool
+    ready_since: str
+    pending: bool
+
+
+def state_of(pod: Pod) -> PodState:
+    labels = tuple(sorted(pod.metadata.labels.items()))
+    terminating, pending = pod.deleting and not pod.finished, pod.status.phase == "Pending"
+    return PodState(labels, pod.active, terminating, pod.ready, pod.ready_since, pending)
+
+
+def count(pods: Iterable[Pod]) -> Mapping[PodState, int]:
+    """How many of the pods are in each state."""
+    return Counter(map(state_of, pods))
+
+
+class PodCounts:
+    """Counts the pods that objects of one kind control, following the cache `pods` from now on."""
+
+    def __init__(self, pods: Cache[Pod], kind: type[KubeObject]) -> None:
+        self._kind = kind
+        self._counts: dict[tuple[str, bool], Counter[PodState]] = {}  # by the owner's uid, with times and without
+        pods.subscribe(self._changed)
+
+    def of(self, owner: KubeObject, *, times: bool = True) -> Mapping[PodState, int]:
+        """How many of its pods are in each state. Without `times` the states omit when a pod became ready, so there are
+        few of them.
+        """
+        return dict(self._counts.get((owner.uid, times), {}))
+
+    def _changed(self, old: Pod | None, new: Pod | None) -> None:
+        before, after = self._counted(old), self._counted(new)
+        if before == after:
+            return
+        for counted, step in ((before, -1), (after, 1)):
+            if counted is not None:
+                owner, state = counted
+                self._add((owner, True), state, step)
+                self._add((owner, False), state._replace(ready_since="") if state.ready_since else state, step)
+
+    def _counted(self, pod: Pod | None) -> tuple[str, PodState] | None:
+        """The uid of the owner for which a pod counts, and as what; None: it counts for none of this kind."""
+        owner = pod.metadata.controller if pod is not None else None
+        if pod is None or owner is None or not is_kind(owner, self._kind):
+            return None
+        return owner.uid, state_of(pod)
+
+    def _add(self, key: tuple[str, bool], state: PodState, step: int) -> None:
+        counts = self._counts.get(key) or self._counts.setdefault(key, Counter())
+        counts[state] += step
+        if not counts[state]:
+            del counts[state]
+            if not counts:
+                del self._counts[key]

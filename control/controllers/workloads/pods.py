@@ -1,0 +1,142 @@
+"""What all controllers that keep pods have in common: making one from a template, its state, and which to delete first.
+
+A pod counts while it is active: not finished, not being deleted. Source of the rules: k8s.io/kubernetes/pkg/controller.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final, Protocol
+
+import msgspec
+
+from control.controllers.framework.intents import NORMAL, WARNING, Create, Delete, Failure, Plan, RecordEvent
+from control.controllers.framework.ownerreferences import controller_reference
+from control.events import reference
+from control.views import Pod
+from steersman.clock import parse_time
+from steersman.types import KubeObject
+
+BURST: Final = 500  # pods created or deleted in one round: larger steps would hold other work up too long
+PENDING_LIMIT: Final = 10_000  # pods of one owner that have not started; more are created as these start
+GENERATED_BASE_MAX: Final = 58  # a generated pod name has 5 more characters, and 63 is the most a host name may have
+DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
+
+Document = dict[str, Any]
+
+
+def creatable(owner: KubeObject, missing: int, pending: int, failure: Failure | None, plan: Plan) -> int:
+    """How many of the missing pods to create in this round; one at a time while the API refuses them.
+
+    The limit on pending pods makes the number of pods follow the cluster's capacity, whatever `replicas` says.
+    """
+    if missing > 0 and pending >= PENDING_LIMIT:
+        message = (
+            f"{PENDING_LIMIT} pods are Pending: more are created when these start. Add nodes, or ask for fewer pods"
+        )
+        plan.add(RecordEvent(reference(owner), WARNING, "TooManyPendingPods", message), message)
+    burst = 1 if failure is not None and failure.verb == "create" else BURST
+    return max(min(missing, burst, PENDING_LIMIT - pending), 0)
+
+
+def pod_document(owner: KubeObject, template: Document, *, name: str = "") -> Document:
+    """The pod that a template describes, controlled by `owner`; every field of the template is in it.
+
+    Without a `name` it gets one that begins with its owner's.
+    """
+    meta = template.get("metadata") or {}
+    metadata = {key: meta[key] for key in ("labels", "annotations", "finalizers") if meta.get(key)}
+    metadata |= {"name": name} if name else {"generateName": f"{owner.name[: GENERATED_BASE_MAX - 1]}-"}
+    metadata |= {"namespace": owner.namespace, "ownerReferences": [controller_reference(owner)]}
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.get("spec") or {}}
+
+
+def template_of(raw: msgspec.Raw) -> Document:
+    """A pod template that a view holds undecoded."""
+    document: Document = msgspec.json.decode(raw)
+    return document
+
+
+def create_pod(owner: KubeObject, document: Document) -> Create:
+    """Create a pod, and record an event on its owner."""
+    about = reference(owner)
+    return Create(
+        document,
+        owner.namespace,
+        done=RecordEvent(about, NORMAL, "SuccessfulCreate", "Created pod: {name}"),
+        failed=RecordEvent(about, WARNING, "FailedCreate", "Error creating: "),
+    )
+
+
+def delete_pod(owner: KubeObject, pod: Pod) -> Delete:
+    """Delete exactly that pod, and record an event on its owner."""
+    about = reference(owner)
+    return Delete(
+        Pod,
+        pod.name,
+        pod.namespace,
+        uid=pod.uid,
+        done=RecordEvent(about, NORMAL, "SuccessfulDelete", f"Deleted pod: {pod.name}"),
+        failed=RecordEvent(about, WARNING, "FailedDelete", f"Error deleting pod {pod.name}: "),
+    )
+
+
+class Readiness(Protocol):
+    """A pod, or the state that many share."""
+
+    @property
+    def ready(self) -> bool: ...
+
+    @property
+    def ready_since(self) -> str: ...
+
+
+def is_available(pod: Readiness, min_ready_seconds: int, now: dt.datetime, plan: Plan) -> bool:
+    """Whether a pod has been ready for long enough; asks for another look when it will have been."""
+    if not pod.ready:
+        return False
+    if min_ready_seconds == 0 or not pod.ready_since:
+        return True
+    left = min_ready_seconds - (now - parse_time(pod.ready_since)).total_seconds()
+    if left > 0:
+        plan.again(left)
+    return left <= 0
+
+
+_PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
+
+
+def deletion_rank(pod: Pod, pods_by_node: Mapping[str, int]) -> tuple[Any, ...]:
+    """Sorts pods by how little they are needed: the smallest goes first.
+
+    Unassigned before assigned, pending before running, unready before ready, cheaper by annotation, on a crowded node
+    before alone, ready for a shorter time, restarted more often, younger.
+    """
+    try:
+        cost = int(pod.metadata.annotations.get(DELETION_COST, "0"))
+    except ValueError:
+        cost = 0
+    restarts = max((status.restart_count for status in pod.status.container_statuses), default=0)
+    return (
+        bool(pod.spec.node_name),
+        _PHASES.get(pod.status.phase, 1),
+        pod.ready,
+        cost,
+        -pods_by_node.get(pod.spec.node_name, 0),
+        _Newest(pod.ready_since),
+        -restarts,
+        _Newest(pod.metadata.creation_timestamp),
+        pod.name,
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Newest:
+    """Sorts RFC 3339 times newest first."""
+
+    time: str
+
+    def __lt__(self, other: _Newest) -> bool:
+        return self.time > other.time

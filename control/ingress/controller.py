@@ -1,0 +1,257 @@
+"""The leader's part for Ingresses and Gateways: it follows them, sends the nodes their proxies' configuration, and
+writes the objects' status.
+
+Each object is translated when it changes; then all translations are joined, and of the documents those that differ are
+sent. Until all objects are known nothing is sent, and proxies go on with what they have.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from control.events import EventRecorder, reference
+from control.ingress import ingresses, proxyservice, rules
+from control.ingress.gateway.statuses import Status
+from control.ingress.gateway.translation import Outcome, Translator, World
+from control.ingress.gatewayobjects import GatewayObjects, Lookup
+from control.ingress.ingressclass import served
+from control.ingress.ports import merged
+from control.ingress.views import Ingress, IngressClass
+from control.sessions.documents import NodeDocument
+from control.sessions.earliest_timer import EarliestTimer
+from control.sessions.feed import Feeds
+from control.sessions.follower import Sleep
+from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
+from control.sessions.shared import Mark
+from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError, StalledError
+from steersman import ApiError, AsyncClient, Cache
+from steersman._shared.cancellation import is_cancelled
+from steersman.clock import Clock, rfc3339
+from steersman.types import ObjectMeta
+from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
+from steersman.v1 import objects_pb2 as pb
+
+log = logging.getLogger(__name__)
+
+ACTOR: Final = "ingress-controller"
+RESTART_DELAY_S: Final = 1.0
+GATHER_S: Final = 0.005  # changes that come together are one
+NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node with this label runs no proxy
+WRITES_MAX: Final = 200  # in one call
+NODE_PAUSE_S = 0.001  # per node: how long node changes are gathered, since each look goes through all nodes
+
+Found = list[tuple[Ingress, ingresses.Served]]
+Tables = Mapping[str, Iterable[rules.Rule]]
+
+
+async def run_ingress_controller(client: AsyncClient, clock: Clock, feeds: Feeds) -> None:
+    """Run the controller until cancelled. It restarts after a failure, so the nodes' sessions are not affected."""
+    controller = IngressController(client, feeds, clock)
+    while True:
+        try:
+            await controller.run()
+        except* Exception:
+            log.exception("the Ingress controller failed and will be restarted")
+        if is_cancelled():  # it failed just as it was cancelled
+            raise asyncio.CancelledError
+        await asyncio.sleep(RESTART_DELAY_S)
+
+
+class IngressController:
+    """Lives as long as this member leads."""
+
+    def __init__(self, client: AsyncClient, feeds: Feeds, clock: Clock, sleep: Sleep = asyncio.sleep) -> None:
+        self._client = client.acting_as(ACTOR)
+        self._feeds = feeds
+        self._clock = clock
+        self._sleep = sleep
+        self._events = EventRecorder(client, ACTOR, clock)
+        self._changed = asyncio.Event()
+        self._nodes_changed = EarliestTimer(self._changed.set)
+        self._ingresses: Cache[Ingress] = Cache(client, Ingress)
+        self._classes: Cache[IngressClass] = Cache(client, IngressClass)
+        self._gateways = GatewayObjects(client, self._changed.set, sleep)
+        self._look = Lookup(feeds)
+        self._translator = Translator()
+        self._outcome = Outcome()
+        self._service = proxyservice.ProxyService(client.acting_as(ACTOR))
+        self._translated: dict[str, tuple[Ingress, ingresses.Served]] = {}
+        self._hosts: dict[str, tuple[Route, ...]] = {}
+        self._ports: tuple[Port, ...] | None = None
+        self._excluded: tuple[str, ...] = ()
+        self._problems: dict[str, tuple[str, ...]] = {}  # as last reported, by uid
+        for cache in (self._ingresses, self._classes):
+            cache.subscribe(lambda _old, _new: self._changed.set())
+        feeds.nodes.subscribe(self._node_changed)
+        feeds.on_change(self._may_matter)
+
+    def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
+        """Handle a node's change. There are many nodes; their statuses change often, their addresses hardly ever."""
+        before, after = ([(one.addresses, one.name) for one in _proxied(filter(None, [node]))] for node in (old, new))
+        if before != after:
+            self._nodes_changed.at(asyncio.get_running_loop().time() + len(self._feeds.nodes) * NODE_PAUSE_S)
+
+    def _may_matter(self, kind: str, key: str | None) -> None:
+        """A Service, Secret, ConfigMap or Namespace changed."""
+        if key is None or kind == "Namespace" or (kind, key) in self._look.looked_up:
+            self._changed.set()
+
+    async def run(self) -> None:
+        """Follow until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            for part in (self._ingresses, self._classes, self._gateways, self._events):
+                group.create_task(part.run())
+            await self._ingresses.synced()
+            await self._classes.synced()
+            await self._gateways.looked.wait()
+            while True:
+                self._changed.clear()
+                addresses = self._addresses()
+                found = self._translate()
+                outcome = self._translate_gateways(addresses, found)
+                self._publish(found, outcome)
+                self._record_problems(found)
+                await self._keep_service()
+                await self._write([*self._address_writes(found, addresses), *map(self._status_write, outcome.statuses)])
+                await self._changed.wait()
+                await self._sleep(GATHER_S)
+
+    def _addresses(self) -> tuple[str, ...]:
+        """Where all proxies are reached: at their Service's address, or at the nodes'."""
+        self._look.looked_up.add(("Service", proxyservice.KEY))
+        own = proxyservice.addresses(self._feeds.get("Service", proxyservice.KEY))
+        nodes = (_address(node, "ExternalIP", "InternalIP") for node in _proxied(self._feeds.nodes.list()))
+        return own or tuple(sorted(address for address in nodes if address))
+
+    async def _keep_service(self) -> None:
+        nodes = {node.name: _address(node, "InternalIP") for node in _proxied(self._feeds.nodes.list())}
+        try:
+            await self._service.keep(proxyservice.wanted(self._ports or (), nodes))
+        except ApiError as error:
+            log.warning("the proxies' Service is not as it should be: %s", error)
+
+    # --- what proxies do ---
+
+    def _translate(self) -> Found:
+        """The Ingresses that are served here, the oldest first, each with what it asks for."""
+        controllers = {one.name: one.spec.controller for one in self._classes.list()}
+        kept: dict[str, tuple[Ingress, ingresses.Served]] = {}
+        for ingress in self._ingresses.list():
+            if not served(ingress.spec.ingress_class_name, ingress.metadata.annotations, controllers):
+                continue
+            held = self._translated.get(ingress.key)
+            if held is None or held[0] is not ingress:
+                try:
+                    attempt = Attempt(ACTOR, ingress.uid, ingress.metadata.resource_version)  # annotations count too
+                    held = ingress, WATCHDOG.call(attempt, ingresses.translate, ingress)
+                except SetAsideError as error:
+                    self._events.record(reference(ingress), "Warning", SET_ASIDE, str(error))
+                    if held is None:
+                        continue
+                except Exception as error:
+                    if isinstance(error, StalledError):
+                        self._changed.set()  # try again, so that the Ingress is served or set aside
+                    log.exception("Ingress %s cannot be served; what it was before stays", ingress.key)
+                    if held is None:
+                        continue
+            kept[ingress.key] = held
+        self._translated = kept
+        return sorted(kept.values(), key=lambda one: (one[0].metadata.creation_timestamp, one[0].key))
+
+    def _translate_gateways(self, addresses: tuple[str, ...], found: Found) -> Outcome:
+        objects = self._gateways.all()
+        if not any(objects.values()):
+            return Outcome()
+        claims = {("TCP", ingresses.HTTP_PORT): "http", ("TCP", ingresses.HTTPS_PORT): "tls"} if found else {}
+        labels = {one.key: one.metadata.labels for one in self._feeds.documents("Namespace")}
+        world = World(objects, self._look, labels, addresses, claims)
+        try:
+            self._outcome = WATCHDOG.call(None, self._translator.translate, world, rfc3339(self._clock.now()))
+        except Exception:
+            log.exception("Gateways stay as they were")
+            self._outcome.statuses = []
+        return self._outcome
+
+    def _publish(self, found: Found, outcome: Outcome) -> None:
+        """Send the nodes what differs from what they were sent before."""
+        tables, own_ports = ingresses.join([one for _, one in found])
+        for name, more in outcome.tables.items():
+            tables[name] = [*tables.get(name, ()), *more]
+        ports = merged([*own_ports, *outcome.ports])
+        hosts = {
+            f"{table}/{domain}": routes for table in tables for domain, routes in rules.table(tables[table]).items()
+        }
+        self._feeds.need_everywhere(_named(ports, tables))
+        documents = self._feeds.published[ProxyHostDocument.KIND]
+        for key, routes in hosts.items():
+            if self._hosts.get(key) != routes:
+                table, _, domain = key.partition("/")
+                metadata = ObjectMeta(name=domain, namespace=table)
+                documents.publish(key, document(ProxyHost(metadata=metadata, routes=routes)))
+        excluded = tuple(sorted(node.name for node in self._feeds.nodes.list() if NO_PROXY in node.metadata.labels))
+        if (ports, excluded) != (self._ports, self._excluded) or hosts.keys() != self._hosts.keys():
+            metadata, names = ObjectMeta(name=PORTS), tuple(sorted(hosts))
+            proxy_ports = ProxyPorts(metadata=metadata, ports=ports, hosts=names, excluded=excluded)
+            self._feeds.published[ProxyPortsDocument.KIND].publish(PORTS, document(proxy_ports))
+        for key in self._hosts.keys() - hosts.keys():
+            documents.publish(key, None)
+        self._hosts, self._ports, self._excluded = hosts, ports, excluded
+
+    # --- events and statuses ---
+
+    def _record_problems(self, found: Found) -> None:
+        """Events about what is not served, once for each change of it."""
+        problems: dict[str, tuple[str, ...]] = {}
+        for ingress, one in found:
+            reported = set(self._problems.get(ingress.uid, ()))
+            for problem in one.problems:
+                if problem not in reported:
+                    self._events.record(reference(ingress), "Warning", "NotServed", problem)
+            problems[ingress.uid] = one.problems
+        self._problems = problems
+
+    def _address_writes(self, found: Found, addresses: Iterable[str]) -> Iterator[pb.PatchRequest]:
+        wanted = [{"ip": address} for address in addresses]
+        status = {"status": {"loadBalancer": {"ingress": wanted}}}
+        for ingress, _ in found:
+            if [{"ip": one.ip} for one in ingress.status.load_balancer.ingress] != wanted:
+                yield self._client.patch_request(Ingress, ingress.name, status, ingress.namespace, subresource="status")
+
+    def _status_write(self, status: Status) -> pb.PatchRequest:
+        """For a Gateway API object, conditional on the revision seen: other controllers write into the same lists."""
+        obj, whole = status
+        patch = {"metadata": {"resourceVersion": obj.metadata.resource_version}, "status": whole}
+        resource = self._gateways.resource(type(obj))
+        return self._client.patch_request(resource, obj.name, patch, obj.namespace, subresource="status")
+
+    async def _write(self, writes: list[pb.PatchRequest]) -> None:
+        for start in range(0, len(writes), WRITES_MAX):
+            for result in await self._client.batch(writes[start : start + WRITES_MAX]):
+                if result.error is not None and result.error.reason not in ("NotFound", "Conflict"):
+                    log.warning("the status of an Ingress or Gateway was not written: %s", result.error)
+
+
+def _named(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
+    """The Secrets and ConfigMaps that proxies need."""
+    for port in ports:
+        for chain in port.chains:
+            yield from (("Secret", name) for name in chain.certificates)
+            for backend in chain.backends:
+                yield from rules.named_by(backend)
+    for members in tables.values():
+        for rule in members:
+            yield from rules.named_by_route(rule.route)
+
+
+def _proxied(nodes: Iterable[NodeDocument]) -> list[NodeDocument]:
+    """The nodes whose proxies can be reached."""
+    return [node for node in nodes if not node.lost and NO_PROXY not in node.metadata.labels]
+
+
+def _address(node: NodeDocument, *kinds: str) -> str:
+    """A node's address of the first of these types that it has."""
+    by_type: Mapping[str, Any] = {one.type: one.address for one in reversed(node.addresses)}
+    return next((by_type[kind] for kind in kinds if by_type.get(kind)), "")

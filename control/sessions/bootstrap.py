@@ -1,0 +1,161 @@
+"""A host becomes a node by trading a join token for a certificate, and stays one by renewing it."""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Callable, Sequence
+from typing import Any, cast
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from control.ca.certificates import CertificateAuthority, CertificateError, load_certificate, requested_key
+from control.ca.node_keys import NodeKeys, fingerprint, refusal
+from control.ca.tokens import JoinTokens, TokenError
+from control.identity import NODE_PREFIX, SubjectCache
+from control.rpc import unary
+from control.sessions.heartbeats import Heartbeats
+from control.store.interface import NoLeaderError, StoreError
+from steersman.client import AsyncClient
+from steersman.clock import Clock
+from steersman.errors import ApiError, bad_request, unavailable
+from steersman.types import Node
+from steersman.v1 import node_pb2, node_pb2_grpc
+
+log = logging.getLogger(__name__)
+
+_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?")
+MAX_NAME = 64 - len(NODE_PREFIX)  # an X.509 common name holds 64 characters
+
+
+class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
+    """Serves `NodeBootstrap` on its own port, without client certificates.
+
+    Tokens are counted in the log, so a member that does not lead refuses with Unavailable and the agent asks the next.
+    A name whose node is alive is refused: the holder of a token must not take over a running node.
+    """
+
+    def __init__(
+        self,
+        authority: CertificateAuthority,
+        tokens: JoinTokens,
+        keys: NodeKeys,
+        client: AsyncClient,
+        heartbeats: Heartbeats,
+        members: Callable[[], Sequence[str]],
+        clock: Clock,
+        lease_s: float,
+        serving: Callable[[], object],
+    ) -> None:
+        self._authority = authority
+        self._tokens = tokens
+        self._keys = keys
+        self._client = client
+        self._heartbeats = heartbeats
+        self._members = members
+        self._clock = clock
+        self._lease_s = lease_s
+        self._serving = serving  # raises ApiError while this member serves no sessions
+
+    async def Join(self, request: node_pb2.JoinRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802 - the rpc's name
+        """Trade a token for a certificate."""
+        return cast(node_pb2.JoinResponse, await unary("Join", context, self._clock, lambda: self._join(request)))
+
+    async def _join(self, request: node_pb2.JoinRequest) -> node_pb2.JoinResponse:
+        self._serving()  # elsewhere, or before the cluster is set up, a good token may not be known yet
+        name = request.node_name
+        if len(name) > MAX_NAME or _NAME.fullmatch(name) is None:
+            raise bad_request(
+                f"{name!r} cannot be a node's name: at most {MAX_NAME} lower-case letters, digits, '-' and '.', "
+                "beginning and ending with a letter or digit"
+            )
+        try:
+            # first: a caller without one learns nothing and gets nothing signed
+            await self._tokens.check(request.token)
+            last_heartbeat = self._heartbeats.last(name)
+            if last_heartbeat is not None and self._clock.monotonic() - last_heartbeat < self._lease_s:
+                raise unavailable(f'node "{name}" is connected: choose another name, or stop that agent and try again')
+            certificate = self._authority.sign_node(request.csr_pem, name)
+            await self._tokens.use(request.token, f"{NODE_PREFIX}{name}")
+        except CertificateError as error:
+            raise bad_request(str(error)) from None
+        except TokenError as error:
+            raise ApiError("Unauthorized", str(error)) from None
+        except NoLeaderError as error:
+            raise unavailable(f"this member does not lead at the moment: ask another ({error})") from None
+        except StoreError as error:
+            raise unavailable(f"the token could not be counted: {error}") from None
+        await self._keys.issued(name, load_certificate(certificate, "the new certificate"), joined=True)
+        log.info("node %s joined", name)
+        return self._response(certificate)
+
+    async def RenewExpired(self, request: node_pb2.RenewExpiredRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802
+        """Renew the certificate of a node that is still in the cluster and holds its last key."""
+        response = await unary("RenewExpired", context, self._clock, lambda: self._renew_expired(request))
+        return cast(node_pb2.JoinResponse, response)
+
+    async def _renew_expired(self, request: node_pb2.RenewExpiredRequest) -> node_pb2.JoinResponse:
+        self._serving()
+        try:
+            expired = self._authority.verified(request.certificate_pem, "the node's certificate")
+            key = fingerprint(requested_key(request.csr_pem))
+        except CertificateError as error:
+            raise bad_request(str(error)) from None
+        name = SubjectCache().caller(expired.public_bytes(Encoding.DER)).node
+        if not name:
+            raise ApiError("Forbidden", "the certificate is not a node's")
+        try:
+            problem = refusal(await self._keys.get(name), await self._client.get(Node, name), expired, key)
+        except StoreError as error:
+            raise unavailable(f"the node's key cannot be looked up: {error}") from None
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+            problem = "it is not in the cluster any more"
+        if problem:
+            raise ApiError("Forbidden", f'node "{name}" cannot renew its certificate: {problem}')
+        return await self._issue(name, request.csr_pem)
+
+    async def renew(self, node: str, request: node_pb2.RenewRequest, context: Any) -> node_pb2.JoinResponse:
+        """A new certificate for a node that is connected with its old one. Raises ApiError."""
+        record, certificate = self._keys.peek(node), _peer_certificate(context)
+        if record and record.joined and certificate and certificate.not_valid_before_utc < record.joined:
+            raise ApiError("Forbidden", f'node "{node}" has joined again since this certificate was issued')
+        return await self._issue(node, request.csr_pem)
+
+    async def _issue(self, node: str, csr_pem: bytes) -> node_pb2.JoinResponse:
+        try:
+            certificate = self._authority.sign_node(csr_pem, node)
+        except CertificateError as error:
+            raise bad_request(str(error)) from None
+        await self._keys.issued(node, load_certificate(certificate, "the new certificate"))
+        log.info("the certificate of node %s is renewed", node)
+        return self._response(certificate)
+
+    async def connected(self, node: str, context: Any) -> None:
+        """Record the key that a node begins a session with: an earlier release may have issued its certificate."""
+        if certificate := _peer_certificate(context):
+            await self._keys.seen(node, certificate)
+
+    async def forget_deleted(self) -> None:
+        """Remove the records of deleted nodes. Raises ApiError and StoreError."""
+        await self._keys.forget_deleted({node.name for node in await self._client.list(Node)}, self._clock.now())
+
+    def mesh(self, identity: str, csr_pem: bytes) -> node_pb2.JoinResponse:
+        """A certificate for the mesh. Raises ApiError."""
+        try:
+            return self._response(self._authority.sign_mesh(csr_pem, identity))
+        except CertificateError as error:
+            raise bad_request(str(error)) from None
+
+    def _response(self, certificate: bytes) -> node_pb2.JoinResponse:
+        return node_pb2.JoinResponse(
+            certificate_pem=certificate, ca_pem=self._authority.certificate_pem, members=list(self._members())
+        )
+
+
+def _peer_certificate(context: Any) -> x509.Certificate | None:
+    """The client certificate of a call, which TLS has verified."""
+    pem = next(iter(context.auth_context().get("x509_pem_cert") or ()), b"")
+    return load_certificate(pem, "the client certificate") if pem else None

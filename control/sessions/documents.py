@@ -1,0 +1,333 @@
+"""What the gateway keeps of each object: its JSON as nodes get it, and what decides which nodes need it.
+
+These are views for `steersman.cache.Cache`. Decoding one keeps the document's bytes, so that sending it to a node is a
+copy; the facts are taken once, when the object changes. `essence` stands for what an agent acts on: a change that
+leaves it alone (a status that the agent itself reported, an image list of another node) is not sent.
+"""
+
+from __future__ import annotations
+
+import sys
+from typing import ClassVar, Self
+
+import msgspec
+from msgspec import field
+
+from control.views import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from steersman._shared.labels import ZONE_LABEL
+from steersman._shared.localvolumes import node_of
+from steersman._shared.networkpolicies import NOBODY, Policy, read
+from steersman.references import claim_names, config_map_names, secret_names
+from steersman.types import KubeObject, Node, Pod
+from steersman.types.core import NodeAddress
+from steersman.types.meta import Condition, ObjectMeta
+from steersman.types.networking import NetworkPolicy, PodPeer
+
+AGENT_CONDITIONS = frozenset(
+    {
+        "PodReadyToStartContainers",
+        "Initialized",
+        "Ready",
+        "ContainersReady",
+        "PodResizePending",
+        "PodResizeInProgress",
+    }
+)
+
+
+class Document(KubeObject, frozen=True):
+    """Any kind: metadata and the bytes."""
+
+    raw: bytes = b""
+    essence: int = 0
+
+    @property
+    def for_nodes(self) -> bytes:
+        """The document as nodes are sent it."""
+        return self.raw
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        return cls(metadata=_metadata.decode(raw).metadata, raw=raw, essence=hash(raw))
+
+
+class _Metadata(KubeObject, frozen=True):
+    pass
+
+
+_metadata = msgspec.json.Decoder(_Metadata)
+_pod = msgspec.json.Decoder(Pod)
+_node = msgspec.json.Decoder(Node)
+_claim = msgspec.json.Decoder(PersistentVolumeClaim)
+_volume = msgspec.json.Decoder(PersistentVolume)
+_policy = msgspec.json.Decoder(NetworkPolicy)
+_attachment = msgspec.json.Decoder(VolumeAttachment)
+
+
+class ConfigMapDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "ConfigMap"
+    PLURAL: ClassVar[str] = "configmaps"
+
+
+class SecretDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "Secret"
+    PLURAL: ClassVar[str] = "secrets"
+
+
+class NamespaceDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "Namespace"
+    PLURAL: ClassVar[str] = "namespaces"
+    NAMESPACED: ClassVar[bool] = False
+
+
+class RuntimeClassDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = "node.k8s.io/v1"
+    KIND: ClassVar[str] = "RuntimeClass"
+    PLURAL: ClassVar[str] = "runtimeclasses"
+    NAMESPACED: ClassVar[bool] = False
+
+
+class ServiceDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "Service"
+    PLURAL: ClassVar[str] = "services"
+
+
+class EndpointSliceDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = "discovery.k8s.io/v1"
+    KIND: ClassVar[str] = "EndpointSlice"
+    PLURAL: ClassVar[str] = "endpointslices"
+
+
+class NetworkPolicyDocument(Document, frozen=True):
+    """A NetworkPolicy; `policy` is its parsed form."""
+
+    API_VERSION: ClassVar[str] = NetworkPolicy.API_VERSION
+    KIND: ClassVar[str] = NetworkPolicy.KIND
+    PLURAL: ClassVar[str] = NetworkPolicy.PLURAL
+
+    policy: Policy = field(default_factory=lambda: Policy("", NOBODY))
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        policy = _policy.decode(raw)
+        return cls(
+            metadata=policy.metadata, raw=raw, essence=hash((policy.uid, policy.spec.encode())), policy=read(policy)
+        )
+
+
+class CSIDriverDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = "storage.k8s.io/v1"
+    KIND: ClassVar[str] = "CSIDriver"
+    PLURAL: ClassVar[str] = "csidrivers"
+    NAMESPACED: ClassVar[bool] = False
+
+
+class VolumeAttachmentDocument(Document, frozen=True):
+    """A VolumeAttachment and its node."""
+
+    API_VERSION: ClassVar[str] = "storage.k8s.io/v1"
+    KIND: ClassVar[str] = "VolumeAttachment"
+    PLURAL: ClassVar[str] = "volumeattachments"
+    NAMESPACED: ClassVar[bool] = False
+
+    node_name: str = ""
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        found = _attachment.decode(raw)
+        return cls(metadata=found.metadata, raw=raw, essence=hash(raw), node_name=found.spec.node_name)
+
+
+class ClaimDocument(Document, frozen=True):
+    """A PersistentVolumeClaim and the volume that it names."""
+
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "PersistentVolumeClaim"
+    PLURAL: ClassVar[str] = "persistentvolumeclaims"
+
+    volume_name: str = ""
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        claim = _claim.decode(raw)
+        return cls(metadata=claim.metadata, raw=raw, essence=hash(raw), volume_name=claim.spec.volume_name)
+
+
+class VolumeDocument(Document, frozen=True):
+    """A PersistentVolume, the claim that has it ("namespace/name"), the Secrets that its driver needs on a node and, if
+    it is a directory that was made there, its node.
+    """
+
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "PersistentVolume"
+    PLURAL: ClassVar[str] = "persistentvolumes"
+    NAMESPACED: ClassVar[bool] = False
+
+    claim: str = ""
+    node_name: str = ""
+    secrets: tuple[str, ...] = ()
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        volume = _volume.decode(raw)
+        held = volume.spec.claim_ref
+        return cls(
+            metadata=volume.metadata,
+            raw=raw,
+            essence=hash(raw),
+            claim=f"{held.namespace}/{held.name}" if held is not None else "",
+            node_name=node_of(volume),
+            secrets=_secrets(volume),
+        )
+
+
+def _secrets(volume: PersistentVolume) -> tuple[str, ...]:
+    source = volume.spec.csi
+    if source is None:
+        return ()
+    named = (source.node_stage_secret_ref, source.node_publish_secret_ref, source.node_expand_secret_ref)
+    return tuple(dict.fromkeys(f"{one.namespace}/{one.name}" for one in named if one is not None))
+
+
+class NodeDocument(Document, frozen=True):
+    """Other nodes need its addresses and its range only; `lost` says that it counts as not heard from."""
+
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "Node"
+    PLURAL: ClassVar[str] = "nodes"
+    NAMESPACED: ClassVar[bool] = False
+
+    pod_cidr: str = ""
+    addresses: tuple[NodeAddress, ...] = ()
+    lost: bool = False
+    short: bytes = b""
+
+    @property
+    def for_nodes(self) -> bytes:
+        """Only its names, zone, range, addresses, readiness and part in the mesh: every node is sent every other, and the
+        image list is most of a Node.
+        """
+        return self.short
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        node = _node.decode(raw)
+        zone = {key: value for key, value in node.metadata.labels.items() if key == ZONE_LABEL}
+        metadata = {"name": node.name, "uid": node.uid, "resourceVersion": node.metadata.resource_version}
+        meshed = [{"type": "MeshReady", "status": "True"} for one in node.status.conditions if one.type == "MeshReady"]
+        ready = [{"type": "Ready", "status": "True"}] if node.ready else []  # self-tests leave out the other nodes
+        short = {
+            "apiVersion": cls.API_VERSION,
+            "kind": cls.KIND,
+            "metadata": {**metadata, "labels": zone},
+            "spec": {"podCIDR": node.spec.pod_cidr, "podCIDRs": node.spec.pod_cidrs},
+            "status": {"addresses": node.status.addresses, "conditions": [*ready, *meshed]},
+        }
+        return cls(
+            metadata=node.metadata,
+            raw=raw,
+            short=msgspec.json.encode(short),
+            essence=hash(
+                (
+                    node.uid,
+                    node.spec.pod_cidrs,
+                    node.spec.pod_cidr,
+                    node.status.addresses,
+                    bool(meshed),
+                    bool(ready),
+                    *zone.values(),
+                )
+            ),
+            pod_cidr=node.spec.pod_cidr,
+            addresses=node.status.addresses,
+            lost=any(
+                condition.type == "Ready" and condition.status == "Unknown" for condition in node.status.conditions
+            ),
+        )
+
+
+class PodDocument(Document, frozen=True):
+    """The node that it is bound to, and the ConfigMaps, Secrets and claims ("namespace/name") that it names."""
+
+    API_VERSION: ClassVar[str] = "v1"
+    KIND: ClassVar[str] = "Pod"
+    PLURAL: ClassVar[str] = "pods"
+
+    node_name: str = ""
+    config_maps: tuple[str, ...] = ()
+    secrets: tuple[str, ...] = ()
+    claims: tuple[str, ...] = ()
+    finished: bool = False
+    account: str = "default"  # the service account that it runs as
+    peer: PodPeer | None = None  # how NetworkPolicies see it; they do not if it is in its host's network, or finished
+
+    @classmethod
+    def decode(cls, data: bytes | str) -> Self:
+        raw = data.encode() if isinstance(data, str) else bytes(data)
+        if b'"nodeName"' not in raw or not (pod := _pod.decode(raw)).spec.node_name:
+            return cls(metadata=_metadata.decode(raw).metadata)  # no node needs it yet
+        return cls(
+            metadata=msgspec.structs.replace(pod.metadata, owner_references=(), generate_name=""),  # not read here
+            raw=_without_managed_fields(raw),
+            essence=_pod_essence(pod),
+            node_name=pod.spec.node_name,
+            config_maps=_keys(pod, config_map_names(pod)),
+            secrets=_keys(pod, secret_names(pod)),
+            claims=_keys(pod, claim_names(pod)),
+            finished=pod.finished,
+            account=pod.spec.service_account_name or "default",
+            peer=None if pod.spec.host_network or pod.finished else _peer(pod),
+        )
+
+
+def _keys(pod: Pod, names: set[str]) -> tuple[str, ...]:
+    """The keys of objects in a pod's namespace. Thousands of pods name the same few, and share one string for each."""
+    return tuple(sys.intern(f"{pod.namespace}/{name}") for name in sorted(names)) if names else ()
+
+
+_members = msgspec.json.Decoder(dict[str, msgspec.Raw])
+
+
+def _without_managed_fields(raw: bytes) -> bytes:
+    """Managed fields are half of a pod, and no node reads them."""
+    document = _members.decode(raw)
+    metadata = _members.decode(document["metadata"])
+    if metadata.pop("managedFields", None) is None:
+        return raw
+    encoded = msgspec.json.encode({**document, "metadata": metadata})
+    return bytes(memoryview(encoded))  # a copy: the encoder's buffer can be up to 50% larger
+
+
+def _peer(pod: Pod) -> PodPeer:
+    containers = (*pod.spec.init_containers, *pod.spec.containers)
+    return PodPeer(
+        metadata=ObjectMeta(name=pod.name, namespace=pod.namespace, labels=pod.metadata.labels),
+        address=pod.status.pod_ip,
+        ports=tuple(port for container in containers for port in container.ports if port.name),
+    )
+
+
+def _pod_essence(pod: Pod) -> int:
+    metadata = pod.metadata
+    others: list[Condition] = [c for c in pod.status.conditions if c.type not in AGENT_CONDITIONS]
+    essence = (
+        metadata.uid,
+        metadata.labels,
+        metadata.annotations,
+        metadata.deletion_timestamp,
+        metadata.deletion_grace_period_seconds,
+        metadata.generation,
+        pod.spec,
+        [(c.type, c.status) for c in others],
+    )
+    return hash(msgspec.msgpack.encode(essence))

@@ -1,0 +1,49 @@
+"""Follows the objects of a kind in the member's own store by name alone, for kinds with many objects of which few matter."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from control.sessions.documents import Document
+from control.store.interface import Store, StoreError
+from steersman.cache import GATHER_S
+
+RESUME_S = 1.0  # until a store that refuses to be followed is asked again
+
+Sleep = Callable[[float], Awaitable[None]]
+Changed = Callable[[str, str | None], None]  # kind and key; None: perhaps any of the kind
+
+
+def folder_of(kind: type[Document]) -> str:
+    """Where the store keeps the objects of a kind of the core group."""
+    return f"/core/{kind.PLURAL}/"
+
+
+class Follower:
+    """Which objects of a kind change, without looking at any."""
+
+    def __init__(self, store: Store, kind: type[Document], changed: Changed, sleep: Sleep) -> None:
+        self.following = asyncio.Event()  # everything from now on is reported
+        self._store = store
+        self._kind = kind
+        self._changed = changed
+        self._sleep = sleep
+
+    async def run(self) -> None:
+        """Follow until cancelled."""
+        folder = folder_of(self._kind)
+        while True:
+            changes: Any = self._store.watch(folder, self._store.revision)
+            self._changed(self._kind.KIND, None)
+            self.following.set()
+            try:
+                async for batch in changes:
+                    for event in batch.events:
+                        self._changed(self._kind.KIND, event.key.removeprefix(folder))
+                    await self._sleep(GATHER_S)  # they may be many, and few are named by pods
+            except StoreError:  # some were missed, or cannot be decrypted
+                await self._sleep(RESUME_S)
+            finally:
+                await changes.aclose()

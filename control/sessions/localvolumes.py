@@ -1,0 +1,68 @@
+"""Writes what agents report about their local volumes into annotations of the PersistentVolumes.
+
+An agent repeats a report until the volume shows it, so a write that fails is dropped. A report counts only for the
+revision that the agent saw: it never overwrites an administrator's newer decision, such as accepting a loss.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from control.sessions.feed import Feeds
+from steersman._shared import localvolumes as local
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.quantity import parse
+from steersman.v1 import node_pb2
+
+log = logging.getLogger(__name__)
+
+
+def annotations_of(report: node_pb2.LocalVolume) -> dict[str, str | None]:
+    """A merge patch for a volume's annotations. Raises ValueError if the capacity is no quantity."""
+    if report.capacity:
+        parse(report.capacity)
+    return {
+        local.LAYOUT: report.layout,
+        local.ACTUAL_CAPACITY: report.capacity or None,
+        local.PROBLEM: report.problem or None,
+        local.PROBLEM_MESSAGE: report.message or None,
+        local.LOSS_ACCEPTED: None,  # an agent reports such a volume only when it has data again
+    }
+
+
+class LocalVolumeReports:
+    """Writes the newest report of each volume."""
+
+    def __init__(self, client: AsyncClient, feeds: Feeds) -> None:
+        self._client = client
+        self._feeds = feeds
+        self._waiting: dict[str, node_pb2.LocalVolume] = {}
+        self._ready = asyncio.Event()
+
+    def submit(self, node: str, report: node_pb2.LocalVolume) -> None:
+        """Take in a report. A node may report only on its own volumes and on those that its pods use."""
+        volume = self._feeds.volumes.get("", report.name)
+        if volume is not None and local.is_local(volume) and self._feeds.needed("PersistentVolume", report.name, node):
+            self._waiting[report.name] = report
+            self._ready.set()
+
+    async def run(self) -> None:
+        """Write until cancelled."""
+        while True:
+            await self._ready.wait()
+            self._ready.clear()
+            reports, self._waiting = self._waiting, {}
+            for name, report in reports.items():
+                try:
+                    metadata = {"resourceVersion": str(report.revision), "annotations": annotations_of(report)}
+                    await self._client.patch("persistentvolumes", name, {"metadata": metadata})
+                except (ApiError, ValueError) as error:
+                    overtaken = isinstance(error, ApiError) and error.reason in ("Conflict", "NotFound")
+                    log.log(
+                        logging.DEBUG if overtaken else logging.WARNING,
+                        "volume %s keeps its old state: %s",
+                        name,
+                        error,
+                    )

@@ -1,0 +1,188 @@
+"""Which nodes must know which NetworkPolicies, and the addresses of which pods.
+
+A node needs the policies that select its own pods, and the pods that those policies name. Both are counted here, so
+that a pod that comes or goes is looked at once, by the policies of its namespace and the groups that it could be in,
+and only the nodes that it matters to are notified.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Final
+
+from control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
+from control.sessions.published import PodPeerDocument, document
+from steersman import Cache
+from steersman._shared.networkpolicies import Group, Policy
+
+KINDS: Final = (NetworkPolicyDocument.KIND, PodPeerDocument.KIND)
+
+Mark = tuple[str, str]  # kind, key
+Notify = Callable[[Iterable[str], list[Mark]], None]  # nodes, and what may have changed for them
+
+
+class PolicyScope:
+    """Kept current by the caches' changes, in whatever order they come."""
+
+    def __init__(
+        self,
+        pods: Cache[PodDocument],
+        policies: Cache[NetworkPolicyDocument],
+        namespaces: Cache[NamespaceDocument],
+        notify: Notify,
+    ) -> None:
+        self._pods = pods
+        self._namespaces = namespaces
+        self._notify = notify
+        self._policies: dict[str, dict[str, Policy]] = {}  # by namespace and key
+        self._nodes: dict[str, Counter[str]] = {}  # by policy: how many pods it selects on each node
+        self._selecting: dict[str, tuple[str, frozenset[str]]] = {}  # by pod: its node, and the policies that select it
+        self._needs: dict[str, Counter[Group]] = {}  # by node: how many of its policies name each group
+        self._users: Counter[Group] = Counter()  # how many policies name each group
+        self._groups: dict[str, set[Group]] = {}  # by the namespace that they are limited to, or ""
+        self._members: dict[Group, set[str]] = {}
+        self._memberships: dict[str, frozenset[Group]] = {}  # by pod
+        self._documents: dict[str, PodPeerDocument] = {}
+        pods.subscribe(self._pod_changed)
+        policies.subscribe(self._policy_changed)
+        namespaces.subscribe(self._namespace_changed)
+
+    # --- for feeds ---
+
+    def marks(self, node: str) -> Iterator[Mark]:
+        """Everything that a node must know."""
+        for key, nodes in self._nodes.items():
+            if nodes[node]:
+                yield NetworkPolicyDocument.KIND, key
+        for group in self._needs.get(node, ()):
+            yield from self._peers(group)
+
+    def needed(self, kind: str, key: str, node: str) -> bool:
+        """Whether a node must know this policy or pod."""
+        if kind == NetworkPolicyDocument.KIND:
+            return self._nodes.get(key, Counter())[node] > 0
+        return not self._memberships.get(key, frozenset()).isdisjoint(self._needs.get(node, ()))
+
+    def peer(self, key: str) -> PodPeerDocument | None:
+        """A pod as policies see it."""
+        if key not in self._documents:
+            pod = self._pods.get(*key.split("/", 1))
+            if pod is None or pod.peer is None:
+                return None
+            found = document(pod.peer)
+            assert isinstance(found, PodPeerDocument)
+            self._documents[key] = found
+        return self._documents[key]
+
+    # --- changes ---
+
+    def _pod_changed(self, old: PodDocument | None, new: PodDocument | None) -> None:
+        if old is not None and new is not None and (old.node_name, old.peer) == (new.node_name, new.peer):
+            return
+        if not self._policies and not self._documents:  # most clusters never had a policy
+            return
+        self._place((new or old).key, new)  # type: ignore[union-attr]
+
+    def _place(self, key: str, pod: PodDocument | None) -> None:
+        """Note which policies select a pod, and in which groups it is."""
+        self._documents.pop(key, None)
+        node, before = self._selecting.pop(key, ("", frozenset()))
+        if pod is not None and pod.peer is not None:
+            policies = self._policies.get(pod.namespace, {}).items()
+            selecting = frozenset(name for name, policy in policies if self._holds(policy.subjects, pod))
+            if selecting:
+                self._selecting[key] = pod.node_name, selecting
+                for policy in selecting:
+                    self._count(policy, pod.node_name, 1)
+        for policy in before:
+            self._count(policy, node, -1)
+        self._join(key, pod)
+
+    def _join(self, key: str, pod: PodDocument | None) -> None:
+        former, groups = self._memberships.pop(key, frozenset()), frozenset[Group]()
+        if pod is not None and pod.peer is not None and pod.peer.address:
+            could = self._groups.get(pod.namespace, set()) | self._groups.get("", set())
+            groups = frozenset(group for group in could if self._holds(group, pod))
+        for group in former - groups:
+            self._members[group].discard(key)
+        for group in groups - former:
+            self._members[group].add(key)
+        if groups:
+            self._memberships[key] = groups
+        if concerned := former | groups:
+            nodes = [node for node, needs in self._needs.items() if not concerned.isdisjoint(needs)]
+            self._notify(nodes, [(PodPeerDocument.KIND, key)])
+
+    def _policy_changed(self, old: NetworkPolicyDocument | None, new: NetworkPolicyDocument | None) -> None:
+        if old is not None and new is not None and old.essence == new.essence:
+            return
+        key, namespace = (new or old).key, (new or old).namespace  # type: ignore[union-attr]
+        if old is not None:
+            for node in [*self._nodes.get(key, ())]:
+                self._count(key, node, -self._nodes[key][node])
+            for pod, (node, policies) in [*self._selecting.items()]:
+                if key in policies:
+                    self._selecting[pod] = node, policies - {key}
+            self._name(old.policy, -1)
+            del self._policies[namespace][key]
+        if new is not None:
+            self._name(new.policy, 1)
+            self._policies.setdefault(namespace, {})[key] = new.policy
+            for pod_document in self._pods.list(namespace):
+                if pod_document.peer is not None and self._holds(new.policy.subjects, pod_document):
+                    _, policies = self._selecting.get(pod_document.key, ("", frozenset()))
+                    self._selecting[pod_document.key] = pod_document.node_name, policies | {key}
+                    self._count(key, pod_document.node_name, 1)
+
+    def _namespace_changed(self, old: NamespaceDocument | None, new: NamespaceDocument | None) -> None:
+        labels = [one.metadata.labels if one is not None else {} for one in (old, new)]
+        if labels[0] != labels[1]:
+            for pod in self._pods.list((new or old).name):  # type: ignore[union-attr]
+                self._join(pod.key, pod)
+
+    # --- counting ---
+
+    def _name(self, policy: Policy, step: int) -> None:
+        """A policy that names groups was added or removed."""
+        for group in policy.groups:
+            self._users[group] += step
+            if step > 0 and self._users[group] == step:
+                self._groups.setdefault(group.namespace, set()).add(group)
+                found = (pod for pod in self._pods.list(group.namespace) if pod.peer is not None and pod.peer.address)
+                self._members[group] = {pod.key for pod in found if self._holds(group, pod)}
+                for key in self._members[group]:
+                    self._memberships[key] = self._memberships.get(key, frozenset()) | {group}
+            elif not self._users[group]:
+                del self._users[group]
+                self._groups[group.namespace].discard(group)
+                for key in self._members.pop(group):
+                    self._memberships[key] -= {group}
+
+    def _count(self, policy: str, node: str, step: int) -> None:
+        """Change the count of the pods that a policy selects on a node."""
+        nodes = self._nodes.setdefault(policy, Counter())
+        before = nodes[node]
+        nodes[node] += step
+        if not nodes[node]:
+            del nodes[node]
+        if bool(before) == bool(nodes[node]):
+            return
+        marks: list[Mark] = [(NetworkPolicyDocument.KIND, policy)]
+        needs = self._needs.setdefault(node, Counter())
+        for group in self._policies[policy.partition("/")[0]][policy].groups:
+            needs[group] += -1 if before else 1
+            if not needs[group]:
+                del needs[group]
+            marks += self._peers(group)
+        self._notify([node], marks)
+
+    def _peers(self, group: Group) -> list[Mark]:
+        return [(PodPeerDocument.KIND, key) for key in self._members[group]]
+
+    def _holds(self, group: Group, pod: PodDocument) -> bool:
+        return group.holds(pod.namespace, pod.metadata.labels, self._labels_of)
+
+    def _labels_of(self, namespace: str) -> Mapping[str, str]:
+        found = self._namespaces.get("", namespace)
+        return found.metadata.labels if found is not None else {}

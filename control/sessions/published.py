@@ -1,0 +1,79 @@
+"""Documents that are sent to nodes and never stored: they are derived from others, as proxies' routes are from Ingresses."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Mapping
+from typing import Any, ClassVar
+
+import msgspec
+
+from control.sessions.documents import Document
+from steersman.types import KubeObject, ObjectMeta
+from steersman.types.networking import PodPeer
+from steersman.types.proxy import ProxyHost, ProxyPorts
+
+Changed = Callable[[Any, Any], None]  # the old and the new document; None: there is none
+
+
+class ProxyHostDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = ProxyHost.API_VERSION
+    KIND: ClassVar[str] = ProxyHost.KIND
+    PLURAL: ClassVar[str] = ProxyHost.PLURAL
+
+
+class ProxyPortsDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = ProxyPorts.API_VERSION
+    KIND: ClassVar[str] = ProxyPorts.KIND
+    PLURAL: ClassVar[str] = ProxyPorts.PLURAL
+    NAMESPACED: ClassVar[bool] = False
+
+
+class PodPeerDocument(Document, frozen=True):
+    API_VERSION: ClassVar[str] = PodPeer.API_VERSION
+    KIND: ClassVar[str] = PodPeer.KIND
+    PLURAL: ClassVar[str] = PodPeer.PLURAL
+
+
+KINDS: Mapping[type[KubeObject], type[Document]] = {
+    ProxyHost: ProxyHostDocument,
+    ProxyPorts: ProxyPortsDocument,
+    PodPeer: PodPeerDocument,
+}
+
+
+def document(obj: KubeObject) -> Document:
+    """An object as a document. Its uid is derived from its content, so that a node that has it already recognises it,
+    whichever leader sends it.
+    """
+    digest = hashlib.blake2b(obj.encode(), digest_size=16).hexdigest()
+    labels = obj.metadata.labels
+    metadata = ObjectMeta(name=obj.name, namespace=obj.namespace, labels=labels, uid=digest, resource_version="1")
+    return KINDS[type(obj)].decode(msgspec.structs.replace(obj, metadata=metadata).encode())
+
+
+class Published:
+    """The documents of one kind; feeds read them as they read a cache."""
+
+    def __init__(self) -> None:
+        self.revision = 0
+        self._documents: dict[str, Document] = {}
+        self._subscribers: list[Changed] = []
+
+    def get(self, namespace: str, name: str) -> Document | None:
+        return self._documents.get(f"{namespace}/{name}" if namespace else name)
+
+    def list(self) -> list[Document]:
+        return [*self._documents.values()]
+
+    def subscribe(self, changed: Changed) -> None:
+        self._subscribers.append(changed)
+
+    def publish(self, key: str, new: Document | None) -> None:
+        """Put a document in the place of the one with that key; None: there is none any more."""
+        old = self._documents.pop(key, None)
+        if new is not None:
+            self._documents[key] = new
+        if old is not None or new is not None:
+            for changed in self._subscribers:
+                changed(old, new)

@@ -1,0 +1,21 @@
+"""The settings that the gateway sends to agents: flags of `steer-control run`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class SessionSettings:
+    """Attributes:
+    lease_s: a node counts as lost this long after the last heartbeat that was acknowledged; the agent stops pods that
+        are fenced by it.
+    heartbeat_s: how often agents send one; a lease of fewer than four of them would expire through ordinary delays.
+    """
+
+    lease_s: float = 8.0
+    heartbeat_s: float = 1.0
+    cluster_cidr: str = "10.244.0.0/16"
+    service_cidr: str = "10.96.0.0/16"
+    dns_ip: str = "10.96.0.10"
+    cluster_domain: str = "cluster.local"

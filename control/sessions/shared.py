@@ -1,0 +1,167 @@
+"""The state that all nodes share: kept in the order of its changes, and encoded once for all of them.
+
+A session keeps its place in that order. What changed after the place is sent to its node, each object once and in its
+newest state, so a slow node gets no backlog; at the place 0 a node knows nothing yet. Sessions at the same place are
+sent the very same messages.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from control.sessions.documents import Document
+from steersman.v1 import node_pb2
+from steersman.v1 import objects_pb2 as pb
+
+Mark = tuple[str, str]  # kind, key
+# So much in one message is compressed within a few milliseconds, and heartbeats get through between two.
+PART_BYTES: Final = 1 << 18
+FASTEST: Final = 1  # of zlib's levels: documents of one kind are so alike that the others save little more
+MANY_GONE: Final = (
+    1_000  # deletions that are kept for sessions that may not have heard of them, before checking which sessions have
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Entry:
+    """The last change of an object. `event`: a serialized `Changes` with nothing else in it; such messages can be
+    concatenated.
+    """
+
+    number: int
+    uid: str
+    essence: int | None  # None: it is gone
+    event: bytes
+
+
+class Part:
+    """Some changes, as the message that carries them."""
+
+    def __init__(self, changes: bytes) -> None:
+        self._changes = changes
+
+    @cached_property
+    def plain(self) -> node_pb2.GatewayMessage:
+        """Uncompressed, for agents that accept nothing else."""
+        return node_pb2.GatewayMessage(changes=node_pb2.Changes.FromString(self._changes))
+
+    @cached_property
+    def packed(self) -> node_pb2.GatewayMessage:
+        """Compressed, to about a tenth of the bytes."""
+        return node_pb2.GatewayMessage(packed_changes=zlib.compress(self._changes, FASTEST))
+
+
+class SharedState:
+    """Args:
+    ranks: of kinds, in whose order new objects are sent to a node.
+
+    Attributes:
+        end: the place of a session that was sent everything.
+    """
+
+    def __init__(self, ranks: Mapping[str, int]) -> None:
+        self.end = 0
+        self._ranks = ranks
+        self._entries: dict[Mark, _Entry] = {}  # the latest change is the last
+        self._gone = 0
+        self._parts: dict[int, Sequence[Part]] = {}  # by the place after which they begin
+
+    def note(self, mark: Mark, current: Document | None) -> bool:
+        """An object is as `current` says; None: it is gone. Returns whether that is a change for any node."""
+        old = self._entries.get(mark)
+        known = old is not None and old.essence is not None
+        if current is None:
+            if old is None or not known:
+                return False
+            uid, essence = old.uid, None
+        else:
+            uid, essence = current.uid, current.essence
+            if old is not None and (old.uid, old.essence) == (uid, essence):
+                return False
+        if old is not None:
+            del self._entries[mark]
+            self._gone -= not known
+        self.end += 1
+        self._entries[mark] = _Entry(self.end, uid, essence, _event(mark, uid, current, known=known))
+        self._gone += current is None
+        self._parts.clear()
+        return True
+
+    def after(self, place: int) -> Sequence[Part]:
+        """What a session still has to send when it has sent everything up to a place."""
+        if place >= self.end:
+            return ()
+        if place not in self._parts:
+            fresh = list(self._changed_after(place))
+            fresh.sort(key=lambda change: self._ranks[change[0]])
+            self._parts[place] = [*_parts(event for _, event in fresh)]
+        return self._parts[place]
+
+    def _changed_after(self, place: int) -> Iterator[tuple[str, bytes]]:
+        """Kind and event of each object that changed, the latest change first."""
+        for (kind, _), entry in reversed(self._entries.items()):
+            if entry.number <= place:
+                return
+            if place or entry.essence is not None:
+                yield kind, entry.event
+
+    @property
+    def remembers_many_deletions(self) -> bool:
+        return self._gone > MANY_GONE
+
+    def forget_deletions(self, place: int) -> None:
+        """Forget deletions up to this place, which every session has reached."""
+        sent = [mark for mark, entry in self._entries.items() if entry.essence is None and entry.number <= place]
+        for mark in sent:
+            del self._entries[mark]
+        self._gone -= len(sent)
+
+
+def _event(mark: Mark, uid: str, current: Document | None, *, known: bool) -> bytes:
+    kind, key = mark
+    if current is None:
+        event = deleted(kind, key, uid)
+    else:
+        event = watch_event(current, pb.WatchEvent.MODIFIED if known else pb.WatchEvent.ADDED)
+    return node_pb2.Changes(events=[event]).SerializeToString()
+
+
+def _parts(events: Iterator[bytes]) -> Iterator[Part]:
+    gathered: list[bytes] = []
+    size = 0
+    for event in events:
+        gathered.append(event)
+        size += len(event)
+        if size >= PART_BYTES:
+            yield Part(b"".join(gathered))
+            gathered, size = [], 0
+    if gathered:
+        yield Part(b"".join(gathered))
+
+
+def watch_event(document: Document, how: pb.WatchEvent.Kind.ValueType) -> pb.WatchEvent:
+    """The event by which a node learns of an object's present state."""
+    return pb.WatchEvent(
+        kind=how,
+        object=pb.Object(
+            api_version=document.API_VERSION,
+            kind=document.KIND,
+            namespace=document.namespace,
+            name=document.name,
+            uid=document.uid,
+            revision=document.metadata.revision,
+            json=document.for_nodes,
+        ),
+    )
+
+
+def deleted(kind: str, key: str, uid: str) -> pb.WatchEvent:
+    """The event by which a node learns that an object is gone."""
+    namespace, _, name = key.rpartition("/")
+    return pb.WatchEvent(
+        kind=pb.WatchEvent.DELETED, object=pb.Object(kind=kind, namespace=namespace, name=name, uid=uid)
+    )

@@ -1,0 +1,394 @@
+"""Logs, exec, attach, connections to ports and agents' pages: a client's stream on one side, an agent's on the other,
+joined in the leader.
+
+    client ── gRPC or REST ──► any member ──► leader ──┐ OpenStream in the node's session
+                                              bridge ◄─┴─ Stream, dialled by the agent
+
+The code that serves a client holds a `Duplex`: in the leader that is one side of the bridge (`Bridges.connect`),
+elsewhere a call to the leader (`RemoteDuplex`). Both behave alike, so gRPC and REST serve clients on any member.
+
+Each direction of a bridge is a short queue: a slow side makes the other wait, and nothing is buffered without limit.
+When one side goes away, the other is notified: an exec whose client is gone is killed by its agent, a client whose node
+is gone gets Unavailable.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from typing import Any, TypeVar
+
+import grpc.aio
+
+from control.duplex import BROKEN, Duplex, refusal
+from control.rpc import StreamWriter
+from control.sessions.documents import PodDocument
+from control.sessions.feed import Feeds
+from control.sessions.sessions import Session, Sessions
+from steersman.clock import Entropy
+from steersman.errors import ApiError, bad_request, not_found, unavailable
+from steersman.types.core import Pod
+from steersman.v1 import node_pb2, streams_pb2
+
+T = TypeVar("T")
+Frame = streams_pb2.StreamFrame
+
+SESSION_S = 5.0  # for a node's session: after an election, or a restart of its agent, it has another in a moment
+LOOK_S = 0.05  # between looks for a session, or a leader
+OPEN_TIMEOUT_S = 10.0  # for the agent to dial back: a busy node takes a moment, a dead one's session ends sooner
+QUEUED = 16  # frames per direction, up to 32 KiB each
+DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
+# The method's name, by the kind of the first frame.
+METHODS = {"exec": "Exec", "attach": "Attach", "dial": "PortForward", "logs": "Logs", "page": "NodePage"}
+
+
+class Bridge:
+    """One stream between a client and an agent."""
+
+    def __init__(self, node: str) -> None:
+        self.node = node
+        self.opened = asyncio.Event()
+        self.closed = asyncio.Event()  # one side is gone
+        self.ended = False  # the agent's side, by itself
+        self.to_agent: asyncio.Queue[Frame] = asyncio.Queue(QUEUED)
+        self.to_client: asyncio.Queue[Frame | None] = asyncio.Queue(QUEUED)
+
+    async def receive(self) -> Frame | None:
+        """The next frame from the agent; None when its side has ended."""
+        if not self.to_client.empty():
+            return self.to_client.get_nowait()
+        found, frame = await self._unless_closed(self.to_client.get())
+        if found:
+            return frame
+        return None if self.to_client.empty() else self.to_client.get_nowait()
+
+    async def send(self, frame: Frame) -> bool:
+        """Give a frame to the agent, waiting for room; False when its side has ended."""
+        if self.closed.is_set():
+            return False
+        try:
+            self.to_agent.put_nowait(frame)
+        except asyncio.QueueFull:
+            return (await self._unless_closed(self.to_agent.put(frame)))[0]
+        return True
+
+    async def _unless_closed(self, work: Coroutine[Any, Any, T]) -> tuple[bool, T | None]:
+        """Whether the work was done before one side went away, and its result."""
+        task = asyncio.ensure_future(work)
+        closed = asyncio.ensure_future(self.closed.wait())
+        try:
+            await asyncio.wait({task, closed}, return_when=asyncio.FIRST_COMPLETED)
+            return (True, task.result()) if task.done() else (False, None)
+        finally:
+            task.cancel()
+            closed.cancel()
+
+
+class BridgeDuplex:
+    """A client's side of a bridge, in the leader."""
+
+    def __init__(self, bridges: Bridges, stream_id: str, bridge: Bridge) -> None:
+        self._bridges = bridges
+        self._id = stream_id
+        self._bridge = bridge
+
+    async def send(self, frame: Frame) -> None:
+        await self._bridge.send(frame)
+
+    async def receive(self) -> Frame | None:
+        return await self._bridge.receive()
+
+    async def close(self) -> None:
+        self._bridges.close(self._id)
+
+
+class RemoteDuplex:
+    """A client's stream that the leader serves, seen from another member."""
+
+    def __init__(self, call: Any) -> None:
+        self._call = call
+
+    @classmethod
+    async def open(cls, stub: Any, start: Frame) -> RemoteDuplex:
+        """Have the leader open a stream. Raises ApiError: its refusal."""
+        call = getattr(stub, METHODS[start.WhichOneof("frame") or ""])()
+        try:
+            await call.write(start)
+            await call.initial_metadata()  # the leader sends it when the agent has dialled
+            if call.done():
+                await _refused(call)
+        except grpc.aio.AioRpcError as error:
+            raise ApiError.from_rpc(error) from None
+        except asyncio.InvalidStateError:
+            await _refused(call)
+        except BaseException:
+            call.cancel()
+            raise
+        return cls(call)
+
+    async def send(self, frame: Frame) -> None:
+        with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
+            await self._call.write(frame)
+
+    async def receive(self) -> Frame | None:
+        try:
+            frame = await self._call.read()
+            if frame is grpc.aio.EOF:
+                await _refused(self._call)
+                return None
+        except grpc.aio.AioRpcError as error:
+            raise ApiError.from_rpc(error) from None
+        return frame
+
+    async def close(self) -> None:
+        self._call.cancel()
+
+
+class RemoteLogs(RemoteDuplex):
+    """The same for a log, which has a call of its own: its chunks, as frames, and at their end `exit`."""
+
+    def __init__(self, call: Any) -> None:
+        super().__init__(call)
+        self._begun = False
+        self._ended = False
+
+    @classmethod
+    async def open(cls, stub: Any, start: Frame) -> RemoteLogs:
+        call = stub.Logs(start.logs)
+        try:
+            await call.initial_metadata()  # the leader sends it when the agent has found the log
+            if call.done():
+                await _refused(call)
+        except grpc.aio.AioRpcError as error:
+            raise ApiError.from_rpc(error) from None
+        except BaseException:
+            call.cancel()
+            raise
+        return cls(call)
+
+    async def send(self, frame: Frame) -> None:
+        """A log takes no input."""
+
+    async def receive(self) -> Frame | None:
+        if not self._begun:
+            self._begun = True
+            return Frame(stdout=b"")
+        if self._ended:
+            return None
+        response: Any = await super().receive()
+        if response is not None:
+            return Frame(stdout=response.data)
+        self._ended = True
+        return Frame(exit=streams_pb2.ExitStatus())
+
+
+async def _refused(call: Any) -> None:
+    """Raise the refusal that a call ended with, if it did."""
+    if await call.code() is not grpc.StatusCode.OK:
+        trailing, details = await call.trailing_metadata(), await call.details()
+        ended = grpc.aio.AioRpcError(await call.code(), grpc.aio.Metadata(), trailing, details=details)
+        raise ApiError.from_rpc(ended)
+
+
+class Bridges:
+    """The streams of one term of leadership."""
+
+    def __init__(
+        self,
+        feeds: Feeds,
+        sessions: Sessions,
+        entropy: Entropy,
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+    ) -> None:
+        self._sleep = sleep
+        self._feeds = feeds
+        self._sessions = sessions
+        self._entropy = entropy
+        self._bridges: dict[str, Bridge] = {}
+
+    # --- the client's side ---
+
+    async def connect(self, start: Frame) -> Duplex:
+        """Ask the node, or the pod's node, to serve a stream; returns when its agent has dialled.
+
+        Raises:
+            ApiError: there is no such node, pod or container, it runs nowhere yet, or its node does not answer.
+        """
+        if start.WhichOneof("frame") == "page":
+            node, whose = start.page.node, ""
+            if self._feeds.get("Node", node) is None:
+                raise not_found("nodes", node)
+        else:
+            start, pod = self._placed(start)
+            node, whose = pod.node_name, f' of pod "{pod.name}"'
+        session = await self._session(node)
+        if session is None:
+            raise unavailable(f'node "{node}"{whose} has no session with the control plane')
+        stream_id = self._entropy.token(24)
+        bridge = self._bridges[stream_id] = Bridge(node)
+        session.send(node_pb2.GatewayMessage(open_stream=node_pb2.OpenStream(stream_id=stream_id, start=start)))
+        try:
+            async with asyncio.timeout(OPEN_TIMEOUT_S):
+                await bridge.opened.wait()
+        except TimeoutError:
+            self.close(stream_id)
+            raise unavailable(f'node "{node}" did not open the stream within {OPEN_TIMEOUT_S:g} s') from None
+        except BaseException:
+            self.close(stream_id)
+            raise
+        return BridgeDuplex(self, stream_id, bridge)
+
+    async def _session(self, node: str) -> Session | None:
+        """The node's session; waits for one unless the node is gone or counts as lost."""
+        for _ in range(round(SESSION_S / LOOK_S)):
+            held = self._feeds.nodes.get("", node)
+            if node in self._sessions.nodes or held is None or held.lost:
+                break
+            await self._sleep(LOOK_S)
+        return self._sessions.get(node)
+
+    def _placed(self, start: Frame) -> tuple[Frame, PodDocument]:
+        """The request with namespace and container named, and its pod. Raises ApiError."""
+        placed = Frame()
+        placed.CopyFrom(start)
+        kind = placed.WhichOneof("frame")
+        if kind not in METHODS:
+            raise bad_request(f"the first frame of a stream holds one of {', '.join(METHODS)}")
+        request = getattr(placed, kind)
+        request.namespace = request.namespace or "default"
+        if not request.pod:
+            raise bad_request("the pod's name is missing")
+        if kind == "exec" and not request.command:
+            raise bad_request("you must specify at least one command for the container")
+        if kind == "dial" and not 0 < request.port < 65536:
+            raise bad_request(f"{request.port} is not a port: it must be between 1 and 65535")
+        held = self._feeds.pods.get(request.namespace, request.pod)
+        if held is None:
+            raise not_found("pods", request.pod)
+        if not held.node_name:
+            raise bad_request(f"pod {request.pod} does not have a host assigned")
+        if kind != "dial":
+            request.container = choose_container(Pod.decode(held.raw), request.container)
+        return placed, held
+
+    def close(self, stream_id: str) -> None:
+        """Close the stream: the client is gone, or has been served."""
+        bridge = self._bridges.pop(stream_id, None)
+        if bridge is None:
+            return
+        bridge.closed.set()
+        session = self._sessions.get(bridge.node)
+        if session is not None and bridge.opened.is_set() and not bridge.ended:
+            session.send(node_pb2.GatewayMessage(close_stream=node_pb2.CloseStream(stream_id=stream_id)))
+
+    def close_all(self) -> None:
+        for stream_id in list(self._bridges):
+            self.close(stream_id)
+
+    # --- the agent's side ---
+
+    async def serve_agent(self, node: str, context: Any) -> None:
+        """Serve an agent's Stream call. Raises ApiError."""
+        first = await context.read()
+        if first is grpc.aio.EOF or first.WhichOneof("frame") != "opened":
+            raise bad_request("the first frame of Stream holds `opened`")
+        bridge = self._bridges.get(first.opened.stream_id)
+        if bridge is None or bridge.node != node or bridge.opened.is_set():
+            raise ApiError("NotFound", "nobody waits for this stream any more")
+        bridge.opened.set()
+        writer = StreamWriter(context)
+        tasks = [
+            asyncio.create_task(_down(bridge, writer)),
+            asyncio.create_task(_up(bridge, context)),
+            asyncio.create_task(bridge.closed.wait()),
+        ]
+        try:
+            await asyncio.wait(tasks[1:], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            bridge.ended = bridge.ended or tasks[1].done()
+            bridge.closed.set()
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+            await writer.drained()
+
+
+async def _up(bridge: Bridge, context: Any) -> None:
+    """From the agent to the client, until the agent ends its half."""
+    while (frame := await context.read()) is not grpc.aio.EOF:
+        await bridge.to_client.put(frame)
+    await bridge.to_client.put(None)
+
+
+async def _down(bridge: Bridge, writer: StreamWriter) -> None:
+    """From the client to the agent."""
+    while True:
+        await writer.write(await bridge.to_agent.get())
+
+
+def choose_container(pod: Pod, name: str) -> str:
+    """The container that a request means: the one it names, the only one, or the one that the pod's annotation names.
+
+    Raises:
+        ApiError: 400, in Kubernetes' words.
+    """
+    plain = [container.name for container in pod.spec.containers]
+    others = {
+        "init": [container.name for container in pod.spec.init_containers],
+        "ephemeral": [container.name for container in pod.spec.ephemeral_containers],
+    }
+    if name:
+        if name not in (*plain, *others["init"], *others["ephemeral"]):
+            raise bad_request(f"container {name} is not valid for pod {pod.name}")
+        return name
+    if len(plain) == 1:
+        return plain[0]
+    wanted = pod.metadata.annotations.get(DEFAULT_CONTAINER, "")
+    if wanted in plain:
+        return wanted
+    message = f"a container name must be specified for pod {pod.name}, choose one of: [{' '.join(plain)}]"
+    for kind, names in others.items():
+        if names:
+            message += f" or one of the {kind} containers: [{' '.join(names)}]"
+    raise bad_request(message)
+
+
+async def serve_logs(duplex: Duplex, context: Any) -> None:
+    """Serve a client's Logs call. Raises ApiError."""
+    while (frame := await duplex.receive()) is not None:
+        match frame.WhichOneof("frame"):
+            case "stdout" if not frame.stdout:
+                await context.send_initial_metadata(())  # the agent's confirmation that the log exists
+            case "stdout":
+                await context.write(streams_pb2.LogsResponse(data=frame.stdout))
+            case "exit":
+                return
+            case "refused":
+                raise refusal(frame.refused)
+    raise unavailable(BROKEN)
+
+
+async def serve_frames(duplex: Duplex, context: Any) -> None:
+    """Serve a client's Exec, Attach or PortForward call from its second frame on. Raises ApiError."""
+    await context.send_initial_metadata(())  # the agent has dialled
+    feeding = asyncio.create_task(_feed(duplex, context))
+    try:
+        while (frame := await duplex.receive()) is not None:
+            if frame.WhichOneof("frame") == "refused":
+                raise refusal(frame.refused)
+            await context.write(frame)
+            if frame.WhichOneof("frame") == "exit":
+                return
+        raise unavailable(BROKEN)
+    finally:
+        feeding.cancel()
+        await asyncio.gather(feeding, return_exceptions=True)
+
+
+async def _feed(duplex: Duplex, context: Any) -> None:
+    """What the client sends: input, sizes; the end of its half closes the standard input, not the stream."""
+    while (frame := await context.read()) is not grpc.aio.EOF:
+        if frame.WhichOneof("frame") in ("stdin", "close_stdin", "resize"):
+            await duplex.send(frame)
+    await duplex.send(Frame(close_stdin=True))

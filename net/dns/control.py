@@ -1,0 +1,83 @@
+"""What an agent and the DNS server's process say to each other: messages on a Unix socket.
+
+    the process, first        the `Settings` that it has, and with them its sockets (`greet`)
+    the agent                 `Names`: all Services, then whatever changes; at last perhaps `END`
+    the process               its metrics, as text
+
+Each message except the greeting is preceded by its length in four bytes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+import msgspec
+
+from net.dns.records import Entry
+from net.services.healthcheck import HealthCheck
+
+GREETING_BYTES: Final = 64 << 10
+
+
+class Settings(msgspec.Struct, frozen=True):
+    """What a process is started with. The agent replaces a process whose settings differ from its own.
+
+    Attributes:
+        program, release: the command line that starts it, and its version: a running process does not pick up new
+            files.
+        control: the path at which agents find it.
+    """
+
+    program: tuple[str, ...]
+    release: str
+    control: str
+    address: str
+    domain: str
+    service_cidr: str
+    cluster_cidr: str
+    resolv_conf: str
+
+
+class Names(msgspec.Struct, frozen=True):
+    """Services that changed, by key; None for those that are gone. With `whole` there are no others. And all health checks."""
+
+    services: Mapping[str, Entry | None]
+    namespaces: tuple[str, ...]
+    health: Mapping[str, HealthCheck]
+    whole: bool = False
+
+
+class Sockets(NamedTuple):
+    """Where questions arrive. Agent and process both hold them open, so queries queue up while one restarts."""
+
+    datagrams: socket.socket
+    streams: socket.socket
+
+    def close(self) -> None:
+        for channel in self:
+            channel.close()
+
+
+def greet(agent: socket.socket, settings: bytes, sockets: Sockets) -> None:
+    """Introduce this process to an agent that connected. Raises OSError."""
+    socket.send_fds(agent, [settings], [channel.fileno() for channel in sockets])
+
+
+def greeting(process: socket.socket) -> tuple[bytes, Sockets]:
+    """What a process says first. Raises OSError."""
+    settings, descriptors, _, _ = socket.recv_fds(process, GREETING_BYTES, len(Sockets._fields))
+    if len(descriptors) != len(Sockets._fields):
+        raise ConnectionError("the DNS server's process ended")
+    return settings, Sockets(*(socket.socket(fileno=descriptor) for descriptor in descriptors))
+
+
+def send(writer: asyncio.StreamWriter, message: bytes) -> None:
+    writer.write(len(message).to_bytes(4, "big") + message)
+
+
+async def receive(reader: asyncio.StreamReader) -> bytes:
+    """Raises OSError, or IncompleteReadError when the other side is gone."""
+    return await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))

@@ -1,0 +1,110 @@
+"""DNS messages: the zone's answers as bytes, truncated to the client's limit, and refusals."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable
+
+from dnslib import CNAME, EDNS0, NS, PTR, QTYPE, RD, RR, SOA, SRV, TXT, A, DNSError, DNSRecord
+
+from net.dns import records
+from net.dns.records import Record
+
+HEADER = 12
+PLAIN_LIMIT = 512  # bytes in a UDP answer to a client that advertises no size (RFC 1035, 4.2.1)
+EDNS_LIMIT = 1232  # the maximum, whatever it advertises: fits every path unfragmented
+STREAM_LIMIT = 65535
+TRUNCATED = 0x02  # the TC bit, in the header's third byte
+SMALLEST_RECORD = 12  # bytes: a pointer to its name, type, class, TTL and length
+OPT = b"\0" + struct.pack(">HHIH", QTYPE.OPT, EDNS_LIMIT, 0, 0)
+
+
+def limit_of(question: DNSRecord, *, stream: bool) -> int:
+    """How long an answer may be."""
+    return STREAM_LIMIT if stream else min(_advertised_size(question), EDNS_LIMIT)
+
+
+def _advertised_size(question: DNSRecord) -> int:
+    edns = next((extra for extra in question.ar if extra.rtype == QTYPE.OPT), None)
+    return max(int(edns.rclass), PLAIN_LIMIT) if edns else PLAIN_LIMIT
+
+
+def fitted(response: bytes, query: bytes, question: DNSRecord) -> bytes:
+    """A nameserver's UDP response, truncated if it is larger than the client accepts. Some nameservers ignore that."""
+    if len(response) <= _advertised_size(question):
+        return response
+    try:
+        return pack(DNSRecord.parse(response), question, stream=False)
+    except (DNSError, ValueError, UnicodeError, IndexError, struct.error):
+        empty = refusal(query, response[3] & 0xF)
+        return empty[:2] + bytes([empty[2] | TRUNCATED]) + empty[3:]
+
+
+def pack(reply: DNSRecord, question: DNSRecord, *, stream: bool) -> bytes:
+    """The bytes of an answer: as many records as the client accepts, with the truncation bit if there are more."""
+    limit = limit_of(question, stream=stream)
+    if len(reply.rr) * SMALLEST_RECORD > limit:
+        reply.rr, reply.header.tc = reply.rr[: limit // SMALLEST_RECORD], 1
+    opt = [EDNS0(udp_len=EDNS_LIMIT)] if any(extra.rtype == QTYPE.OPT for extra in question.ar) else []
+    reply.ar = [*(extra for extra in reply.ar if extra.rtype != QTYPE.OPT), *opt]
+    packed = reply.pack()
+    if len(packed) > limit:  # the additional records are a help that the client can do without
+        reply.ar = opt
+        packed = reply.pack()
+    if len(packed) > limit:
+        reply.header.tc, reply.auth = 1, []
+        answers, fitting, too_many = reply.rr, 0, len(reply.rr)
+        while too_many - fitting > 1:
+            reply.rr = answers[: (fitting + too_many) // 2]
+            if len(reply.pack()) <= limit:
+                fitting = len(reply.rr)
+            else:
+                too_many = len(reply.rr)
+        reply.rr = answers[:fitting]
+        packed = reply.pack()
+    return bytes(packed)
+
+
+def refusal(query: bytes, rcode: int) -> bytes:
+    """An answer that says no more than what went wrong, with the question if that can be found."""
+    end = _question_end(query)
+    flags = 0x80 | (query[2] & 0x79)  # an answer; the client's opcode and recursion-desired flag
+    opt = OPT if query[end : end + 3] == OPT[:3] else b""
+    counts = struct.pack(">4H", end > HEADER, 0, 0, bool(opt))
+    return query[:2] + bytes([flags, rcode]) + counts + query[HEADER:end] + opt
+
+
+def _question_end(query: bytes) -> int:
+    """Where a message's first question ends; HEADER when it has none that is whole."""
+    at = HEADER
+    if query[4:6] != b"\0\1":
+        return HEADER
+    while at < len(query) and query[at]:
+        if query[at] > 63:  # a pointer, which a question's name has no use for
+            return HEADER
+        at += 1 + query[at]
+    return at + 5 if at + 5 <= len(query) and at - HEADER < 255 else HEADER
+
+
+def resource_records(records: Iterable[Record]) -> list[RR]:
+    """The zone's records as the library's."""
+    return [RR(record.name, record.type, ttl=record.ttl, rdata=_rdata(record)) for record in records]
+
+
+def _rdata(record: Record) -> RD:
+    data = record.data
+    if record.type == records.SRV:
+        assert isinstance(data, tuple)
+        priority, weight, port, target = data
+        return SRV(priority, weight, port, target)
+    if record.type == records.SOA:
+        master, mailbox, *times = str(data).split()
+        return SOA(master, mailbox, tuple(int(number) for number in times))
+    simple = {
+        records.A: A,
+        records.CNAME: CNAME,
+        records.PTR: PTR,
+        records.TXT: TXT,
+        records.NS: NS,
+    }
+    return simple[record.type](data)

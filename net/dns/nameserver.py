@@ -1,0 +1,225 @@
+"""The DNS server of a host, as its agent sees it: a process that answers also while no agent runs (`dns_process`).
+
+`start` finds the process that a previous agent started. Where there is none, or one of another version or with other
+settings, one is started, and the old one ends when the new one has received all names. Agent and process hold the same
+sockets, so that no question is lost in between, nor when the process ends by itself and is started again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+import steersman_servers
+from net import metrics
+from net.dns.control import Names, Settings, Sockets, greeting, receive, send
+from net.kernel.links import NetworkError
+from net.kernel.netns import NamespaceThread
+from net.view import HostNetwork
+from steersman._shared.cancellation import cancel_and_wait
+from steersman.version import VERSION
+
+log = logging.getLogger(__name__)
+
+PORT: Final = 53
+BACKLOG: Final = 256  # connections that wait while a process starts
+IP_FREEBIND: Final = 15  # listen though the address may come back only with the next repair
+RETRY_S: Final = 1.0  # before a process that ended is started again
+PATIENCE_S: Final = 10.0  # for a running process's greeting
+CALLS: Final = 3  # to a process that hangs up without a greeting
+CONTROL: Final = "dns.sock"
+
+
+class Nameserver:
+    """`names` returns all current names, or None before they are known; `changed` sends later changes."""
+
+    def __init__(self, host: HostNetwork, names: Callable[[], Names | None]) -> None:
+        self._control = Path(host.state_dir, CONTROL)
+        self._address = (host.dns_ip, PORT)
+        self._program = tuple(steersman_servers.command("steer-dns"))
+        self._settings = msgspec.json.encode(
+            Settings(
+                program=self._program,
+                release=VERSION,
+                control=str(self._control),
+                address=host.dns_ip,
+                domain=host.cluster_domain,
+                service_cidr=host.service_cidr,
+                cluster_cidr=host.cluster_cidr,
+                resolv_conf=host.resolv_conf,
+            )
+        )
+        self._names = names
+        self._sockets: Sockets | None = None
+        self._process: asyncio.StreamWriter | None = None
+        self._knows = False  # whether the process has received all names
+        self._outdated: socket.socket | None = None  # to an old process, which ends once its successor has them
+        self._task: asyncio.Task[None] | None = None
+
+    async def start(self, thread: NamespaceThread) -> None:
+        """Start serving DNS in the thread's network namespace.
+
+        Raises:
+            NetworkError: the address or the port is taken or not ours.
+        """
+        try:
+            process = await thread.run(self._find)
+        except OSError as error:
+            address, port = self._address
+            raise NetworkError(f"cannot answer DNS on {address}:{port}: {error.strerror or error}") from error
+        self._task = asyncio.create_task(self._keep(thread, process), name="net-dns")
+
+    def changed(self, names: Names) -> None:
+        """Send the changes to the process."""
+        if self._process and self._knows:
+            send(self._process, msgspec.json.encode(names))
+        else:
+            self._send_all()
+
+    async def stop(self, *, leave: bool) -> None:
+        """End the agent's part; the process keeps serving, unless it is to be stopped too."""
+        if self._process and not leave:
+            send(self._process, b"")
+            await self._process.drain()
+        if self._task:
+            await cancel_and_wait(self._task)
+        for channel in (self._outdated, *(self._sockets or ())):
+            if channel:
+                channel.close()
+
+    # --- the process ---
+
+    def _find(self) -> socket.socket | None:
+        """Reuse the process's sockets, or make some; return a connection to it if it can stay. Raises OSError."""
+        greeted = self._greeted()
+        if greeted is None:
+            self._sockets = _listen(self._address)
+            return None
+        process, settings, sockets = greeted
+        if sockets.datagrams.getsockname() == self._address:
+            self._sockets = sockets
+        else:
+            sockets.close()
+            self._sockets = _listen(self._address)
+        if settings == self._settings:
+            return process
+        log.info("the DNS server has another version or other settings, and is replaced")
+        self._outdated = process
+        return None
+
+    def _greeted(self) -> tuple[socket.socket, bytes, Sockets] | None:
+        """The connection to the process, and its greeting; None: there is no process. Raises OSError."""
+        for _ in range(CALLS):
+            process = socket.socket(socket.AF_UNIX)
+            process.settimeout(PATIENCE_S)
+            try:
+                with _reachable(self._control) as path:
+                    process.connect(path)
+                return process, *greeting(process)
+            except (FileNotFoundError, ConnectionRefusedError):
+                process.close()
+                return None
+            except ConnectionError:  # it dropped this call, or is just ending: the port is still its own
+                process.close()
+                time.sleep(RETRY_S)
+        return None
+
+    async def _keep(self, thread: NamespaceThread, process: socket.socket | None) -> None:
+        """Stay connected to a process, and start another when it ends."""
+        while True:
+            try:
+                await self._follow(process or await self._start_another(thread))
+            except asyncio.IncompleteReadError:
+                log.warning("the DNS server ended, and is started again")
+            except Exception as error:
+                log.warning("the DNS server cannot be started, trying again: %s", error)
+            process = None
+            await asyncio.sleep(RETRY_S)
+
+    async def _start_another(self, thread: NamespaceThread) -> socket.socket:
+        """Start a process; return the connection to it. Raises OSError."""
+        ours, its = socket.socketpair()
+        with its:
+            try:
+                await thread.run(self._launch, its)
+            except BaseException:
+                ours.close()
+                raise
+        return ours
+
+    def _launch(self, agent: socket.socket) -> None:
+        assert self._sockets
+        fresh = self._control.with_suffix(".new")
+        fresh.unlink(missing_ok=True)
+        with socket.socket(socket.AF_UNIX) as control:
+            with _reachable(fresh) as path:
+                control.bind(path)
+            control.listen()
+            fresh.replace(self._control)
+            descriptors = [channel.fileno() for channel in (*self._sockets, control, agent)]
+            # `setsid --fork`: it is not our child, so we need not reap it.
+            argv = ["setsid", "--fork", *self._program, self._settings.decode(), *map(str, descriptors)]
+            subprocess.run(argv, stdin=subprocess.DEVNULL, pass_fds=descriptors, cwd="/", check=True)
+
+    async def _follow(self, process: socket.socket) -> None:
+        """Send a process all names, and read from it until it ends."""
+        process.setblocking(False)
+        reader, self._process = await asyncio.open_unix_connection(sock=process)
+        try:
+            self._send_all()
+            while True:
+                metrics.DNS_RELAYED.text = (await receive(reader)).decode()
+        finally:
+            self._process.close()
+            self._process, self._knows = None, False
+
+    def _send_all(self) -> None:
+        names = self._names()
+        if self._process is None or names is None:
+            return
+        send(self._process, msgspec.json.encode(names))
+        self._knows = True
+        if self._outdated:
+            with suppress(OSError):
+                self._outdated.sendall(bytes(4))  # an empty message
+            self._outdated.close()
+            self._outdated = None
+
+
+def _listen(address: tuple[str, int]) -> Sockets:
+    """Raises OSError."""
+    made: list[socket.socket] = []
+    try:
+        for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
+            channel = socket.socket(socket.AF_INET, kind)
+            made.append(channel)
+            channel.setsockopt(socket.SOL_IP, IP_FREEBIND, 1)
+            if kind == socket.SOCK_STREAM:
+                channel.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            channel.bind(address)
+        made[1].listen(BACKLOG)
+    except OSError:
+        for channel in made:
+            channel.close()
+        raise
+    return Sockets(*made)
+
+
+@contextmanager
+def _reachable(path: Path) -> Iterator[str]:
+    """A short form of the path: a socket's path is limited to 107 characters."""
+    folder = os.open(path.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        yield f"/proc/self/fd/{folder}/{path.name}"
+    finally:
+        os.close(folder)

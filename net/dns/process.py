@@ -1,0 +1,137 @@
+"""The process of a host's DNS server. An agent starts it, and it outlives the agent: names are answered while none runs.
+
+It begins to answer with the first `Names` that it receives, and answers from the last ones when its agent ends. The next
+agent finds it at its control socket and sends it all names again. It ends when an agent says so, and when none will
+come:
+
+- the control socket's file is gone, or another process': the host has left the cluster
+- an agent runs that answers names itself, as those of version 0.1 do: it emptied the file that agents lock
+
+    python steersman_servers.py steer-dns SETTINGS DATAGRAMS STREAMS CONTROL AGENT    all but the first are open sockets' numbers
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import logging
+import socket
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from prometheus_client import generate_latest
+
+from net import metrics
+from net.dns.control import Names, Settings, Sockets, greet, receive, send
+from net.dns.records import Zone
+from net.dns.resolvconf import ResolvConf
+from net.dns.server import DnsServer
+from net.dns.upstream import Upstream
+from net.services.healthcheck import HealthChecks
+from steersman._shared import logs
+from steersman.clock import SystemClock
+
+log = logging.getLogger("net.dns.server")
+
+REPORT_S: Final = 1.0  # between metrics reports, while queries arrive
+LOOK_S: Final = 0.1  # between checks for a new agent: one that serves DNS itself needs the address soon
+
+
+class DnsProcess:
+    """Serves agents at the control socket, one after the other, and clients all the time."""
+
+    def __init__(self, settings: Settings, sockets: Sockets, control: socket.socket, agent: socket.socket) -> None:
+        self._settings = settings
+        self._sockets = sockets
+        self._control = control
+        self._agent = agent  # that started this process
+        self._path = Path(settings.control)
+        self._inode = self._path.stat().st_ino
+        self._zone = Zone(settings.domain, settings.service_cidr, settings.cluster_cidr, settings.address)
+        self._resolv_conf = ResolvConf(settings.resolv_conf)
+        self._server = DnsServer(self._zone, Upstream(self._nameservers), SystemClock())
+        self._health_checks = HealthChecks()
+        self._answering = False
+
+    def _nameservers(self) -> list[str]:
+        """The host's nameservers. A host may list this server to resolve Services; forwarding to it would loop."""
+        return [address for address in self._resolv_conf.read().nameservers if address != self._settings.address]
+
+    async def run(self) -> None:
+        """Until an agent says that it is over, or none will come any more."""
+        agent: socket.socket | None = self._agent
+        while agent and not await self._follow(agent):
+            agent = await self._next_agent()
+        self._health_checks.close()
+        await self._server.stop()
+
+    async def _next_agent(self) -> socket.socket | None:
+        while self._may_come():
+            with suppress(TimeoutError, OSError):
+                async with asyncio.timeout(LOOK_S):
+                    agent, _ = await asyncio.get_running_loop().sock_accept(self._control)
+                greet(agent, msgspec.json.encode(self._settings), self._sockets)
+                return agent
+        return None
+
+    def _may_come(self) -> bool:
+        try:
+            ours = self._path.stat().st_ino == self._inode
+        except FileNotFoundError:
+            return False
+        lock = self._path.with_name("lock")
+        return ours and (not lock.exists() or lock.stat().st_size > 0)
+
+    async def _follow(self, agent: socket.socket) -> bool:
+        """Apply an agent's messages; return whether this process is to end, as opposed to just the agent."""
+        reader, writer = await asyncio.open_unix_connection(sock=agent)
+        reporting = asyncio.create_task(_report_metrics(writer))
+        try:
+            while message := await receive(reader):
+                await self._learn(msgspec.json.decode(message, type=Names))
+        except (OSError, asyncio.IncompleteReadError):
+            return False
+        finally:
+            reporting.cancel()
+            writer.close()
+        return True
+
+    async def _learn(self, names: Names) -> None:
+        gone = set(self._zone.services) - names.services.keys() if names.whole else ()
+        for key in gone:
+            self._zone.update(key, None)
+        for key, entry in names.services.items():
+            self._zone.update(key, entry)
+        self._zone.namespaces = names.namespaces
+        await self._health_checks.follow(names.health)
+        if not self._answering:
+            self._answering = True
+            await self._server.start(*self._sockets)
+
+
+async def _report_metrics(writer: asyncio.StreamWriter) -> None:
+    sent = b""
+    while True:
+        text = generate_latest(metrics.DNS)
+        if text != sent:
+            send(writer, text)
+            await writer.drain()
+            sent = text
+        await asyncio.sleep(REPORT_S)
+
+
+def main() -> None:
+    import uvloop  # noqa: PLC0415 - as in the agent
+
+    logs.setup()
+    settings, *numbers = sys.argv[1:]
+    datagrams, streams, control, agent = sockets = [socket.socket(fileno=int(number)) for number in numbers]
+    for channel in sockets:
+        channel.setblocking(False)
+    gc.freeze()
+    process = DnsProcess(msgspec.json.decode(settings, type=Settings), Sockets(datagrams, streams), control, agent)
+    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        runner.run(process.run())

@@ -1,0 +1,343 @@
+"""The cluster's names: from Services and EndpointSlices to answers, as Kubernetes' DNS specification (1.1.0) has them.
+
+    SERVICE.NAMESPACE.svc.DOMAIN              A: the ClusterIP; headless: every ready endpoint; ExternalName: CNAME
+    HOSTNAME.SERVICE.NAMESPACE.svc.DOMAIN     A: one endpoint, by its hostname (or 10-244-1-5)
+    _PORT._PROTOCOL.SERVICE.NAMESPACE.svc…    the same, only where that port is
+    10-244-1-5.NAMESPACE.pod.DOMAIN           A: the address in the name
+    …in-addr.arpa                             PTR: the Service of a ClusterIP, the hostname of an endpoint
+    dns-version.DOMAIN                        TXT: the specification's version
+    ns.dns.DOMAIN                             A: this server
+
+Each of a Service's names has SRV records as well, of all ports that it stands for. Where the specification is silent, answers
+are CoreDNS'.
+
+A name that does not exist is NXDOMAIN; one that exists without records of the asked type is NOERROR without an answer;
+both carry the zone's SOA, so that resolvers cache them. The two must not be mixed up: a resolver with search domains
+stops at the first name that exists. Names outside the zone are not answered here (`Answer.outside`).
+
+Names are compared in lower case, without the final dot.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import dataclass
+
+from net.services.rules import is_ipv4
+from steersman.types import EndpointSlice, Service
+from steersman.types.apps import Endpoint, EndpointConditions
+
+A, NS, CNAME, SOA, PTR, TXT, AAAA, SRV, ANY = 1, 2, 5, 6, 12, 16, 28, 33, 255
+NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5
+
+# Services change within seconds, and the server is on the same host: caching longer only serves stale answers.
+TTL_S = 5
+SPECIFICATION = "1.1.0"
+VERSION_TTL_S = 28_800
+SRV_WEIGHT_TOTAL = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """One record; `data` is an address, a name or a string, and for SRV (priority, weight, port, name)."""
+
+    name: str
+    type: int
+    data: str | tuple[int, int, int, str]
+    ttl: int = TTL_S
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The result of a lookup; `outside` means that the name is not in the zone."""
+
+    rcode: int = NOERROR
+    records: tuple[Record, ...] = ()
+    additional: tuple[Record, ...] = ()
+    outside: bool = False
+
+    @property
+    def negative(self) -> bool:
+        """Whether the zone's SOA belongs to it."""
+        return not self.records and self.rcode in (NOERROR, NXDOMAIN)
+
+
+OUTSIDE = Answer(REFUSED, outside=True)
+NO_SUCH_NAME = Answer(NXDOMAIN)
+NO_SUCH_RECORD = Answer(NOERROR)
+
+
+@dataclass(frozen=True, slots=True)
+class Subset:
+    """Endpoints as (hostname, address) that have the same ports, as (name, protocol, number)."""
+
+    hosts: tuple[tuple[str, str], ...]
+    ports: tuple[tuple[str, str, int], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A Service as DNS sees it.
+
+    Attributes:
+        ports: those that the Service declares, as (name, protocol, number).
+        addresses: the ClusterIPs; a headless Service has none.
+        external_name: where an ExternalName leads; None for every other Service.
+        silent: endpoints that served when their nodes were last heard from: the fallback for a name without ready
+            endpoints.
+    """
+
+    name: str
+    namespace: str
+    headless: bool
+    addresses: tuple[str, ...] = ()
+    ports: tuple[tuple[str, str, int], ...] = ()
+    subsets: tuple[Subset, ...] = ()
+    external_name: str | None = None
+    silent: tuple[Subset, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class _Target:
+    """What a name of a Service leads to; port 0: none is declared."""
+
+    name: str
+    address: str
+    port: int
+
+
+class Zone:
+    """The names of one cluster, kept up to date Service by Service.
+
+    Attributes:
+        domain: "cluster.local".
+        namespaces: names that exist though they have no Service.
+        serial: grows with every change; caches of answers are good for one value of it.
+    """
+
+    def __init__(self, domain: str, service_cidr: str, cluster_cidr: str, server: str = "") -> None:
+        self.domain = domain.lower().strip(".")
+        self._server = server  # the address that this zone's server answers on
+        self.serial = 1
+        self._suffix = "." + self.domain
+        self._reverse = (ipaddress.IPv4Network(service_cidr), ipaddress.IPv4Network(cluster_cidr))
+        self._entries: dict[str, Entry] = {}
+        self._count: dict[str, int] = {}  # Services by namespace
+        self._names: dict[str, dict[str, None]] = {}  # names by address, for PTR, oldest first
+        self._namespaces: frozenset[str] = frozenset()
+
+    @property
+    def namespaces(self) -> Collection[str]:
+        return self._namespaces
+
+    @namespaces.setter
+    def namespaces(self, names: Collection[str]) -> None:
+        given = frozenset(names)
+        if given != self._namespaces:
+            self._namespaces = given
+            self.serial += 1
+
+    @property
+    def services(self) -> Collection[str]:
+        """The keys of all Services."""
+        return self._entries.keys()
+
+    def update(self, key: str, entry: Entry | None) -> None:
+        """Add or update a Service ("namespace/name"); None removes it."""
+        old = self._entries.pop(key, None)
+        if old:
+            self._count[old.namespace] -= 1
+            for address, name in self._pointers(old):
+                names = self._names.get(address, {})
+                names.pop(name, None)
+                if not names:
+                    self._names.pop(address, None)
+        if entry:
+            self._entries[key] = entry
+            self._count[entry.namespace] = self._count.get(entry.namespace, 0) + 1
+            for address, name in self._pointers(entry):
+                self._names.setdefault(address, {})[name] = None
+        self.serial += 1
+
+    def _pointers(self, entry: Entry) -> Iterator[tuple[str, str]]:
+        base = f"{entry.name}.{entry.namespace}.svc.{self.domain}"
+        yield from ((address, base) for address in entry.addresses)
+        for subset in (*entry.subsets, *entry.silent):
+            yield from ((address, f"{label}.{base}") for label, address in subset.hosts)
+
+    def soa(self) -> Record:
+        """The zone's SOA; its data is "MNAME RNAME SERIAL REFRESH RETRY EXPIRE MINIMUM"."""
+        data = f"ns.dns.{self.domain} hostmaster.{self.domain} {self.serial & 0xFFFFFFFF} 7200 1800 86400 {TTL_S}"
+        return Record(self.domain, SOA, data)
+
+    def answer(self, name: str, kind: int) -> Answer:
+        """Answer a question; `name` in lower case, without the final dot."""
+        if name.endswith(".in-addr.arpa"):
+            return self._pointer(name, kind)
+        if name == self.domain:
+            return self._apex(name, kind)
+        if not name.endswith(self._suffix):
+            return OUTSIDE
+        labels = name.removesuffix(self._suffix).split(".")
+        if labels[-1] == "svc":
+            return self._service(name, kind, labels[:-1])
+        if labels[-1] == "pod":
+            return self._pod(name, kind, labels[:-1])
+        if labels == ["dns-version"]:
+            return _only(Record(name, TXT, SPECIFICATION, VERSION_TTL_S), kind)
+        if labels == ["ns", "dns"] and self._server:
+            return _only(Record(name, A, self._server), kind)
+        if labels == ["dns"]:
+            return NO_SUCH_RECORD
+        return NO_SUCH_NAME
+
+    def _apex(self, name: str, kind: int) -> Answer:
+        if kind == NS:
+            server = f"ns.dns.{self.domain}"
+            address = (Record(server, A, self._server),) if self._server else ()
+            return Answer(records=(Record(name, NS, server),), additional=address)
+        return _only(self.soa(), kind)
+
+    def _exists(self, namespace: str) -> bool:
+        return self._count.get(namespace, 0) > 0 or namespace in self._namespaces
+
+    def _service(self, name: str, kind: int, labels: list[str]) -> Answer:
+        if not labels:
+            return NO_SUCH_RECORD
+        namespace = labels[-1]
+        if len(labels) == 1:
+            return NO_SUCH_RECORD if self._exists(namespace) else NO_SUCH_NAME
+        entry = self._entries.get(f"{namespace}/{labels[-2]}")
+        if entry is None:
+            return NO_SUCH_NAME
+        below = labels[:-2]
+        base = ".".join((labels[-2], namespace, "svc", self.domain))
+        if entry.external_name is not None:
+            return NO_SUCH_NAME if below else _external(name, kind, entry.external_name)
+        if len(below) == 1 and below[0].startswith("_"):  # "_http" or "_tcp" alone: a parent of names that exist
+            known = {word for port, protocol, _ in _ports(entry) for word in (f"_{port}", f"_{protocol}")}
+            return NO_SUCH_RECORD if below[0] in known else NO_SUCH_NAME
+        targets = list(_targets(entry, entry.subsets, base, below)) or list(_targets(entry, entry.silent, base, below))
+        return _answer(name, kind, targets)
+
+    def _pod(self, name: str, kind: int, labels: list[str]) -> Answer:
+        if not labels:
+            return NO_SUCH_RECORD
+        if not self._exists(labels[-1]):
+            return NO_SUCH_NAME
+        if len(labels) == 1:
+            return NO_SUCH_RECORD
+        try:
+            address = ipaddress.IPv4Address(labels[0].replace("-", "."))
+        except ValueError:
+            return NO_SUCH_NAME
+        return _addresses(name, kind, [str(address)]) if len(labels) == 2 else NO_SUCH_NAME
+
+    def _pointer(self, name: str, kind: int) -> Answer:
+        parts = name.removesuffix(".in-addr.arpa").split(".")
+        try:
+            address = ipaddress.IPv4Address(".".join(reversed(parts)))
+        except ValueError:
+            return OUTSIDE
+        if not any(address in network for network in self._reverse):
+            return OUTSIDE
+        names = self._names.get(str(address))
+        if not names:
+            return NO_SUCH_NAME
+        if kind not in (PTR, ANY):
+            return NO_SUCH_RECORD
+        return Answer(records=tuple(Record(name, PTR, target) for target in names))
+
+
+def _only(record: Record, kind: int) -> Answer:
+    return Answer(records=(record,)) if kind in (record.type, ANY) else NO_SUCH_RECORD
+
+
+def _addresses(name: str, kind: int, addresses: Iterable[str]) -> Answer:
+    return (
+        Answer(records=tuple(Record(name, A, address) for address in addresses)) if kind in (A, ANY) else NO_SUCH_RECORD
+    )
+
+
+def _external(name: str, kind: int, target: str) -> Answer:
+    """A CNAME, which the server follows."""
+    target = target.lower().strip(".")
+    if not target or is_ipv4(target):
+        return NO_SUCH_NAME
+    return Answer(records=(Record(name, CNAME, target),)) if kind in (A, AAAA, CNAME, ANY) else NO_SUCH_RECORD
+
+
+def _ports(entry: Entry) -> Iterable[tuple[str, str, int]]:
+    return [port for subset in entry.subsets for port in subset.ports] if entry.headless else entry.ports
+
+
+def _targets(entry: Entry, subsets: Iterable[Subset], base: str, below: list[str]) -> Iterator[_Target]:
+    """What a Service's name leads to, with the labels `below` it: none, an endpoint's, or those of a port and its protocol."""
+    wanted = tuple(label.removeprefix("_") for label in below) if len(below) == 2 else None
+    if len(below) > 2 or (wanted is not None and not all(label.startswith("_") and label[1:] for label in below)):
+        return
+    if entry.headless or len(below) == 1:
+        for subset in subsets:
+            numbers = [number for *what, number in subset.ports if wanted in (None, tuple(what))]
+            if not subset.ports and wanted is None:
+                numbers = [0]
+            for label, address in subset.hosts:
+                if len(below) != 1 or label == below[0]:
+                    yield from (_Target(f"{label}.{base}", address, number) for number in numbers)
+        return
+    for *what, number in _ports(entry):
+        if wanted in (None, tuple(what)):
+            yield from (_Target(base, address, number) for address in entry.addresses)
+
+
+def _answer(name: str, kind: int, targets: list[_Target]) -> Answer:
+    if not targets:
+        return NO_SUCH_NAME
+    if kind != SRV:
+        return _addresses(name, kind, dict.fromkeys(target.address for target in targets))
+    weight = max(1, SRV_WEIGHT_TOTAL // len(targets))
+    services = dict.fromkeys((0, weight, target.port, target.name) for target in targets if target.port)
+    hosts = dict.fromkeys((target.name, target.address) for target in targets if target.port)
+    return Answer(
+        records=tuple(Record(name, SRV, service) for service in services),
+        additional=tuple(Record(host, A, address) for host, address in hosts),
+    )
+
+
+def entry_of(service: Service, slices: Collection[EndpointSlice]) -> Entry:
+    """What DNS needs to know of a Service and its slices."""
+    spec = service.spec
+    every = spec.publish_not_ready_addresses
+    return Entry(
+        name=service.name,
+        namespace=service.namespace,
+        headless=service.headless,
+        addresses=() if service.headless else tuple(filter(is_ipv4, spec.cluster_ips or (spec.cluster_ip,))),
+        ports=tuple((port.name.lower(), port.protocol.lower(), port.port) for port in spec.ports),
+        subsets=_subsets(slices, lambda conditions: every or conditions.ready is not False),
+        external_name=spec.external_name if spec.type == "ExternalName" else None,
+        silent=_subsets(slices, _is_silent),
+    )
+
+
+def _is_silent(conditions: EndpointConditions) -> bool:
+    return conditions.ready is False and bool(conditions.serving) and not conditions.terminating
+
+
+def _subsets(slices: Iterable[EndpointSlice], wanted: Callable[[EndpointConditions], bool]) -> tuple[Subset, ...]:
+    """Slices with the same ports become one subset; in each, endpoints are sorted, and named once."""
+    hosts: dict[tuple[tuple[str, str, int], ...], set[tuple[str, str]]] = {}
+    for piece in slices:
+        if piece.address_type != "IPv4":
+            continue
+        ports = tuple((port.name.lower(), port.protocol.lower(), port.port) for port in piece.ports if port.port)
+        into = hosts.setdefault(tuple(sorted(ports)), set())
+        for endpoint in piece.endpoints:
+            if wanted(endpoint.conditions):
+                into.update((_label(endpoint, address), address) for address in endpoint.addresses)
+    return tuple(Subset(tuple(sorted(found)), ports) for ports, found in sorted(hosts.items()) if found)
+
+
+def _label(endpoint: Endpoint, address: str) -> str:
+    return endpoint.hostname.lower() if endpoint.hostname else address.replace(".", "-")

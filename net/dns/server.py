@@ -1,0 +1,242 @@
+"""The cluster's DNS server on one host: UDP and TCP on the cluster's DNS address, answers out of a `Zone`.
+
+It runs in a process of its own (`dns_process`), and answers a question that it has answered before, about a zone that has not
+changed since, by copying bytes. Names outside the zone go to the host's nameservers; without any they are refused,
+which fails at once, where silence would cost the client its timeout. An ExternalName outside the
+zone is asked for there as well.
+
+Failure: nothing that a client sends raises. What cannot be read at all is dropped (there is nobody to answer), what can
+be read in part gets FORMERR, and an error of ours SERVFAIL.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+import struct
+from contextlib import suppress
+from dataclasses import dataclass
+
+from dnslib import EDNS0, DNSError, DNSQuestion, DNSRecord
+
+from net import metrics
+from net.dns.messages import EDNS_LIMIT, HEADER, fitted, pack, refusal, resource_records
+from net.dns.records import CNAME, FORMERR, NOTIMP, REFUSED, SERVFAIL, A, Answer, Record, Zone
+from net.dns.upstream import AT_ONCE as UPSTREAM_AT_ONCE
+from net.dns.upstream import Upstream
+from steersman.clock import Clock
+
+log = logging.getLogger(__name__)
+
+REMEMBERED = 4096  # answers kept; at some 200 bytes each, under 1 MB
+TCP_IDLE_S = 10.0
+TCP_AT_ONCE = 256
+AT_ONCE = 64  # datagrams read per loop iteration, so that streams and upstream replies get a turn too
+LAST_ANSWERS_S = 5.0  # for questions under way when the server stops; their clients wait no longer
+TRANSFERS = (251, 252)  # IXFR, AXFR: zone transfers, which are not offered
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """What the resolvers must be asked: the client's own question, or for the `target` of a CNAME that is `known`."""
+
+    query: bytes
+    record: DNSRecord
+    known: tuple[Record, ...] = ()
+    target: str = ""
+
+
+class DnsServer:
+    """Answers on the sockets that it is given."""
+
+    def __init__(self, zone: Zone, upstream: Upstream, clock: Clock) -> None:
+        self._zone = zone
+        self._upstream = upstream
+        self._clock = clock
+        self._known: dict[bytes, tuple[bytes, int]] = {}
+        self._known_serial = 0
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._datagrams: socket.socket | None = None
+        self._server: asyncio.Server | None = None
+
+    async def start(self, datagrams: socket.socket, streams: socket.socket) -> None:
+        """Answer what comes, and what waits there already."""
+        self._datagrams = datagrams
+        asyncio.get_running_loop().add_reader(datagrams, self._read)
+        self._server = await asyncio.start_server(self._serve_stream, sock=streams)
+
+    async def stop(self) -> None:
+        """Stop accepting queries, and answer those in flight. Unread ones wait for the other holder of the sockets."""
+        if self._datagrams:
+            asyncio.get_running_loop().remove_reader(self._datagrams)
+        if self._server:
+            self._server.close()
+        if self._tasks:
+            await asyncio.wait(self._tasks, timeout=LAST_ANSWERS_S)
+        for task in self._tasks:
+            task.cancel()
+        self._upstream.close()
+
+    # --- answering --------------------------------------------------------------------------------------------------
+
+    def respond(self, query: bytes, *, stream: bool) -> bytes | Question | None:
+        """The response's bytes, a question to forward upstream, or None when no response can be sent.
+
+        Args:
+            query: a message as received.
+            stream: whether it came by TCP, where answers need not be truncated.
+        """
+        if len(query) < HEADER or query[2] & 0x80:  # too short to have an id, or itself a response
+            return None
+        if self._known_serial != self._zone.serial:
+            self._known.clear()
+            self._known_serial = self._zone.serial
+        known = None if stream else self._known.get(query[2:])
+        if known:
+            remembered, rcode = known
+            return _counted(query[:2] + remembered, rcode)
+        try:
+            record = DNSRecord.parse(query)
+            name = str(record.q.qname).lower().rstrip(".") if record.questions else ""
+        except (DNSError, ValueError, UnicodeError, IndexError, struct.error):
+            return _counted(refusal(query, FORMERR), FORMERR)
+        if rcode := _objection(query, record):
+            return _counted(refusal(query, rcode), rcode)
+        try:
+            return self._answer(query, record, name, stream=stream)
+        except Exception:
+            log.exception("cannot answer a question about %r", name)
+            return _counted(refusal(query, SERVFAIL), SERVFAIL)
+
+    def _answer(self, query: bytes, record: DNSRecord, name: str, *, stream: bool) -> bytes | Question:
+        kind = int(record.q.qtype)
+        answer = self._zone.answer(name, kind)
+        outside = answer.outside  # such an answer is not remembered: the host may get a nameserver at any time
+        if outside and self._upstream:
+            return Question(query, record)
+        if answer.records and answer.records[0].type == CNAME and kind != CNAME:
+            target = str(answer.records[0].data)
+            further = self._zone.answer(target, kind)
+            outside = further.outside
+            if outside and self._upstream:
+                return Question(query, record, answer.records, target)
+            if not outside:  # a cluster name without an address counts as nonexistent
+                answer = Answer(records=(*answer.records, *further.records)) if further.records else Answer()
+        reply = pack(self._reply(record, answer), record, stream=stream)
+        # Several records are rotated on each answer, to spread clients.
+        if not stream and not outside and len(answer.records) <= 1:
+            if len(self._known) >= REMEMBERED:
+                self._known.clear()
+            self._known[bytes(query[2:])] = (reply[2:], answer.rcode)
+        return _counted(reply, answer.rcode)
+
+    def _reply(self, record: DNSRecord, answer: Answer) -> DNSRecord:
+        reply = record.reply(ra=1 if self._upstream else 0, aa=0 if answer.outside else 1)
+        reply.header.rcode = answer.rcode
+        records = answer.records
+        if len(records) > 1 and records[0].type == A:
+            turn = record.header.id % len(records)
+            records = records[turn:] + records[:turn]
+        reply.add_answer(*resource_records(records))
+        reply.add_ar(*resource_records(answer.additional))
+        if answer.negative and not answer.outside:
+            reply.add_auth(*resource_records((self._zone.soa(),)))
+        return reply
+
+    async def _resolve(self, question: Question, *, stream: bool) -> bytes:
+        """Ask the upstream resolvers. No reply counts as a failure, so the client may try again."""
+        query, record = question.query, question.record
+        if question.target:  # a cluster name is a CNAME for it: the client gets both
+            lookup = DNSRecord(record.header, q=DNSQuestion(question.target, record.q.qtype))
+            lookup.add_ar(EDNS0(udp_len=EDNS_LIMIT))
+            query = bytes(lookup.pack())
+        found = await self._upstream.ask(query, stream=stream)
+        if found is None:
+            return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
+        if not question.target:
+            return _counted(found if stream else fitted(found, query, record), found[3] & 0xF)
+        try:
+            response = DNSRecord.parse(found)
+        except (DNSError, ValueError, UnicodeError, IndexError, struct.error):
+            return _counted(refusal(question.query, SERVFAIL), SERVFAIL)
+        reply = record.reply(ra=1, aa=0)
+        reply.header.rcode, reply.header.tc = response.header.rcode, response.header.tc
+        reply.add_answer(*resource_records(question.known), *response.rr)
+        reply.add_auth(*response.auth)
+        return _counted(pack(reply, record, stream=stream), response.header.rcode)
+
+    # --- transports ------------------------------------------------------------------------------------------------
+
+    def _read(self) -> None:
+        assert self._datagrams
+        for _ in range(AT_ONCE):
+            try:
+                query, client = self._datagrams.recvfrom(65535)
+            except OSError:  # nothing left to read
+                return
+            self._answer_datagram(query, client)
+
+    def _answer_datagram(self, query: bytes, client: tuple[str, int]) -> None:
+        """At once, or when an upstream resolver has answered."""
+        began = self._clock.monotonic()
+        answer = self.respond(query, stream=False)
+        if isinstance(answer, Question) and self._upstream.busy:
+            answer = _counted(refusal(query, REFUSED), REFUSED)
+        if isinstance(answer, bytes):
+            self._send(answer, client, began)
+        elif answer is not None:
+            task = asyncio.get_running_loop().create_task(self._relay(answer, client, began))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+
+    async def _relay(self, question: Question, client: tuple[str, int], began: float) -> None:
+        self._send(await self._resolve(question, stream=False), client, began)
+
+    def _send(self, answer: bytes, client: tuple[str, int], began: float) -> None:
+        assert self._datagrams
+        with suppress(OSError):  # the client is gone, or has stopped reading
+            self._datagrams.sendto(answer, client)
+        metrics.DNS_SECONDS.observe(self._clock.monotonic() - began)
+
+    async def _serve_stream(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.current_task()
+        if task is None or len(self._tasks) >= TCP_AT_ONCE + UPSTREAM_AT_ONCE:
+            writer.close()
+            return
+        self._tasks.add(task)
+        try:
+            while True:
+                async with asyncio.timeout(TCP_IDLE_S):
+                    length = int.from_bytes(await reader.readexactly(2), "big")
+                    query = await reader.readexactly(length)
+                answer = self.respond(query, stream=True)
+                if answer is None:
+                    break
+                if isinstance(answer, Question):
+                    answer = await self._resolve(answer, stream=True)
+                writer.write(len(answer).to_bytes(2, "big") + answer)
+                async with asyncio.timeout(TCP_IDLE_S):
+                    await writer.drain()
+        except (TimeoutError, OSError, asyncio.IncompleteReadError):
+            pass
+        finally:
+            self._tasks.discard(task)
+            writer.close()
+
+
+def _objection(query: bytes, record: DNSRecord) -> int:
+    """The error code for a well-formed question that is not answered, or 0."""
+    if (query[2] >> 3) & 0xF:
+        return NOTIMP
+    if len(record.questions) != 1:
+        return FORMERR
+    return REFUSED if record.q.qclass not in (1, 255) or record.q.qtype in TRANSFERS else 0
+
+
+RCODES = {0: "NOERROR", 1: "FORMERR", 2: "SERVFAIL", 3: "NXDOMAIN", 4: "NOTIMP", 5: "REFUSED"}
+
+
+def _counted(answer: bytes, rcode: int) -> bytes:
+    metrics.DNS_QUERIES.labels(RCODES.get(rcode, "OTHER")).inc()
+    return answer

@@ -1,0 +1,289 @@
+"""A Service's rules in the syntax of each proxy mode.
+
+`Builder` decides which chains there are and where they lead; a `Syntax` writes them. nftables' rules go into the same table
+as everything else. Those of iptables are in its table `nat` and do just the translation of addresses (`iptables.py`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import ipaddress
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from net.kernel.ruleset import NAMES, Element, Rule, Rules, unique_name
+from steersman.types import Service
+from steersman.types.core import ServicePort
+
+KEEP_SOURCE_MARK = 0x8000  # on packets whose client address the endpoint must see (externalTrafficPolicy: Local)
+DROP_MARK = 0x2000  # on packets that are to be dropped, where the table that says so cannot do it
+CLIENTS = "clients"  # how the names of session affinity's sets begin
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """Where a packet for a Service goes."""
+
+    address: str
+    port: int
+    local: bool
+    zones: frozenset[str] = frozenset()  # whose clients it is meant for, by its hints
+    nodes: frozenset[str] = frozenset()
+
+    @property
+    def pair(self) -> str:
+        return f"{self.address} . {self.port}"
+
+
+Known = Sequence[tuple[str, str]]  # the set that remembers an endpoint's clients, and the endpoint's chain
+
+
+class Syntax(Protocol):
+    """Attributes:
+    keep_source: lets the endpoint see the client's own address.
+    drop: discards a packet.
+    """
+
+    keep_source: Rule
+    drop: Rule
+
+    def name(self, prefix: str, *parts: object) -> str:
+        """The name of a chain, or of a session affinity set."""
+        ...
+
+    def from_inside(self, cluster_cidr: str, chain: str) -> tuple[Rule, ...]:
+        """Pods, and the host itself, go there."""
+        ...
+
+    def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
+        """Only clients of these ranges go there."""
+        ...
+
+    def lead(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
+        """To any of the endpoints."""
+        ...
+
+    def lead_again(self, known: Known, seconds: int) -> tuple[Rule, ...]:
+        """To the endpoint that a client had before, else to any."""
+        ...
+
+    def stay(self, protocol: int, target: Target) -> Rule:
+        """To this endpoint, if it is the client itself."""
+        ...
+
+    def memory(self, name: str, seconds: int) -> dict[str, str]:
+        """The definition of a set of clients, where one is needed."""
+        ...
+
+    def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
+        """To this endpoint, which the client has from now on."""
+        ...
+
+
+class _Nftables:
+    keep_source = f"meta mark set meta mark | {KEEP_SOURCE_MARK:#x}"
+    drop = "drop"
+
+    def name(self, prefix: str, *parts: object) -> str:
+        return unique_name(prefix, *parts)
+
+    def from_inside(self, cluster_cidr: str, chain: str) -> tuple[Rule, ...]:
+        return f"ip saddr {cluster_cidr} goto {chain}", f"fib saddr type local goto {chain}"
+
+    def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
+        return f"ip saddr != {{ {', '.join(ranges)} }} drop" if ranges else "drop", f"goto {chain}"
+
+    def lead(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
+        if len(targets) == 1:
+            return (f"meta l4proto {protocol} dnat ip to {targets[0].address}:{targets[0].port}",)
+        pairs = ", ".join(f"{number} : {target.pair}" for number, target in enumerate(targets))
+        return (f"meta l4proto {protocol} dnat ip to numgen random mod {len(targets)} map {{ {pairs} }}",)
+
+    def lead_again(self, known: Known, seconds: int) -> tuple[Rule, ...]:  # noqa: ARG002 - the sets know it
+        choices = ", ".join(f"{number} : goto {endpoint}" for number, (_, endpoint) in enumerate(known))
+        again = (f"ip saddr @{memory} goto {endpoint}" for memory, endpoint in known)
+        return *again, f"numgen random mod {len(known)} vmap {{ {choices} }}"
+
+    def stay(self, protocol: int, target: Target) -> Rule:
+        return f"ip saddr {target.address} meta l4proto {protocol} dnat ip to {target.address}:{target.port}"
+
+    def memory(self, name: str, seconds: int) -> dict[str, str]:
+        return {name: f"type ipv4_addr; flags dynamic,timeout; timeout {seconds}s;"}
+
+    def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
+        return f"update @{memory} {{ ip saddr }}", *self.lead(protocol, [target])
+
+
+class _Iptables:
+    keep_source = f"-j MARK --or-mark {KEEP_SOURCE_MARK:#x}"
+    drop = f"-j MARK --or-mark {DROP_MARK:#x}"
+
+    def name(self, prefix: str, *parts: object) -> str:
+        digest = hashlib.sha256("/".join(map(str, (prefix, *parts))).encode()).hexdigest()
+        return f"ST-{prefix[:4].upper()}-{digest[:16]}"  # of 28 characters at most
+
+    def from_inside(self, cluster_cidr: str, chain: str) -> tuple[Rule, ...]:
+        return f"-s {cluster_cidr} -g {chain}", f"-m addrtype --src-type LOCAL -g {chain}"
+
+    def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
+        return *(f"-s {one} -g {chain}" for one in ranges), self.drop
+
+    def lead(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
+        led = (f"-p {NAMES[protocol]} -j DNAT --to-destination {one.address}:{one.port}" for one in targets)
+        return tuple(f"{chance}{rule}" for chance, rule in zip(_chances(len(targets)), led, strict=True))
+
+    def lead_again(self, known: Known, seconds: int) -> tuple[Rule, ...]:
+        again = (f"-m recent --name {memory} --rcheck --seconds {seconds} --reap -g {chain}" for memory, chain in known)
+        return *again, *(f"{chance}-g {chain}" for chance, (_, chain) in zip(_chances(len(known)), known, strict=True))
+
+    def stay(self, protocol: int, target: Target) -> Rule:
+        return f"-s {target.address}/32 {self.lead(protocol, [target])[0]}"
+
+    def memory(self, name: str, seconds: int) -> dict[str, str]:  # noqa: ARG002 - the rules make it
+        return {}
+
+    def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
+        (rule,) = self.lead(protocol, [target])
+        return (f"-m recent --name {memory} --set {rule}",)
+
+
+def _chances(count: int) -> list[str]:
+    """Conditions under which consecutive rules are each equally likely to match."""
+    return [f"-m statistic --mode random --probability {1 / left:.10f} " for left in range(count, 1, -1)] + [""]
+
+
+NFTABLES: Final[Syntax] = _Nftables()
+IPTABLES: Final[Syntax] = _Iptables()
+
+
+class Builder:
+    """Gathers the rules of one Service, port by port.
+
+    Args:
+        affinity_s: how long a client stays with its endpoint; 0: not at all.
+        pods: of this node: they may be their own Service's client.
+        sources: who may use the load balancer; None: everybody.
+    """
+
+    def __init__(
+        self,
+        service: Service,
+        affinity_s: int,
+        pods: ipaddress.IPv4Network,
+        sources: tuple[str, ...] | None,
+        syntax: Syntax,
+    ) -> None:
+        self._service = service
+        self._affinity_s = affinity_s
+        self._pods = pods
+        self._sources = sources
+        self._syntax = syntax
+        self._chains: dict[str, tuple[Rule, ...]] = {}
+        self._sets: dict[str, str] = {}
+        self._elements: dict[Element, str] = {}
+        self._targets: set[tuple[int, str, int]] = set()
+
+    def rules(self) -> Rules:
+        return Rules(self._chains, self._sets, self._elements, frozenset(self._targets))
+
+    def port(self, port: ServicePort, protocol: int, addresses: Iterable[str], targets: list[Target]) -> None:
+        if not targets:
+            return
+        chain = self._chain("service", port, protocol, targets, before=())
+        for address in addresses:
+            self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
+
+    def meshed_port(
+        self,
+        port: ServicePort,
+        protocol: int,
+        addresses: Iterable[str],
+        targets: list[Target],
+        proxy: Target,
+        *,
+        strict: bool,
+    ) -> None:
+        """A port whose clients go to this node's proxy. An endpoint pod reaches itself: the proxy cannot do that."""
+        if not targets:
+            return
+        here = [target for target in targets if self._is_here(target)]
+        chain = self._syntax.name("service", self._service.namespace, self._service.name, protocol, port.port)
+        own = (self._syntax.stay(protocol, target) for target in here)
+        self._chains[chain] = (*own, *self._syntax.lead(protocol, [proxy]))
+        self._targets.update((protocol, target.address, target.port) for target in (proxy, *here))
+        for target in here:
+            self._elements["hairpin", f"{target.address} . {target.address}"] = ""
+            if strict:
+                self._elements["strict", f"{target.address} . {protocol} . {target.port}"] = ""
+        for address in addresses:
+            self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
+
+    def _is_here(self, target: Target) -> bool:
+        return ipaddress.IPv4Address(target.address) in self._pods
+
+    def external_port(
+        self,
+        port: ServicePort,
+        protocol: int,
+        addresses: Iterable[str],
+        balancers: Iterable[str],
+        targets: list[Target],
+        local: list[Target] | None,
+        cluster_cidr: str,
+    ) -> None:
+        """A port for clients outside. If `local` endpoints are given, they reach only these, and keep their address."""
+        for address in balancers:
+            self._elements["balancers", address] = ""
+        if not targets:
+            for address in (*addresses, *balancers):
+                self._elements["refused", f"{address} . {protocol} . {port.port}"] = ""
+            return
+        if local is None:
+            chain = self._chain("external", port, protocol, targets, before=())
+        else:
+            everyone = self._chain("cluster", port, protocol, targets, before=())
+            inside = self._syntax.from_inside(cluster_cidr, everyone)
+            chain = self._chain("external", port, protocol, local, before=(*inside, self._syntax.keep_source))
+        for address in addresses:
+            self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
+        if port.node_port:
+            self._elements["nodeports", f"{protocol} . {port.node_port}"] = f"goto {chain}"
+        if balancers:
+            chain = self._firewalled(port, protocol, chain)
+        for address in balancers:
+            self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
+
+    def _firewalled(self, port: ServicePort, protocol: int, chain: str) -> str:
+        """The chain that admits only the clients that may use the load balancer."""
+        if self._sources is None:
+            return chain
+        firewall = self._syntax.name("firewall", self._service.namespace, self._service.name, protocol, port.port)
+        self._chains[firewall] = self._syntax.admit(self._sources, chain)
+        return firewall
+
+    def _chain(
+        self, prefix: str, port: ServicePort, protocol: int, targets: list[Target], before: tuple[Rule, ...]
+    ) -> str:
+        parts = (self._service.namespace, self._service.name, protocol, port.port)
+        syntax = self._syntax
+        chain = syntax.name(prefix, *parts)
+        if not targets:  # no reply, from which a load balancer learns that this node has no endpoints
+            self._chains[chain] = (*before, syntax.drop)
+            return chain
+        for target in targets:
+            self._targets.add((protocol, target.address, target.port))
+            if self._is_here(target):
+                self._elements["hairpin", f"{target.address} . {target.address}"] = ""
+        if not self._affinity_s:
+            self._chains[chain] = (*before, *syntax.lead(protocol, targets))
+            return chain
+        known = []
+        for target in targets:  # both forms of a port (cluster and external) share these
+            memory = syntax.name(CLIENTS, *parts, target.address, target.port)
+            endpoint = syntax.name("endpoint", *parts, target.address, target.port)
+            self._sets |= syntax.memory(memory, self._affinity_s)
+            self._chains[endpoint] = syntax.remember(memory, protocol, target)
+            known.append((memory, endpoint))
+        self._chains[chain] = (*before, *syntax.lead_again(known, self._affinity_s))
+        return chain

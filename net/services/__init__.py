@@ -1,0 +1,1 @@
+"""The Service proxy: routes traffic for Services to their endpoints, as kube-proxy does."""

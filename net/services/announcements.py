@@ -1,0 +1,156 @@
+"""Takes load balancers' addresses on this host's network when no other host has them, and announces them.
+
+The control plane names one node for each address. That node asks the network first (an ARP probe, RFC 5227): while
+another host still answers, it waits. So an address moves without ever being in two places, and stays on a working host
+that only the control plane has lost contact with. The host then has the address, on the bridge of its pods; the kernel
+answers for it, also while no agent runs. Gratuitous announcements point the neighbours at this host at once.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import socket
+import struct
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+
+from steersman._shared.cancellation import cancel_and_wait
+
+log = logging.getLogger(__name__)
+
+ETH_P_ARP = 0x0806
+REQUEST, REPLY = 1, 2
+PROBES, PROBE_S = 2, 0.1  # a host of the same segment answers within a millisecond; the second is for a lost frame
+HELD_S = 0.3  # until an address that another host still has is asked for again
+REPEATS_S = (0.0, 0.2, 1.0, 2.0)  # announcements may be lost, or come before a switch has learnt the port
+BROADCAST, NOBODY = b"\xff" * 6, b"\0" * 6
+
+Take = Callable[[str], Awaitable[None]]
+
+
+def message(operation: int, mac: bytes, sender: str, target: str) -> bytes:
+    """A broadcast Ethernet frame with an ARP message."""
+    ethernet = BROADCAST + mac + struct.pack(">H", ETH_P_ARP)
+    header = struct.pack(">HHBBH", 1, 0x0800, 6, 4, operation)
+    return ethernet + header + mac + socket.inet_aton(sender) + NOBODY + socket.inet_aton(target)
+
+
+def holder(frame: bytes) -> tuple[str, bytes]:
+    """The address that an ARP message claims, and the claimant's MAC; "" for any other message."""
+    if len(frame) < 42 or frame[12:20] != struct.pack(">HHHBB", ETH_P_ARP, 1, 0x0800, 6, 4):
+        return "", b""
+    return socket.inet_ntoa(frame[28:32]), frame[22:28]
+
+
+class Announcements:
+    """Takes and gives back addresses, on the event loop.
+
+    Args:
+        take: give this host an address.
+        release: take it away again.
+    """
+
+    def __init__(self, take: Take, release: Take) -> None:
+        self.held: set[str] = set()
+        self._take = take
+        self._release = release
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        self._socket: socket.socket | None = None
+        self._mac = b""
+        self._answered: set[str] = set()
+
+    def open(self, channel: socket.socket, held: Collection[str]) -> None:
+        """Begin, with a socket of `open_socket` and the addresses that an earlier run has taken."""
+        self._socket, self._mac = channel, channel.getsockname()[4]
+        self.held = set(held)
+        asyncio.get_running_loop().add_reader(channel, self._read, channel)
+
+    async def follow(self, wanted: Collection[str]) -> None:
+        """Take these addresses as soon as they are free, and release all others."""
+        for address in [address for address in (*self._tasks, *self.held) if address not in wanted]:
+            if task := self._tasks.pop(address, None):
+                await cancel_and_wait(task)
+            if address in self.held:
+                self.held.discard(address)
+                await self._release(address)
+                log.info("address %s is announced no more", address)
+        for address in wanted:
+            if address not in self._tasks:
+                self._tasks[address] = asyncio.create_task(self._have(address), name=f"announce {address}")
+
+    async def _have(self, address: str) -> None:
+        waits = False
+        while address not in self.held:
+            if await self._is_taken(address):
+                if not waits:
+                    log.info("address %s is still another host's", address)
+                waits = True
+                await asyncio.sleep(HELD_S)
+                continue
+            self.held.add(address)  # recorded first, so that a concurrent check of the links completes it
+            try:
+                await self._take(address)
+            except Exception:
+                log.exception("address %s cannot be taken, trying again", address)
+                self.held.discard(address)
+                await asyncio.sleep(HELD_S)
+                continue
+            log.info("address %s is announced by this host", address)
+        for pause in REPEATS_S:
+            await asyncio.sleep(pause)
+            self._send(message(REQUEST, self._mac, address, address))
+            self._send(message(REPLY, self._mac, address, address))
+
+    async def _is_taken(self, address: str) -> bool:
+        self._answered.discard(address)
+        for _ in range(PROBES):
+            self._send(message(REQUEST, self._mac, "0.0.0.0", address))
+            await asyncio.sleep(PROBE_S)
+            if address in self._answered:
+                return True
+        return False
+
+    def _send(self, frame: bytes) -> None:
+        if self._socket is not None:
+            try:
+                self._socket.send(frame)
+            except OSError as error:
+                log.warning("cannot speak to the network's neighbours: %s", error.strerror)
+
+    def _read(self, channel: socket.socket) -> None:
+        with suppress(BlockingIOError):
+            while True:
+                try:
+                    address, mac = holder(channel.recv(2048))
+                except OSError as error:
+                    if error.errno == errno.ENETDOWN:
+                        return
+                    raise
+                if address in self._tasks and mac != self._mac:
+                    self._answered.add(address)
+
+    async def close(self) -> None:
+        """Stop announcing; the addresses stay."""
+        for task in self._tasks.values():
+            task.cancel()
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        self._tasks.clear()
+        if self._socket is not None:
+            asyncio.get_running_loop().remove_reader(self._socket)
+            self._socket.close()
+            self._socket = None
+
+
+def open_socket(interface: str) -> socket.socket:
+    """For ARP on a link, in the calling thread's network namespace. Raises OSError."""
+    channel = socket.socket(
+        socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK, socket.htons(ETH_P_ARP)
+    )
+    try:
+        channel.bind((interface, ETH_P_ARP))
+    except OSError:
+        channel.close()
+        raise
+    return channel

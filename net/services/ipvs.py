@@ -1,0 +1,207 @@
+"""The proxy mode `ipvs`: the kernel's load balancer chooses the endpoints behind the addresses that Services have in the cluster.
+
+It takes packets on their way to the host, so a route makes all of these addresses the host's (`plan`). Node ports, load
+balancers and external addresses stay with nftables, as does all else that belongs to Services. Not every kernel has it
+(`is_there`).
+
+`ipvsadm` is given only the differences from the kernel's state, so connections outlive a restart of the agent. An
+endpoint of TCP that leaves gets weight 0: no new clients, but it keeps those that it has; `repair` removes it when they
+are gone. Virtual servers outside the Services' range are somebody else's.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import shutil
+import subprocess
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from net.kernel.conntrack import TCP
+from net.kernel.links import NetworkError
+from net.kernel.ruleset import PROTOCOLS, Rules
+from net.services.rules import affinity, cluster_addresses, is_proxied, proxied, reached_inside
+from steersman.types import EndpointSlice, Service
+
+KERNEL: Final = Path("/proc/net/ip_vs")
+FLAGS: Final = {6: "-t", 17: "-u", 132: "--sctp-service"}
+
+
+class VirtualServer(NamedTuple):
+    protocol: int
+    address: str
+    port: int
+
+    def __str__(self) -> str:
+        return f"{FLAGS[self.protocol]} {self.address}:{self.port}"
+
+
+class Endpoints(NamedTuple):
+    """A virtual server's endpoints, as "address:port", and its session affinity in seconds (0: none)."""
+
+    places: tuple[str, ...]
+    seconds: int
+
+
+@dataclass(frozen=True, slots=True)
+class Held:
+    """A virtual server as the kernel has it; `abandoned` are endpoints that were seen without weight and without connections."""
+
+    weights: dict[str, int]
+    seconds: int
+    abandoned: set[str] = field(default_factory=set, compare=False)
+
+
+Servers = Mapping[VirtualServer, Endpoints]
+
+
+def is_there() -> bool:
+    """Whether this kernel has it, and ipvsadm is installed."""
+    try:
+        subprocess.run(["modprobe", "ip_vs"], capture_output=True, check=False)
+        return KERNEL.exists() and subprocess.run(["ipvsadm", "-Sn"], capture_output=True, check=False).returncode == 0
+    except FileNotFoundError:
+        return False
+
+
+def servers_of(
+    service: Service | None, slices: Collection[EndpointSlice], *, node_name: str, zone: str, dns_ip: str
+) -> dict[VirtualServer, Endpoints]:
+    """The virtual servers of a Service: one for each of its addresses and ports."""
+    if service is None or not is_proxied(service):
+        return {}
+    found: dict[VirtualServer, Endpoints] = {}
+    for port in service.spec.ports:
+        protocol = PROTOCOLS.get(port.protocol)
+        targets = reached_inside(service, port, proxied(slices), node_name, zone)
+        if protocol is None or not targets:
+            continue
+        endpoints = Endpoints(tuple(f"{one.address}:{one.port}" for one in targets), affinity(service))
+        for address in cluster_addresses(service, dns_ip):
+            found[VirtualServer(protocol, address, port.port)] = endpoints
+    return found
+
+
+def split_rules(rules: Rules, servers: Collection[VirtualServer]) -> Rules:
+    """The rules that stay with nftables: packets for virtual servers are accepted instead of being translated."""
+    own = [f"{one.address} . {one.protocol} . {one.port}" for one in servers]
+    led = {rules.elements.get(("services", key), "").removeprefix("goto ") for key in own}
+    elements = {
+        element: value for element, value in rules.elements.items() if element not in {("services", key) for key in own}
+    }
+    chains = {name: lines for name, lines in rules.chains.items() if name not in led}
+    return Rules(chains, rules.sets, elements | {("virtual", key): "" for key in own}, rules.targets)
+
+
+def next_state(server: VirtualServer, held: Held | None, wanted: Endpoints | None) -> Held | None:
+    """The kernel's next state: the desired endpoints, plus, with weight 0, those that may still have clients."""
+    weights = {}
+    if held is not None and server.protocol == TCP:
+        weights = {place: 0 for place in held.weights if place not in held.abandoned}
+    if wanted is None:
+        return Held(weights, 0) if weights else None
+    return Held(weights | dict.fromkeys(wanted.places, 1), wanted.seconds)
+
+
+def commands(server: VirtualServer, old: Held | None, new: Held | None) -> Iterator[str]:
+    """The ipvsadm arguments that turn one state into the other."""
+    if new is None:
+        if old is not None:
+            yield f"-D {server}"
+        return
+    if old is None or old.seconds != new.seconds:
+        stay = f" -p {new.seconds}" if new.seconds else ""
+        yield f"{'-A' if old is None else '-E'} {server} -s rr{stay}"
+    before = old.weights if old is not None else {}
+    for place, weight in sorted(new.weights.items(), key=lambda item: -item[1]):
+        # New ones first, so that there is always an endpoint.
+        if before.get(place) != weight:
+            yield f"{'-e' if place in before else '-a'} {server} -r {place} -m -w {weight}"
+    yield from (f"-d {server} -r {place}" for place in before if place not in new.weights)
+
+
+def parse(listing: str, service_cidr: str) -> dict[VirtualServer, Held]:
+    """The virtual servers in the Services' range, from the output of `ipvsadm -Ln`."""
+    ours = ipaddress.ip_network(service_cidr)
+    found: dict[VirtualServer, Held] = {}
+    held = Held({}, 0)
+    for line in listing.splitlines():
+        match line.split():
+            case ["->", place, _, weight, active, _] if weight.isdigit():
+                held.weights[place] = int(weight)
+                if weight == active == "0":
+                    held.abandoned.add(place)
+            case [protocol, door, *flags]:
+                held = Held({}, int(flags[flags.index("persistent") + 1]) if "persistent" in flags else 0)
+                address, _, port = door.rpartition(":")
+                if protocol in PROTOCOLS and ipaddress.ip_address(address.strip("[]")) in ours:
+                    found[VirtualServer(PROTOCOLS[protocol], address, int(port))] = held
+    return found
+
+
+class Ipvs:
+    """The virtual servers of all Services as they should be. `commit` and `repair` are for a thread in the host's
+    network namespace.
+    """
+
+    def __init__(self, service_cidr: str) -> None:
+        self._service_cidr = service_cidr
+        self._by_service: dict[str, Servers] = {}
+        self._changed: set[VirtualServer] = set()
+        self._held: dict[VirtualServer, Held] | None = None  # None: the kernel must be asked
+
+    def apply(self, key: str, servers: Servers) -> None:
+        """Update the virtual servers of one Service."""
+        self._changed.update(self._by_service.pop(key, ()), servers)
+        if servers:
+            self._by_service[key] = servers
+
+    def commit(self) -> None:
+        """Raises NetworkError when ipvsadm refuses; the next commit compares all."""
+        if self._held is None:
+            self.repair()
+        elif self._changed:
+            self._write(self._held, self._changed)
+
+    def repair(self) -> bool:
+        """Reconcile the kernel and remove abandoned endpoints; return whether there was drift. Raises NetworkError."""
+        held = _read(self._service_cidr)
+        drifted = self._held is not None and held != self._held
+        self._write(held, set(held).union(*self._by_service.values()))
+        return drifted
+
+    def _write(self, held: dict[VirtualServer, Held], servers: Iterable[VirtualServer]) -> None:
+        wanted = {server: endpoints for own in self._by_service.values() for server, endpoints in own.items()}
+        self._held, self._changed = None, set()
+        lines: list[str] = []
+        for server in servers:
+            old = held.pop(server, None)
+            new = next_state(server, old, wanted.get(server))
+            lines += commands(server, old, new)
+            if new is not None:
+                held[server] = new
+        _restore(lines)
+        self._held = held
+
+
+def remove(service_cidr: str) -> None:
+    """Remove the Services' virtual servers, for a switch to another proxy mode. Raises NetworkError."""
+    if KERNEL.exists() and shutil.which("ipvsadm"):
+        _restore(f"-D {server}" for server in _read(service_cidr))
+
+
+def _read(service_cidr: str) -> dict[VirtualServer, Held]:
+    return parse(_run("ipvsadm", "-Ln").stdout, service_cidr)
+
+
+def _restore(lines: Iterable[str]) -> None:
+    if script := "\n".join(lines):
+        done = _run("ipvsadm", "-R", script=f"{script}\n")
+        if done.returncode != 0:
+            raise NetworkError(f"ipvsadm refused the servers: {done.stderr.strip()[:300]}")
+
+
+def _run(*argv: str, script: str = "") -> subprocess.CompletedProcess[str]:
+    return subprocess.run(argv, input=script, capture_output=True, text=True, check=False)

@@ -1,0 +1,118 @@
+"""Carries Services' packets to their endpoints, in one of the proxy modes:
+
+    nftables     the kernel chooses an endpoint, by the rules of the one table
+    iptables     the same by iptables' table `nat` (`iptables.py`)
+    ipvs         the kernel's load balancer does (`ipvs.py`)
+    userspace    the agent passes on what clients send (`userspace.py`)
+
+In every mode the table holds the other rules for Services: masquerading, refusals, host ports.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Mapping
+from functools import partial
+from typing import Final
+
+from net.ipam import gateway
+from net.kernel.netns import NamespaceThread
+from net.kernel.ruleset import Rules
+from net.kernel.servicesyntax import IPTABLES, NFTABLES
+from net.services import iptables, ipvs
+from net.services.endpointslicecache import EndpointSliceCache
+from net.services.iptables import Iptables
+from net.services.ipvs import Ipvs
+from net.services.rules import rules_of
+from net.services.userspace import Userspace
+from net.view import HostNetwork
+
+log = logging.getLogger(__name__)
+
+MODES: Final = ("nftables", "iptables", "ipvs", "userspace")
+
+
+def usable(mode: str) -> str:
+    """The mode that this host can have: not every kernel has IPVS."""
+    if mode == "ipvs" and not ipvs.is_there():
+        log.warning(
+            "this host has no IPVS (the kernel's module ip_vs and the program ipvsadm): Services are led to by nftables"
+        )
+        return MODES[0]
+    return mode
+
+
+class ServiceProxy:
+    """The proxy of one host. `start` it with a thread in the host's network namespace."""
+
+    def __init__(self, host: HostNetwork) -> None:
+        self._host = host
+        self._iptables = Iptables() if host.proxy_mode == "iptables" else None
+        self._ipvs = Ipvs(host.service_cidr) if host.proxy_mode == "ipvs" else None
+        self._userspace: Userspace | None = None
+        self._pending: list[str] = []  # for iptables
+        self.mesh: Mapping[str, str] = {}  # the Services that are in it, and how
+        self._pod_cidr = ""
+
+    async def start(self, thread: NamespaceThread, pod_cidr: str) -> None:
+        """Start, and remove what another mode left behind."""
+        self._pod_cidr = pod_cidr
+        if self._host.proxy_mode == "userspace":
+            self._userspace = Userspace(thread, gateway(pod_cidr))
+        if self._iptables is None:
+            await thread.run(iptables.remove)
+        else:
+            self._iptables.doubt()
+        if self._ipvs is None:
+            await thread.run(ipvs.remove, self._host.service_cidr)
+
+    def stop(self) -> None:
+        """What the kernel does goes on; what the agent does itself ends."""
+        if self._userspace is not None:
+            self._userspace.close()
+
+    async def rules(self, keys: Iterable[str], services: EndpointSliceCache, zone: str) -> dict[str, Rules]:
+        """The table's rules for some Services as they are now; the part for iptables waits for `commit`."""
+        found = {}
+        for key in keys:
+            service, slices = services.services.get(key), services.slices(key)
+            make = partial(
+                rules_of,
+                service,
+                slices,
+                node_name=self._host.node_name,
+                pod_cidr=self._pod_cidr,
+                cluster_cidr=self._host.cluster_cidr,
+                dns_ip=self._host.dns_ip,
+                zone=zone,
+                syntax=NFTABLES if self._iptables is None else IPTABLES,
+                meshed=self.mesh.get(key, ""),
+            )
+            if self._userspace is not None:
+                await self._userspace.prepare(key, service, slices)
+                found[key] = make(through=partial(self._userspace.instead, key))
+            else:
+                found[key] = make()
+            if self._ipvs is not None:
+                there = {"node_name": self._host.node_name, "zone": zone, "dns_ip": self._host.dns_ip}
+                servers = ipvs.servers_of(service, slices, **there) if key not in self.mesh else {}
+                self._ipvs.apply(key, servers)
+                found[key] = ipvs.split_rules(found[key], servers.keys())
+        if self._iptables is not None:
+            parts = {key: iptables.split_rules(rules) for key, rules in found.items()}
+            self._pending += self._iptables.apply({key: own for key, (own, _) in parts.items()})
+            return {key: rest for key, (_, rest) in parts.items()}
+        return found
+
+    async def commit(self, thread: NamespaceThread) -> None:
+        """Raises NetworkError when iptables or ipvsadm refuses; the next commit writes all."""
+        if self._ipvs is not None:
+            await thread.run(self._ipvs.commit)
+        elif self._iptables is not None:
+            lines, self._pending = self._pending, []
+            await thread.run(self._iptables.commit, lines)
+
+    async def repair(self, thread: NamespaceThread) -> bool:
+        """Repair what somebody else changed; return whether there was anything."""
+        table = self._iptables or self._ipvs
+        return table is not None and await thread.run(table.repair)

@@ -1,0 +1,241 @@
+"""From Services and EndpointSlices to the rules that carry their packets: pure.
+
+One chain of nftables rules stands for one port of a Service. Maps lead there: `services` from (address, protocol, port),
+`nodeports` from (protocol, port). A change of a Service's endpoints rewrites that Service's chain; a Service that comes
+or goes adds or deletes its own keys; nothing else is touched, and every change is one transaction of the kernel, so that
+no packet ever meets half of one.
+
+    map services   10.96.0.7 . 6 . 80 : goto service-default/web/6/80-…
+    chain service-default/web/6/80-…
+        meta l4proto 6 dnat ip to numgen random mod 2 map { 0 : 10.244.1.5 . 8080, 1 : 10.244.2.9 . 8080 }
+
+A Service with no usable endpoint has no key, and what is sent to it is refused by the table's fixed rules (`nft.py`):
+a TCP reset or an ICMP port-unreachable rather than silence. Its external addresses, which those rules cannot know, are
+put into the set `refused`.
+
+The address of a load balancer leads to the same rules on every node, past those that enforce
+`loadBalancerSourceRanges`. `announcements` handles which node has the address on the network.
+
+With session affinity each endpoint has a chain and a set of the clients it serves; the kernel adds a client when it
+picks the endpoint and forgets it after the affinity's time.
+
+The host ports of this node's pods are rules of the same form, under a key for each pod. Those of one address have a map of their
+own, `hostports`, in which only packets to the host are looked up: a pod may name any address, also one that is not its host's.
+
+Protocols are written as numbers: a host may have no /etc/protocols.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Callable, Iterable
+
+from net.ipam import gateway
+from net.kernel.mesh import OUTBOUND
+from net.kernel.ruleset import NO_RULES, PROTOCOLS, Element, Rule, Rules, unique_name
+from net.kernel.servicesyntax import NFTABLES, Builder, Syntax, Target
+from steersman._shared import mesh
+from steersman.types import EndpointSlice, Service
+from steersman.types.apps import Endpoint, EndpointHints
+from steersman.types.core import ContainerPort, ServicePort
+
+EVERY_ADDRESS = "0.0.0.0"
+SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence
+
+HEADLESS = "service.kubernetes.io/headless"  # label of Services and slices that no proxy serves
+OTHERS = ("service.kubernetes.io/service-proxy-name", HEADLESS)  # labels of Services that this proxy leaves alone
+
+NO_HINTS = EndpointHints()
+
+Through = Callable[[ServicePort, list[Target]], list[Target]]
+
+
+def rules_of(
+    service: Service | None,
+    slices: Iterable[EndpointSlice],
+    *,
+    node_name: str,
+    pod_cidr: str,
+    cluster_cidr: str,
+    dns_ip: str,
+    zone: str = "",
+    syntax: Syntax = NFTABLES,
+    through: Through = lambda _port, targets: targets,
+    meshed: str = "",
+) -> Rules:
+    """The rules of one Service.
+
+    Args:
+        service: None when it is gone; its slices then have no effect.
+        slices: those labelled with its name.
+        node_name: this node, for traffic policies that prefer or require local endpoints.
+        pod_cidr: this node's range: its pods may be their own Service's client (hairpin).
+        cluster_cidr: all pods'; for them, and for this host's own clients, externalTrafficPolicy means nothing.
+        dns_ip: answered by the agent itself; a Service with this address is left to it.
+        zone: this node's, for endpoints that are meant for some zones' clients.
+        syntax: the proxy mode whose rules to write.
+        through: where packets for a port's endpoints are sent instead.
+        meshed: how it is in the mesh, "" if it is not; its clients in the cluster then come to this node's proxy.
+    """
+    if service is None or not is_proxied(service):
+        return NO_RULES
+    spec = service.spec
+    cluster_ips = cluster_addresses(service, dns_ip)
+    proxy = Target(gateway(pod_cidr), OUTBOUND, local=True)
+    external_ips = [ip for ip in spec.external_ips if is_ipv4(ip)]
+    balancers = [one for one in balancer_addresses(service) if one not in external_ips]
+    builder = Builder(service, affinity(service), ipaddress.IPv4Network(pod_cidr), source_ranges(service), syntax)
+    pieces = proxied(slices)
+    for port in spec.ports:
+        protocol = PROTOCOLS.get(port.protocol)
+        if protocol is None or not (0 < port.port < 65536 and 0 <= port.node_port < 65536):
+            continue
+        everywhere = through(port, nearest(targets_of(port, pieces, node_name), node_name, zone))
+        inside = through(port, reached_inside(service, port, pieces, node_name, zone))
+        if meshed and port.protocol == "TCP":
+            builder.meshed_port(port, protocol, cluster_ips, inside, proxy, strict=meshed == mesh.STRICT)
+        else:
+            builder.port(port, protocol, cluster_ips, inside)
+        if external_ips or balancers or port.node_port:
+            local = None
+            if spec.external_traffic_policy == "Local":
+                local = through(port, targets_of(port, pieces, node_name, here=True))
+            builder.external_port(port, protocol, external_ips, balancers, everywhere, local, cluster_cidr)
+    return builder.rules()
+
+
+def is_proxied(service: Service) -> bool:
+    """Whether a Service has addresses for this proxy to serve."""
+    addressed = service.spec.type != "ExternalName" and not service.headless
+    return addressed and not any(label in service.metadata.labels for label in OTHERS)
+
+
+def proxied(slices: Iterable[EndpointSlice]) -> list[EndpointSlice]:
+    """The slices whose endpoints a Service's addresses lead to."""
+    return [piece for piece in slices if piece.address_type == "IPv4" and HEADLESS not in piece.metadata.labels]
+
+
+def cluster_addresses(service: Service, dns_ip: str) -> list[str]:
+    """The addresses that a Service has in the cluster, except the DNS server's."""
+    spec = service.spec
+    return [ip for ip in (spec.cluster_ips or (spec.cluster_ip,)) if ip != dns_ip and is_ipv4(ip)]
+
+
+def reached_inside(
+    service: Service, port: ServicePort, slices: Iterable[EndpointSlice], node_name: str, zone: str
+) -> list[Target]:
+    """The endpoints that clients in the cluster are led to from here."""
+    if service.spec.internal_traffic_policy == "Local":
+        return targets_of(port, slices, node_name, here=True)
+    return nearest(targets_of(port, slices, node_name), node_name, zone)
+
+
+def balancer_addresses(service: Service) -> list[str]:
+    """The addresses of a Service's load balancer that nodes serve: packets for one that is a proxy go to the proxy."""
+    if service.spec.type != "LoadBalancer":
+        return []
+    ingress = service.status.load_balancer.ingress
+    return [one.ip for one in ingress if one.ip_mode != "Proxy" and is_ipv4(one.ip)]
+
+
+def source_ranges(service: Service) -> tuple[str, ...] | None:
+    """The disjoint ranges that may use a Service's load balancer; None: all."""
+    written = service.spec.load_balancer_source_ranges
+    if not written and (annotation := service.metadata.annotations.get(SOURCE_RANGES, "").strip()):
+        written = tuple(annotation.split(","))
+    if not written:
+        return None
+    found = []
+    for text in written:
+        try:
+            found.append(ipaddress.IPv4Network(text.strip(), strict=False))
+        except ValueError:
+            continue  # of the other family
+    ranges = tuple(str(one) for one in ipaddress.collapse_addresses(found))
+    return None if ranges == ("0.0.0.0/0",) else ranges
+
+
+def targets_of(
+    port: ServicePort, slices: Iterable[EndpointSlice], node_name: str, *, here: bool = False
+) -> list[Target]:
+    """The endpoints that serve a port, sorted and without duplicates; `here`: of those on this node.
+
+    Ready ones; if there are none, those that still serve: while they terminate (KEP-1669), so that a rollout's last moments
+    lose no connection, or on a node that is silent, though perhaps only its agent is.
+    """
+    ready: set[Target] = set()
+    serving: set[Target] = set()
+    for piece in slices:
+        numbers = {
+            number
+            for target in piece.ports
+            if (target.name, target.protocol) == (port.name, port.protocol)
+            and 0 < (number := target.port or port.port) < 65536
+        }
+        for endpoint in piece.endpoints:
+            if here and endpoint.node_name != node_name:
+                continue
+            into = ready if endpoint.conditions.ready is not False else serving
+            if into is serving and not endpoint.conditions.serving:
+                continue
+            hints = endpoint.hints or NO_HINTS
+            zones, nodes = (
+                frozenset(one.name for one in hints.for_zones),
+                frozenset(one.name for one in hints.for_nodes),
+            )
+            into.update(
+                Target(address, number, endpoint.node_name == node_name, zones, nodes)
+                for address in _first(endpoint)
+                for number in numbers
+            )
+    return sorted(ready or serving, key=lambda target: (ipaddress.IPv4Address(target.address), target.port))
+
+
+def nearest(targets: list[Target], node_name: str, zone: str) -> list[Target]:
+    """The endpoints that are meant for this node's clients, else those meant for its zone's; all while any has no hint."""
+    for place, meant in ((node_name, [one.nodes for one in targets]), (zone, [one.zones for one in targets])):
+        if place and all(meant) and any(place in places for places in meant):
+            return [target for target, places in zip(targets, meant, strict=True) if place in places]
+    return targets
+
+
+def host_port_rules(pod_uid: str, address: str, ports: Iterable[ContainerPort]) -> Rules:
+    """The rules that lead from ports of this host to a pod on it. Clients keep their address: answers pass this host anyway."""
+    chains: dict[str, tuple[Rule, ...]] = {}
+    elements: dict[Element, str] = {}
+    targets = set()
+    for port in ports:
+        protocol, host_ip = PROTOCOLS.get(port.protocol), port.host_ip or EVERY_ADDRESS
+        if protocol is None or not port.host_port or not is_ipv4(host_ip):
+            continue
+        chain = unique_name("hostport", pod_uid, host_ip, protocol, port.host_port)
+        chains[chain] = (NFTABLES.keep_source, f"meta l4proto {protocol} dnat ip to {address}:{port.container_port}")
+        if host_ip == EVERY_ADDRESS:
+            elements["nodeports", f"{protocol} . {port.host_port}"] = f"goto {chain}"
+        else:
+            elements["hostports", f"{host_ip} . {protocol} . {port.host_port}"] = f"goto {chain}"
+        elements["hairpin", f"{address} . {address}"] = ""
+        targets.add((protocol, address, port.container_port))
+    return Rules(chains, {}, elements, frozenset(targets))
+
+
+def _first(endpoint: Endpoint) -> tuple[str, ...]:
+    """The address that consumers use (EndpointSlice API: the first), if it is one."""
+    return tuple(address for address in endpoint.addresses[:1] if is_ipv4(address))
+
+
+def is_ipv4(text: str) -> bool:
+    """Whether a string is an IPv4 address."""
+    try:
+        ipaddress.IPv4Address(text)
+    except ValueError:
+        return False
+    return True
+
+
+def affinity(service: Service) -> int:
+    """Seconds that a client stays with its endpoint; 0 without session affinity."""
+    if service.spec.session_affinity != "ClientIP":
+        return 0
+    config = service.spec.session_affinity_config
+    return config.client_ip.timeout_seconds if config and config.client_ip else 10800

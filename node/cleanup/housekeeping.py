@@ -1,0 +1,82 @@
+"""Removes orphans: containers, namespaces, links and directories that no pod of this node accounts for.
+
+Such things are left by an agent that was killed between two steps, and by what could not be removed when its pod ended.
+What cannot be removed now does not block the rest: it is tried again with the next round.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable
+
+from node.network.networking import Networking
+from node.pods.host import PodHost
+from node.pods.podworkers import PodWorkers
+
+log = logging.getLogger(__name__)
+
+PERIOD_S = 60.0
+LONGEST_S = 60.0  # for one thing to go: what hangs is left to the next round
+
+
+class Housekeeping:
+    """`ask` requests a round, as after each sync; otherwise rounds run periodically."""
+
+    def __init__(self, host: PodHost, workers: PodWorkers, network: Networking) -> None:
+        self._host = host
+        self._workers = workers
+        self._network = network
+        self._requested = asyncio.Event()
+
+    def ask(self) -> None:
+        self._requested.set()
+
+    async def run(self) -> None:
+        """Clean up until cancelled."""
+        while True:
+            waiter = asyncio.ensure_future(self._requested.wait())
+            timer = asyncio.ensure_future(self._host.sleep(PERIOD_S))
+            await asyncio.wait({waiter, timer}, return_when=asyncio.FIRST_COMPLETED)
+            waiter.cancel()
+            timer.cancel()
+            self._requested.clear()
+            if self._host.assignments.synced:
+                await self.clean()
+
+    async def clean(self) -> None:
+        """One round. Nothing that fails in it is raised."""
+        host, runtime = self._host, self._host.runtime
+        for container in await runtime.containers():
+            if container.key.pod_uid not in self._workers:
+                what = f"container {container.id[:12]} of unknown pod {container.key.namespace}/{container.key.pod}"
+                await _try(what, self._remove(container.id))
+        for uid in await runtime.sandboxes():
+            if uid not in self._workers:
+                await _try(f"the sandbox of unknown pod {uid}", runtime.remove_sandbox(uid))
+        if not self._network.problem:
+            alive = [uid for uid, worker in self._workers.items() if not worker.torn_down]
+            await _try("links of unknown pods", self._network.retain(alive), quiet=True)
+        for uid in host.checkpoint.directories():
+            if uid not in self._workers:
+                await _try(f"the directory of unknown pod {uid}", self._forget(uid), quiet=True)
+
+    async def _remove(self, container_id: str) -> None:
+        await self._host.runtime.remove(container_id)
+        self._host.exits.forget(container_id)
+
+    async def _forget(self, uid: str) -> None:
+        await self._host.in_thread(self._host.volumes.tear_down, uid)
+        if uid not in self._workers:
+            self._host.checkpoint.remove(uid)
+
+
+async def _try(what: str, removal: Awaitable[object], *, quiet: bool = False) -> None:
+    try:
+        async with asyncio.timeout(LONGEST_S):
+            await removal
+    except Exception as error:
+        log.warning("%s cannot be removed yet: %s", what, error)
+    else:
+        if not quiet:
+            log.info("%s: removed", what)

@@ -1,0 +1,113 @@
+"""Which images may go when the disk fills.
+
+An image is in use while a container here was made from it or a pod assigned here names it. The one that has been out of
+use for longest goes first, and none that came a moment ago: the pod that it was pulled for may not be known yet. The disk
+is measured again after each removal: what an image frees cannot be known beforehand, since images share layers. What was
+used when is remembered only as long as the agent runs; after a restart all images count as just used, and stay a while.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
+
+from node.events import EventRecorder
+from node.runtime.images import reference
+from node.runtime.interface import Image, Runtime, RuntimeFailure
+from node.state.assignments import Assignments
+from steersman.clock import Clock
+
+log = logging.getLogger(__name__)
+
+# The kubelet's defaults, as shares of the disk: low enough to act well before pods are evicted for want of disk.
+FULL, ENOUGH = 0.85, 0.80
+MIN_AGE_S = 120.0
+
+
+class ImageUse:
+    """When each image was last in use, in seconds of one monotonic clock."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, float] = {}
+
+    def observe(self, present: Iterable[str], in_use: Collection[str], now: float) -> None:
+        """Note which of the images that are here are in use; one seen for the first time counts as used now."""
+        self._last = {name: now if name in in_use else self._last.get(name, now) for name in present}
+
+    def removable(self, now: float) -> list[str]:
+        """Images that may go, the longest unused first."""
+        old = [(last, name) for name, last in self._last.items() if now - last >= MIN_AGE_S]
+        return [name for _, name in sorted(old)]
+
+
+class ImageCollector:
+    """Removes images of a node that nothing uses, while its disk is full.
+
+    Args:
+        free, disk: how many bytes of the disk are free now, and how many it has.
+
+    Attributes:
+        images: the images found by the last check.
+    """
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        assignments: Assignments,
+        free: Callable[[], int],
+        disk: int,
+        events: EventRecorder,
+        clock: Clock,
+    ) -> None:
+        self.images: Sequence[Image] = ()
+        self._runtime = runtime
+        self._assignments = assignments
+        self._free = free
+        self._disk = disk
+        self._events = events
+        self._clock = clock
+        self._use = ImageUse()
+
+    async def look(self) -> None:
+        """List the images; remove some for as long as the disk is full. Raises RuntimeFailure."""
+        self.images = await self._runtime.images()
+        self._use.observe([image.name for image in self.images], await self._in_use(), self._clock.monotonic())
+        if not self._assignments.synced or not self._fuller_than(FULL):
+            return
+        for name in self._use.removable(self._clock.monotonic()):
+            if not self._fuller_than(ENOUGH):
+                return
+            if name not in await self._in_use():
+                log.info("image %s is removed: the disk is full and nothing uses it", name)
+                await self._runtime.remove_image(name)
+        if self._fuller_than(FULL):
+            self._events.node(
+                "FreeDiskSpaceFailed",
+                f"More than {FULL:.0%} of the disk is taken, and no unused image is left to remove",
+                warning=True,
+            )
+
+    async def remove_unused(self) -> bool:
+        """Remove all unused images, to avoid an eviction. Returns whether there were any. Raises RuntimeFailure."""
+        removed = False
+        for name in self._use.removable(self._clock.monotonic()) if self._assignments.synced else ():
+            present = {image.name for image in await self._runtime.images()}
+            if name in present and name not in await self._in_use():
+                log.info("removing unused image %s: the node has disk pressure", name)
+                await self._runtime.remove_image(name)
+                removed = True
+        return removed
+
+    def _fuller_than(self, share: float) -> bool:
+        return self._disk - self._free() > share * self._disk
+
+    async def _in_use(self) -> set[str]:
+        """Of containers that are here, and of pods that are assigned."""
+        used = {container.image for container in await self._runtime.containers()}
+        for pod in self._assignments.pods.values():
+            named = [container.image for container in (*pod.spec.init_containers, *pod.spec.containers)]
+            for name in (*named, *(volume.image.reference for volume in pod.spec.volumes if volume.image is not None)):
+                with suppress(RuntimeFailure):  # an invalid name
+                    used.add(str(reference.parse(name)))
+        return used

@@ -1,0 +1,173 @@
+"""The node's identity over time: it joins once, and then renews its certificate, even after that has expired.
+
+A valid certificate is renewed with a new key, over the session, at half of its lifetime. An expired one opens no
+connection, so the node asks at the bootstrap port for a new certificate for the key that it has. If the cluster refuses
+that, the node joins again with its token.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import ssl
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+import grpc.aio
+
+from node.controlplane import credentials
+from node.controlplane.credentials import Identity, IdentityFile, JoinError
+from node.controlplane.session import ControlPlane
+from node.metrics import NodeMetrics
+from node.runtime.images.clusterimages import client_tls
+from steersman.clock import Clock, Entropy
+from steersman.transport import PATIENT_OPTIONS
+
+log = logging.getLogger("node")
+
+JOIN_RETRY_S: Final = 0.3  # between rounds over the servers: a cluster that just starts is there within a second
+MAX_JOIN_RETRY_S: Final = 5.0
+# A refusal counts only when it has lasted this long: a cluster that just begins learns its first token a moment late.
+JOIN_PATIENCE_S: Final = 5.0
+# How long an agent with an expired certificate waits for a member before it runs the pods that it remembers.
+START_PATIENCE_S: Final = 30.0
+CHECK_PERIOD_S: Final = 10.0  # short, because timers stand still while a machine is suspended
+REJOIN: Final = "put a token from `steer token create` into --token-file, and restart the agent"
+
+
+class JoinSettings(NamedTuple):
+    """What the command line says about joining."""
+
+    name: str
+    servers: Sequence[str]
+    token: str
+    ca_hash: str
+
+
+class Enrolment:
+    """Holds the identity that every new channel uses."""
+
+    def __init__(
+        self, files: IdentityFile, clock: Clock, entropy: Entropy, patience_s: float = JOIN_PATIENCE_S
+    ) -> None:
+        self._files = files
+        self._patience_s = patience_s
+        self._clock = clock
+        self._entropy = entropy
+        self._settings = JoinSettings("", (), "", "")
+        self.identity: Identity | None = None
+
+    async def enrol(self, name: str, servers: Sequence[str], token: str, ca_hash: str) -> Identity:
+        """The identity on disk, renewed if it has expired, or a new one for the token.
+
+        A new node waits for the control plane. A node with an expired certificate continues with it after a while, and
+        `keep` renews it later.
+
+        Raises:
+            JoinError: the token, the CA or the node's name was refused.
+        """
+        self._settings = JoinSettings(name, servers, token, ca_hash)
+        stored = self._files.load()
+        if stored is None:
+            await self._obtain("it has no certificate yet")
+        elif not credentials.is_of_cluster(stored, ca_hash):
+            await self._obtain("its certificate is of another cluster")
+        else:
+            self.identity = stored
+            if credentials.life(stored.certificate)[1] <= self._clock.now():
+                await self._obtain("", give_up_s=START_PATIENCE_S)
+        assert self.identity is not None
+        return self.identity
+
+    async def _obtain(self, why_join: str, give_up_s: float = math.inf) -> None:
+        """Renew the expired certificate or, given a reason to, join with the token. Raises JoinError."""
+        name, servers, token, ca_hash = self._settings
+        servers = list(dict.fromkeys((*(self.identity.members if self.identity else ()), *servers)))
+        pause, first_refusal, began = JOIN_RETRY_S, math.inf, self._clock.monotonic()
+        while True:
+            for server in servers:
+                if why_join and not (token and ca_hash):
+                    raise JoinError(
+                        f"the node cannot join: {why_join}, and --token-file (or --token) and --ca-hash are not both"
+                        " given; `steer token create` prints both",
+                        final=True,
+                    )
+                try:
+                    if why_join:
+                        self._use(await credentials.join(server, node_name=name, token=token, ca_hash=ca_hash))
+                        log.info("joined as %s through %s", name, server)
+                    else:
+                        assert self.identity is not None
+                        self._use(await credentials.renew_expired(self.identity, server, name))
+                        log.info("the node's expired certificate was renewed through %s", server)
+                except JoinError as error:
+                    log.warning("no certificate from %s yet: %s", server, error)
+                    if error.final and not why_join:
+                        why_join = f"its expired certificate was not renewed ({error})"
+                    elif error.final:
+                        first_refusal = min(first_refusal, self._clock.monotonic())
+                        if self._clock.monotonic() - first_refusal < self._patience_s:
+                            continue
+                        if self.identity is None:
+                            raise
+                        raise JoinError(f"{why_join}, and {error}. To join again, {REJOIN}", final=True) from error
+                else:
+                    return
+            if not why_join and self._clock.monotonic() - began >= give_up_s:
+                return
+            await asyncio.sleep(pause * (0.5 + self._entropy.jitter() / 2))
+            pause = min(pause * 1.5, MAX_JOIN_RETRY_S)
+
+    def _use(self, identity: Identity) -> None:
+        """Raises OSError."""
+        self._files.save(identity)
+        self.identity = identity
+
+    def learned(self, members: Sequence[str]) -> None:
+        """Keep the present members' addresses, for when the agent is started again."""
+        assert self.identity is not None
+        if tuple(members) != self.identity.members:
+            try:
+                self._use(replace(self.identity, members=tuple(members)))
+            except OSError as error:
+                log.warning("the members' addresses cannot be saved yet: %s", error)
+
+    def connect(self, address: str) -> grpc.aio.Channel:
+        """A channel to a member with the current certificate."""
+        assert self.identity is not None
+        return grpc.aio.secure_channel(address, self.identity.channel_credentials(), options=PATIENT_OPTIONS)
+
+    def tls(self) -> ssl.SSLContext:
+        """TLS with a member's HTTPS port, likewise."""
+        assert self.identity is not None
+        return client_tls(self.identity.ca, self.identity.certificate, self.identity.key)
+
+    async def keep(self, control: ControlPlane, metrics: NodeMetrics) -> None:
+        """Renew the certificate whenever that is due, until cancelled."""
+        while True:
+            assert self.identity is not None
+            metrics.certificate_ends.set(credentials.life(self.identity.certificate)[1].timestamp())
+            try:
+                await self.renew_if_due(control)
+            except (JoinError, OSError) as error:
+                log.warning("the node's certificate could not be renewed yet: %s", error)
+            await asyncio.sleep(CHECK_PERIOD_S)
+
+    async def renew_if_due(self, control: ControlPlane) -> None:
+        """Raises JoinError, or OSError if the new key cannot be saved."""
+        assert self.identity is not None
+        certificate, now = self.identity.certificate, self._clock.now()
+        if control.connected and control.channel is not None:
+            if credentials.renewal_due(certificate, now) > 0:
+                return
+            channel = control.channel
+            if not self.identity.next_key:
+                self._use(replace(self.identity, next_key=credentials.new_key(self._settings.name)[0]))
+            self._use(await credentials.renew(self.identity, channel, self._settings.name))
+            log.info("the node's certificate was renewed")
+        elif credentials.life(certificate)[1] <= now:
+            await self._obtain("", give_up_s=0.0)
+        if self.identity.certificate != certificate:
+            control.credentials_changed()

@@ -1,0 +1,90 @@
+"""Which pods a node that is cut off must stop, and when.
+
+Most run on while the control plane is away: running twice for a while does them no harm, or the control plane does not
+replace them before it hears from their node (`control/controllers/nodes/nodelifecycle.py`). A pod whose annotation asks for
+fencing by lease is replaced without confirmation from its node, so the node must have stopped it by then: it holds a
+lease, which every acknowledged heartbeat renews.
+
+The control plane deletes such a pod when no heartbeat came for the lease, a margin, and the time that the pod tolerates the taint
+`node.kubernetes.io/unreachable:NoExecute`. The agent stops the same pod *before* that: the lease and the tolerated time
+after it **sent** the last heartbeat that was acknowledged. Sending comes before the leader's receiving, and the margin
+is the leader's, so as long as the two clocks run at the same rate within the margin, the pod is dead before its
+replacement starts. Both sides count on monotonic clocks; nobody compares wall clocks.
+
+An agent that does not run cannot fence. Its supervisor must restart it at once; it then looks at the lease
+that it held, which is on disk, and stops what should have been stopped before it does anything else.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from steersman._shared.annotations import fenced_by_lease
+from steersman.types.core import Pod, Toleration
+
+UNREACHABLE = "node.kubernetes.io/unreachable"
+
+
+@dataclass(frozen=True, slots=True)
+class Fence:
+    """A pod must be stopped, and why."""
+
+    uid: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Terms:
+    """The terms under which a node runs pods.
+
+    Attributes:
+        acknowledged: when the last acknowledged heartbeat was sent, on the monotonic clock.
+        lease_s: how long that counts; 0: no control plane ever counted on this node.
+        everyone: the last leader, of an older version, counts on every pod being stopped.
+    """
+
+    acknowledged: float
+    lease_s: float
+    everyone: bool = False
+
+
+def tolerated_seconds(tolerations: Iterable[Toleration]) -> float:
+    """How long a pod stays on an unreachable node: 0 without a toleration, infinity when one sets no limit.
+
+    With several matching tolerations the shortest time counts, a negative time as 0 (Kubernetes' taint manager).
+    """
+    times = [
+        math.inf if toleration.toleration_seconds is None else max(0.0, float(toleration.toleration_seconds))
+        for toleration in tolerations
+        if toleration.effect in ("", "NoExecute")
+        and (toleration.key == UNREACHABLE or (not toleration.key and toleration.operator == "Exists"))
+        and (toleration.operator == "Exists" or not toleration.value)
+    ]
+    return min(times, default=0.0)
+
+
+def deadline(pod: Pod, terms: Terms) -> float:
+    """The monotonic time at which a pod must be stopped; infinity: never."""
+    if terms.lease_s <= 0 or not (terms.everyone or fenced_by_lease(pod)):
+        return math.inf
+    return terms.acknowledged + terms.lease_s + tolerated_seconds(pod.spec.tolerations)
+
+
+def fence(pods: Mapping[str, Pod], terms: Terms, now: float) -> list[Fence]:
+    """The pods (by uid) that must be stopped now."""
+    return [
+        Fence(
+            uid,
+            f"no heartbeat was acknowledged for {now - terms.acknowledged:.1f} s: the lease of {terms.lease_s:g} s and the"
+            f" pod's {tolerated_seconds(pod.spec.tolerations):g} s of toleration are over",
+        )
+        for uid, pod in pods.items()
+        if now >= deadline(pod, terms)
+    ]
+
+
+def next_deadline(pods: Iterable[Pod], terms: Terms) -> float:
+    """The earliest deadline of all; infinity when there is none."""
+    return min((deadline(pod, terms) for pod in pods), default=math.inf)

@@ -1,0 +1,315 @@
+"""The one session with the control plane: found, held, found again.
+
+The agent asks any member it knows. One that does not lead names the leader in the trailing metadata
+`steersman-leader`, and the agent asks that one; when nobody leads it goes round the members (see `leader`).
+Within a session one task writes and one reads. Heartbeats go out every `heartbeat_seconds`, whatever else waits; a
+leader that acknowledges none for a few of them is given up, because a connection may look alive long after its other
+end is gone.
+
+The leader sends the list of members at the start of a session and whenever it changes; the addresses that the agent was
+started with stay behind those, as a last resort. So an agent follows a control plane all of whose members are replaced, one
+by one.
+
+When all agents lose their sessions at once, each waits for a part of the time that the leader named to spread them over.
+
+The lease counts from the moment a heartbeat was *sent* that was acknowledged later (see `node.controlplane.fencing`).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import zlib
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from typing import Any, Protocol
+
+import grpc
+import grpc.aio
+
+from node.controlplane.fencing import Terms
+from node.controlplane.leader import Connect, Search
+from node.metrics import NodeMetrics
+from steersman._shared.cancellation import is_cancelled
+from steersman.clock import Clock, Entropy
+from steersman.errors import ApiError
+from steersman.v1 import node_pb2, node_pb2_grpc
+
+log = logging.getLogger(__name__)
+
+LEADER_KEY = "steersman-leader"
+LATE_SHARE = 0.75  # of the time between two heartbeats: an agent that wakes so much too late was not listening
+SILENT_HEARTBEATS = 5.0  # unacknowledged ones after which a session is given up
+SILENT_SHARE = 0.625  # of the lease after which it is given up anyway: another must begin in the rest
+WELCOME_TIMEOUT_S = 15.0  # a leader that all agents connect to at once needs time
+
+
+class Lease:
+    """Until when the control plane is known to count this node as alive; see `fencing.Terms`."""
+
+    def __init__(self, lease_s: float, acknowledged: float) -> None:
+        self.lease_s = lease_s
+        self.acknowledged = acknowledged
+        self.everyone = False
+        self._sent: deque[tuple[int, float]] = deque()
+
+    @property
+    def terms(self) -> Terms:
+        return Terms(self.acknowledged, self.lease_s, self.everyone)
+
+    def sent(self, sequence: int, at: float) -> None:
+        """A heartbeat goes out."""
+        self._sent.append((sequence, at))
+
+    def confirm(self, sequence: int) -> float | None:
+        """A heartbeat was acknowledged; return when it was sent, None for one that is not waited for."""
+        at = None
+        while self._sent and self._sent[0][0] <= sequence:
+            at = self._sent.popleft()[1]
+        if at is not None:
+            self.acknowledged = max(self.acknowledged, at)
+        return at
+
+    def forget(self) -> None:
+        """The session is over: nothing that is under way will be acknowledged."""
+        self._sent.clear()
+
+
+class Handler(Protocol):
+    """The consumer of the session."""
+
+    def hello(self) -> node_pb2.Hello: ...
+    async def welcomed(self, welcome: node_pb2.Welcome) -> None: ...
+    def changes(self, changes: node_pb2.Changes) -> None: ...
+    def status_ack(self, ack: node_pb2.StatusAck) -> None: ...
+    def open_stream(self, command: node_pb2.OpenStream, channel: grpc.aio.Channel) -> None: ...
+    def close_stream(self, stream_id: str) -> None: ...
+    def heartbeat_acked(self) -> None: ...
+    def disconnected(self) -> None: ...
+
+
+class Outbox:
+    """What waits to be sent in the present session. Heartbeats overtake: they are few, small and urgent."""
+
+    def __init__(self) -> None:
+        self._urgent: deque[node_pb2.AgentMessage] = deque()
+        self._plain: deque[node_pb2.AgentMessage] = deque()
+        self._ready = asyncio.Event()
+
+    def put(self, message: node_pb2.AgentMessage, *, urgent: bool = False) -> None:
+        (self._urgent if urgent else self._plain).append(message)
+        self._ready.set()
+
+    async def get(self) -> node_pb2.AgentMessage:
+        while not self._urgent and not self._plain:
+            self._ready.clear()
+            await self._ready.wait()
+        return (self._urgent or self._plain).popleft()
+
+
+class ControlPlane:
+    """Keeps a session with the current leader.
+
+    Args:
+        members: gRPC addresses to begin with.
+        connect: makes a channel to an address with the node's current certificate.
+        handler: see `Handler`; called from this task only.
+
+    Attributes:
+        on_members: called with the current members' addresses, to save them.
+    """
+
+    def __init__(
+        self,
+        members: Sequence[str],
+        connect: Connect,
+        handler: Handler,
+        lease: Lease,
+        metrics: NodeMetrics,
+        clock: Clock,
+        entropy: Entropy,
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+    ) -> None:
+        self.members = list(members)
+        self.on_members: Callable[[Sequence[str]], None] = lambda _: None
+        self._given = tuple(members)
+        self.lease = lease
+        self.connected = False
+        self.channel: grpc.aio.Channel | None = None
+        self._search = Search(connect, clock, entropy, sleep)
+        self._entropy = entropy
+        self._spread_s = 0.0  # of the agents of this cluster, when all lose their sessions at once
+        self._handler = handler
+        self._metrics = metrics
+        self._clock = clock
+        self._sleep = sleep
+        self._outbox: Outbox | None = None
+        self._last_message = -math.inf  # when the leader last sent anything
+        self._period_s = 1.0  # between two heartbeats
+        self._sequence = 0
+
+    def send(self, message: node_pb2.AgentMessage) -> bool:
+        """Send in the present session; False when there is none."""
+        if self._outbox is None or not self.connected:
+            return False
+        self._outbox.put(message)
+        return True
+
+    def learn(self, members: Sequence[str]) -> None:
+        """Dial these from now on; an empty list changes nothing."""
+        if members:
+            self.members = list(dict.fromkeys((*members, *self._given)))
+            self.on_members(members)
+
+    def credentials_changed(self) -> None:
+        """Use new channels for the next session: a channel keeps the certificate that it was made with."""
+        self._search.redial = True
+
+    async def run(self) -> None:
+        """Hold sessions until cancelled."""
+        reasons: dict[str, str] = {}  # in this search, of each member: why there is no session with it
+        try:
+            while True:
+                target, channel = await self.dial()
+                welcomed, leader, problem, retry_after = await self._session(target, channel)
+                if is_cancelled():  # which gRPC may report as a failed call
+                    raise asyncio.CancelledError
+                if reasons.get(target) != problem:
+                    log.info("no session with %s: %s", target, problem)
+                    reasons[target] = problem
+                if welcomed:
+                    await self._search.end(leader)
+                    reasons = {}
+                    await self._sleep(self._spread_s * self._entropy.jitter())
+                else:
+                    self._search.refused(target, leader, max(retry_after, self._spread_s / 2))
+        finally:
+            await self._search.end()
+
+    async def dial(self) -> tuple[str, grpc.aio.Channel]:
+        """The member to ask next, and its channel."""
+        return await self._search.next(self.members, self._spread_s / 10)
+
+    async def _session(self, target: str, channel: grpc.aio.Channel) -> tuple[bool, str, str, float]:
+        """One session. Returns whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how
+        many seconds to wait.
+        """
+        began = self._clock.monotonic()
+        self.channel = channel
+        call = node_pb2_grpc.NodeGatewayStub(channel).Session()
+        outbox = self._outbox = Outbox()
+        hello = self._handler.hello()
+        hello.takes_packed_changes = True
+        outbox.put(node_pb2.AgentMessage(hello=hello))
+        tasks: list[asyncio.Task[Any]] = []
+        welcomed = False
+        try:
+            tasks.append(asyncio.create_task(_write(call, outbox)))
+            async with asyncio.timeout(WELCOME_TIMEOUT_S):
+                first = await call.read()
+            if first is grpc.aio.EOF:
+                await _raise_status(call)
+                return False, "", "the member ended the session without a word", 0.0
+            welcome = first.welcome
+            self.lease.lease_s, self.lease.everyone = welcome.lease_seconds, not welcome.fences_on_request
+            self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
+            self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
+            self.learn(welcome.members)
+            await self._handler.welcomed(welcome)
+            welcomed = self.connected = True
+            await self._search.found(target)
+            self._metrics.session.set(1)
+            self._metrics.sessions.inc()
+            log.info("session with %s is up", target)
+            tasks.append(asyncio.create_task(self._heartbeats(outbox)))
+            tasks.append(asyncio.create_task(self._read(call)))
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
+                task.result()
+            await _raise_status(call)
+        except grpc.aio.AioRpcError as error:
+            trailing = error.trailing_metadata() or ()
+            leader = next((str(value) for key, value in trailing if key == LEADER_KEY), "")
+            refused = ApiError.from_rpc(error)
+            return welcomed, leader, refused.message, float(refused.retry_after)
+        except TimeoutError as error:
+            return welcomed, "", str(error) or "it did not welcome the node in time", 0.0
+        else:
+            return welcomed, "", "the member ended the session", 0.0
+        finally:
+            self.connected = False
+            self._outbox = None
+            self.channel = None
+            self.lease.forget()
+            self._metrics.session.set(0)
+            for task in tasks:
+                task.cancel()
+            call.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+            if welcomed:
+                self._handler.disconnected()
+
+    async def _heartbeats(self, outbox: Outbox) -> None:
+        """Send heartbeats; TimeoutError when the leader says nothing for too long."""
+        began = due = wakes = self._clock.monotonic()
+        while True:
+            now, period = self._clock.monotonic(), self._period_s
+            if now - wakes > LATE_SHARE * period:
+                began = now  # this agent did not get its turn: that is not the leader's silence
+            last_message = max(self._last_message, began)  # a slow leader is not a silent one
+            given_up = last_message + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
+            if now >= given_up:
+                raise TimeoutError(f"the leader said nothing for {now - last_message:.1f} s")
+            if max(now, wakes) >= due:
+                due = now + period
+                self._sequence += 1
+                self.lease.sent(self._sequence, now)
+                outbox.put(node_pb2.AgentMessage(heartbeat=node_pb2.Heartbeat(sequence=self._sequence)), urgent=True)
+            wakes = min(due, given_up)
+            await self._sleep(wakes - now)
+
+    def unpack(self, packed: bytes) -> None:
+        """Unpack the part that is the same for all nodes."""
+        self._handler.changes(node_pb2.Changes.FromString(zlib.decompress(packed)))
+
+    async def _read(self, call: Any) -> None:
+        while (message := await call.read()) is not grpc.aio.EOF:
+            self._last_message = self._clock.monotonic()
+            match message.WhichOneof("message"):
+                case "heartbeat_ack":
+                    self.learn(message.heartbeat_ack.members)
+                    self._period_s = message.heartbeat_ack.heartbeat_seconds or self._period_s
+                    self._spread_s = message.heartbeat_ack.reconnect_seconds or self._spread_s
+                    sent = self.lease.confirm(message.heartbeat_ack.sequence)
+                    if sent is not None:
+                        self._metrics.heartbeat.observe(self._clock.monotonic() - sent)
+                        self._handler.heartbeat_acked()
+                case "changes":
+                    self._handler.changes(message.changes)
+                case "packed_changes":
+                    self.unpack(message.packed_changes)
+                case "status_ack":
+                    self._handler.status_ack(message.status_ack)
+                case "close_stream":
+                    self._handler.close_stream(message.close_stream.stream_id)
+                case "open_stream":
+                    if self.channel is not None:
+                        self._handler.open_stream(message.open_stream, self.channel)
+
+
+async def _write(call: Any, outbox: Outbox) -> None:
+    """Send queued messages until the call is over; its status says why it ended."""
+    with suppress(asyncio.InvalidStateError):  # gRPC's word for a call that ended between two messages
+        while True:
+            await call.write(await outbox.get())
+
+
+async def _raise_status(call: Any) -> None:
+    """Raise what the server ended the call with, if it is an error."""
+    code = await call.code()
+    if code is not grpc.StatusCode.OK:
+        raise grpc.aio.AioRpcError(
+            code, await call.initial_metadata(), await call.trailing_metadata(), details=await call.details()
+        )

@@ -1,0 +1,1 @@
+"""Access to the host's files, mounts, programs and system calls."""

@@ -1,0 +1,92 @@
+"""Connections into a pod's network, made by the agent.
+
+A socket belongs to the network namespace in which it was made, whoever uses it later. So a thread enters the pod's namespace
+(setns(2) acts on one thread), makes the socket there and ends; the event loop connects it. Nothing runs in the pod.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import threading
+from collections.abc import Sequence
+
+from net.kernel.netns import enter
+
+CONNECT_S = 10.0  # a pod's own loopback answers at once or not at all
+
+
+class DialError(Exception):
+    """No address answered; the message has the error of each."""
+
+
+async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket:
+    """A connected, non-blocking socket in a network namespace (a path; "" is the agent's own), to the first address that answers.
+
+    Raises:
+        DialError: none does.
+    """
+    refusals = []
+    for address in addresses:
+        family = socket.AF_INET6 if ":" in address else socket.AF_INET
+        kind = "IPv6" if family == socket.AF_INET6 else "IPv4"
+        sock: socket.socket | None = None
+        try:
+            sock = await _socket_in(netns, family)
+            sock.setblocking(False)
+            async with asyncio.timeout(CONNECT_S):
+                await asyncio.get_running_loop().sock_connect(sock, (address, port))
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        except TimeoutError:
+            refusals.append(f"{kind}: {joined(address, port)} does not answer within {CONNECT_S:g} s")
+        except OSError as error:
+            why = (os.strerror(error.errno) if error.errno else str(error)).lower()
+            refusals.append(f"{kind}: dial {joined(address, port)}: {why}")
+        except BaseException:
+            if sock is not None:
+                sock.close()
+            raise
+        else:
+            return sock
+        if sock is not None:
+            sock.close()
+    raise DialError(" ".join(refusals))
+
+
+def joined(address: str, port: int) -> str:
+    """Host and port as written in URLs and messages: an IPv6 address in brackets (RFC 3986)."""
+    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+
+
+async def _socket_in(netns: str, family: int) -> socket.socket:
+    if not netns:
+        return socket.socket(family, socket.SOCK_STREAM)
+    loop = asyncio.get_running_loop()
+    made: asyncio.Future[socket.socket] = loop.create_future()
+
+    def work() -> None:
+        try:
+            handle = os.open(netns, os.O_RDONLY | os.O_CLOEXEC)
+            try:
+                enter(handle)
+            finally:
+                os.close(handle)
+            result: socket.socket | OSError = socket.socket(family, socket.SOCK_STREAM)
+        except OSError as error:
+            result = error
+        loop.call_soon_threadsafe(_set_outcome, made, result)
+
+    # A thread of its own: a pool's thread would stay in the pod's namespace.
+    threading.Thread(target=work, name="dial").start()
+    return await made
+
+
+def _set_outcome(made: asyncio.Future[socket.socket], result: socket.socket | OSError) -> None:
+    if made.done():
+        if isinstance(result, socket.socket):
+            result.close()
+    elif isinstance(result, OSError):
+        made.set_exception(result)
+    else:
+        made.set_result(result)

@@ -1,0 +1,98 @@
+"""Keeps one pod's failure from spreading: loops that restart, work in its own threads, slots that are not held for ever.
+
+Everything that the agent does for one pod may fail or hang: its disk is full, a server behind one of its volumes is
+gone, the runtime does not answer about it. The other pods of the node share with it the event loop, the loops that
+serve them all, and the bounds on how much is done at once; here is how each of these is shared safely.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from threading import Thread
+from typing import Any, Final, TypeVar
+
+from steersman._shared.cancellation import is_cancelled
+
+log = logging.getLogger(__name__)
+T = TypeVar("T")
+
+FIRST_PAUSE_S: Final = 0.5  # before a loop that failed is started again; each failure in a row doubles it
+LONGEST_PAUSE_S: Final = 30.0
+SLOT_S: Final = 30.0  # sandboxes and containers start within a second; whatever takes longer mostly waits
+
+Sleep = Callable[[float], Awaitable[None]]
+InThread = Callable[..., Awaitable[Any]]
+
+
+async def keep_running(name: str, work: Callable[[], Awaitable[None]], sleep: Sleep = asyncio.sleep) -> None:
+    """Run a loop until cancelled; when it fails that is logged, and it is started again after a pause that grows."""
+    pause, clock = FIRST_PAUSE_S, asyncio.get_running_loop().time
+    while True:
+        began = clock()
+        try:
+            await work()
+            log.warning("%s ended: it is started again", name)
+        except asyncio.CancelledError:
+            if is_cancelled():
+                raise
+            log.warning("%s was given up by what it waited for: it is started again", name)
+        except Exception:
+            log.exception("%s failed: it is started again", name)
+        if is_cancelled():  # it failed just as it was being cancelled
+            raise asyncio.CancelledError
+        if clock() - began > LONGEST_PAUSE_S:
+            pause = FIRST_PAUSE_S
+        await sleep(pause)
+        pause = min(LONGEST_PAUSE_S, 2 * pause)
+
+
+async def in_thread(function: Callable[..., T], *args: Any) -> T:
+    """Call a function that may wait for a disk, perhaps for ever, in a thread that nobody else needs."""
+    loop = asyncio.get_running_loop()
+    future: asyncio.Future[T] = loop.create_future()
+
+    def settle(set_outcome: Callable[[Any], None], outcome: object) -> None:
+        if not future.done():  # otherwise the caller was cancelled
+            set_outcome(outcome)
+
+    def work() -> None:
+        outcome: tuple[Callable[[Any], None], object]
+        try:
+            outcome = future.set_result, function(*args)
+        except Exception as error:
+            outcome = future.set_exception, error
+        with suppress(RuntimeError):  # the loop is closed: nobody waits any more
+            loop.call_soon_threadsafe(settle, *outcome)
+
+    Thread(target=work, name=getattr(function, "__name__", "work"), daemon=True).start()
+    return await future
+
+
+class Slots:
+    """Limits how many tasks do something at once: `async with slots:`, at most once in each task.
+
+    A task that takes longer than `longest_s` continues, but loses its slot: it hangs, and the others should not wait
+    for it.
+    """
+
+    def __init__(self, count: int, longest_s: float = SLOT_S) -> None:
+        self._free = asyncio.Semaphore(count)
+        self._longest_s = longest_s
+        self._held: dict[asyncio.Task[Any] | None, asyncio.TimerHandle] = {}
+
+    async def __aenter__(self) -> None:
+        await self._free.acquire()
+        task = asyncio.current_task()
+        self._held[task] = asyncio.get_running_loop().call_later(self._longest_s, self._release, task)
+
+    async def __aexit__(self, *error: object) -> None:
+        self._release(asyncio.current_task())
+
+    def _release(self, task: asyncio.Task[Any] | None) -> None:
+        timer = self._held.pop(task, None)
+        if timer is not None:
+            timer.cancel()
+            self._free.release()

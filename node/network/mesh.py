@@ -1,0 +1,216 @@
+"""The node's part in the mesh: which Services are in it, and the certificates of the pods here, which the control plane signs.
+
+There is one for each service account that pods here run as, and one for the node itself; another is fetched when half
+of its life is over. They are kept on disk, so that an agent that starts again has them, also while the control plane is
+away.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from net.ipam import gateway
+from node.controlplane import credentials
+from node.host.isolation import InThread, in_thread
+from node.network.addresses import AddressBook
+from node.pods.checkpoint import NetworkRecord
+from node.state.assignments import Assignments
+from node.state.tokens import TokenError
+from steersman._shared import mesh
+from steersman._shared.labels import ZONE_LABEL
+from steersman.clock import Clock
+from steersman.types import Node, Pod
+from steersman.v1 import node_pb2
+
+if TYPE_CHECKING:
+    from node.envoy.mesh import Member
+
+log = logging.getLogger(__name__)
+
+NODE: Final = ""  # the account of the node itself
+READY: Final = "MeshReady"  # the condition by which nodes report that their proxies take part
+LOOK_S: Final = 60.0  # for certificates that are due
+RETRY_S: Final = 1.0
+
+Ask = Callable[[node_pb2.MeshCertificateRequest], Awaitable[node_pb2.JoinResponse]]  # raises TokenError
+
+
+class Certificate(msgspec.Struct, frozen=True):
+    chain: bytes
+    key: bytes
+
+
+class Kept(msgspec.Struct):
+    """What is on disk: the CA, and certificates by service account ("namespace/name")."""
+
+    authority: bytes = b""
+    certificates: dict[str, Certificate] = {}
+
+
+class Mesh:
+    """Args: facts: the network's, once they are known. listens: whether the proxy serves the mesh. changed: is called
+    when the certificates change.
+    """
+
+    def __init__(
+        self,
+        folder: Path,
+        node: tuple[str, str],
+        assignments: Assignments,
+        addresses: AddressBook,
+        facts: Callable[[], NetworkRecord | None],
+        listens: Callable[[], bool],
+        ask: Ask,
+        clock: Clock,
+        changed: Callable[[], None],
+        run_in_thread: InThread = in_thread,
+    ) -> None:
+        self._file = folder / "mesh.json"
+        self.namespaces = folder / "namespaces"
+        self._name, self._address = node
+        self._assignments = assignments
+        self._addresses = addresses
+        self._facts = facts
+        self._listens = listens
+        self._ask = ask
+        self._clock = clock
+        self._changed = changed
+        self._in_thread = run_in_thread
+        self._kept = self._load()
+        self._outdated = asyncio.Event()
+        self._secured: tuple[tuple[str, ...], object] = ((), None)
+
+    # --- which Services ---
+
+    def modes(self) -> dict[str, str]:
+        """The Services in the mesh and how, by key."""
+        objects = self._assignments.objects
+        labels = {name: one.metadata.labels for name, one in objects["Namespace"].items()}
+        found = ((key, mesh.mode(one, labels.get(one.namespace, {}))) for key, one in objects["Service"].items())
+        return {key: mode for key, mode in found if mode}
+
+    def served(self) -> dict[str, str]:
+        """The Services whose clients may be redirected to the proxy."""
+        return self.modes() if self._listens() else {}
+
+    # --- for the proxy ---
+
+    def member(self) -> Member | None:
+        """All that the proxy must know; None: there is no mesh, or this node cannot take part yet."""
+        from node.envoy.mesh import Member, Ranges  # noqa: PLC0415 - Envoy's messages: only those load them who need them
+        from node.envoy.secrets import Pair  # noqa: PLC0415
+
+        facts, modes, kept = self._facts(), self.modes(), self._kept
+        if facts is None or not modes or NODE not in kept.certificates:
+            return None
+        nodes: Mapping[str, Node] = self._assignments.objects["Node"]
+        taking_part = [one.spec.pod_cidr for one in nodes.values() if one.condition(READY) and one.spec.pod_cidr]
+        ranges = tuple(sorted({*taking_part, *((facts.pod_cidr,) if self._listens() else ())}))
+        if ranges != self._secured[0] or self._secured[1] is None:
+            self._secured = ranges, Ranges(ranges)
+        pairs = {account: Pair(one.chain, one.key) for account, one in kept.certificates.items()}
+        bridge, own = gateway(facts.pod_cidr), nodes.get(self._name)
+        identities = {bridge: pairs[NODE], self._address: pairs[NODE]}
+        for pod in self._pods():
+            address, pair = self._addresses.get(pod.uid), pairs.get(account_of(pod))
+            if address and pair is not None:
+                identities[address] = pair
+        return Member(
+            node=self._name,
+            bridge=bridge,
+            namespaces=self.namespaces,
+            domain=facts.cluster_domain,
+            authority=kept.authority,
+            own=pairs[NODE],
+            zone=own.metadata.labels.get(ZONE_LABEL, "") if own is not None else "",
+            modes=modes,
+            secured=self._secured[1],  # type: ignore[arg-type]
+            identities=identities,
+        )
+
+    def _pods(self) -> list[Pod]:
+        return [pod for pod in self._assignments.pods.values() if not pod.spec.host_network and not pod.finished]
+
+    # --- certificates ---
+
+    def look(self) -> None:
+        """Pods or Services changed."""
+        self._outdated.set()
+
+    async def run(self) -> None:
+        """Keep a certificate for every service account that pods here run as, while there is a mesh."""
+        while True:
+            self._outdated.clear()
+            pause = LOOK_S
+            if self.modes():
+                wanted: dict[str, Pod | None] = {NODE: None, **{account_of(pod): pod for pod in self._pods()}}
+                try:
+                    for account, pod in wanted.items():
+                        if self._is_due(account):
+                            await self._fetch(account, pod)
+                except TokenError as error:
+                    log.info("no certificate for the mesh yet: %s", error)
+                    pause = RETRY_S
+            try:
+                async with asyncio.timeout(pause):
+                    await self._outdated.wait()
+            except TimeoutError:
+                continue
+
+    def _is_due(self, account: str) -> bool:
+        held = self._kept.certificates.get(account)
+        return held is None or credentials.renewal_due(held.chain, self._clock.now()) <= 0
+
+    async def _fetch(self, account: str, pod: Pod | None) -> None:
+        """Raises TokenError."""
+        key, csr = await self._in_thread(credentials.new_key, self._name)
+        request = node_pb2.MeshCertificateRequest(csr_pem=csr)
+        if pod is not None:
+            request.namespace, request.pod, request.pod_uid = pod.namespace, pod.name, pod.uid
+        answer = await self._ask(request)
+        self._kept.authority = answer.ca_pem
+        self._kept.certificates[account] = Certificate(answer.certificate_pem, key)
+        await self._in_thread(self._save)
+        self._changed()
+
+    def _load(self) -> Kept:
+        try:
+            return msgspec.json.decode(self._file.read_bytes(), type=Kept)
+        except (OSError, msgspec.MsgspecError):
+            return Kept()
+
+    def _save(self) -> None:
+        self._file.parent.mkdir(mode=0o700, exist_ok=True)
+        fresh = self._file.with_suffix(".new")
+        with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+            file.write(msgspec.json.encode(self._kept))
+        fresh.replace(self._file)
+
+
+def account_of(pod: Pod) -> str:
+    return f"{pod.namespace}/{pod.spec.service_account_name or 'default'}"
+
+
+class NamespaceLinks:
+    """Where the proxy finds the network namespace of a client: a link for each address."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+
+    def put(self, address: str, namespace: str) -> None:
+        """Raises OSError."""
+        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        fresh = self._folder / f".{address}"
+        fresh.unlink(missing_ok=True)
+        fresh.symlink_to(namespace)
+        fresh.replace(self._folder / address)
+
+    def remove(self, address: str) -> None:
+        (self._folder / address).unlink(missing_ok=True)

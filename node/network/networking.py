@@ -1,0 +1,220 @@
+"""The pod network as the agent uses it: set up from what the control plane said last, kept in line with the objects
+that it receives.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import logging
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from typing import Protocol
+
+from net.diagnosis import Problem
+from net.ipam import gateway
+from net.view import NetworkView, OpenPort, PolicyView
+from node.host.isolation import Sleep
+from node.network.addresses import AddressBook
+from node.network.mesh import NamespaceLinks
+from node.network.networkhealth import NetworkHealth
+from node.pods.checkpoint import Checkpoint, NetworkRecord
+from node.pods.host import ClusterFacts
+from node.state.assignments import Assignments
+from steersman.types.core import ContainerPort
+
+log = logging.getLogger(__name__)
+
+RETRY_S = 1.0
+PATIENCE_S = 10.0  # for a network that is slow, on a busy host; one that is broken is not waited for
+
+
+class PodNetworking(Protocol):
+    """`net.network.PodNetwork`, as it is used here."""
+
+    async def start(self, pod_cidr: str) -> None: ...
+    async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None: ...
+    async def detach(self, pod_uid: str) -> None: ...
+    async def retain(self, pod_uids: list[str]) -> tuple[str, ...]: ...
+    async def sync(self, view: NetworkView) -> None: ...
+    async def apply_policies(self, policies: PolicyView) -> None: ...
+    async def self_test(self) -> Problem | None: ...
+    async def stop(self) -> None: ...
+
+
+MakeNetwork = Callable[[NetworkRecord], PodNetworking]
+
+
+class Networking:
+    """Attributes:
+    facts: the ranges, as last received; None before a first session.
+    problem: why pods cannot be attached; "" when they can.
+    health: whether the pods' packets really arrive.
+    """
+
+    def __init__(
+        self,
+        make: MakeNetwork,
+        cluster: ClusterFacts,
+        addresses: AddressBook,
+        assignments: Assignments,
+        checkpoint: Checkpoint,
+        changed: Callable[[], None],
+        sleep: Sleep,
+        mesh: Callable[[], Mapping[str, str]] = dict,
+        namespaces: NamespaceLinks | None = None,
+        proxy_ports: Callable[[], frozenset[OpenPort]] = frozenset,
+    ) -> None:
+        self._proxy_ports = proxy_ports
+        self.health = NetworkHealth(self._self_test, changed, sleep)
+        self._mesh = mesh  # the Services whose clients the proxy takes, and how
+        self._namespaces = namespaces
+        self.facts: NetworkRecord | None = None
+        self.problem = "the pod network is not set up yet"
+        self._make = make
+        self._cluster = cluster
+        self._addresses = addresses
+        self._assignments = assignments
+        self._checkpoint = checkpoint
+        self._changed = changed  # called when `problem` may have changed
+        self._sleep = sleep
+        self._network: PodNetworking | None = None
+        self._outdated = asyncio.Event()
+        self._looks = itertools.count(1)
+        self._changes = self._done = 0  # changes, and how many of them have been applied
+        self._turn = asyncio.Condition()
+        self._broken = asyncio.Event()
+
+    async def restore(self) -> None:
+        """Set the network up as the previous agent had it."""
+        facts = self._checkpoint.load_network()
+        if facts is not None:
+            await self._start(facts)
+
+    async def set_ranges(self, facts: NetworkRecord) -> None:
+        """The control plane says what the ranges are."""
+        if facts != self.facts or self.problem:
+            self._checkpoint.save_network(facts)
+            await self._start(facts)
+
+    async def _start(self, facts: NetworkRecord) -> None:
+        self.facts = facts
+        try:
+            if self._network is None:
+                self._network = self._make(facts)
+            await self._network.start(facts.pod_cidr)
+            self._addresses.serve(facts.pod_cidr)
+            self._link(gateway(facts.pod_cidr), "/proc/self/ns/net")  # the proxy's own: of clients that are the host
+        except Exception as error:
+            problem = str(error) or repr(error)
+            if problem != self.problem:
+                log.exception("the pod network cannot be set up, trying on")
+            self.problem = problem
+            self._broken.set()
+        else:
+            self.problem = ""
+            self._cluster.dns_ip, self._cluster.cluster_domain = facts.dns_ip, facts.cluster_domain
+        self._changed()
+
+    async def mend(self) -> None:
+        """Retry setting up the network whenever that failed."""
+        while True:
+            await self._broken.wait()
+            self._broken.clear()
+            await self._sleep(RETRY_S)
+            if self.facts is not None and self.problem:
+                await self._start(self.facts)
+
+    async def _self_test(self) -> Problem | None:
+        return await self._network.self_test() if self._network is not None and not self.problem else None
+
+    async def stop(self) -> None:
+        if self._network is not None:
+            await self._network.stop()
+
+    # --- for pods ---
+
+    async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None:
+        if self._network is None:
+            raise RuntimeError("the pod network is not set up yet")
+        # The policies came before the pod, and apply from its first packet on.
+        await self._network.apply_policies(self._policies())
+        await self._network.attach(pod_uid, netns_path, ip, ports)
+        self._link(ip, netns_path)
+
+    def _link(self, address: str, namespace: str) -> None:
+        """Let the mesh's proxy find a client's network namespace."""
+        try:
+            if self._namespaces is not None:
+                self._namespaces.put(address, namespace)
+        except OSError as error:
+            log.warning("%s cannot be a client of the mesh: %s", address, error)
+
+    async def detach(self, pod_uid: str) -> None:
+        if self._network is not None:
+            await self._network.detach(pod_uid)
+
+    async def retain(self, pod_uids: list[str]) -> None:
+        if self._network is not None:
+            await self._network.retain(pod_uids)
+
+    # --- Services, routes, DNS ---
+
+    def outdated(self) -> None:
+        """Nodes, Services, EndpointSlices, Namespaces, or what NetworkPolicies look at changed."""
+        self._changes += 1
+        self._outdated.set()
+
+    async def in_line(self) -> None:
+        """Wait until all changes so far are applied, but not for ever: a broken network must not hold up pods."""
+        changes = self._changes
+        if self._done >= changes or self._network is None:
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PATIENCE_S), self._turn:
+                await self._turn.wait_for(lambda: self._done >= changes)
+
+    async def _followed(self, changes: int) -> None:
+        """Wake those waiting for these changes."""
+        async with self._turn:
+            self._done = changes
+            self._turn.notify_all()
+
+    def _view(self) -> NetworkView:
+        objects = self._assignments.objects
+        return NetworkView(
+            nodes=dict(objects["Node"]),
+            services=dict(objects["Service"]),
+            endpoint_slices=dict(objects["EndpointSlice"]),
+            namespaces=list(objects["Namespace"]),
+            policies=self._policies(),
+            mesh=self._mesh(),
+            proxy_ports=self._proxy_ports(),
+        )
+
+    def _policies(self) -> PolicyView:
+        objects = self._assignments.objects
+        return PolicyView(
+            policies=dict(objects["NetworkPolicy"]),
+            pods=dict(objects["Pod"]),
+            peers=dict(objects["PodPeer"]),
+            namespaces=dict(objects["Namespace"]),
+            number=next(self._looks),
+        )
+
+    async def run(self) -> None:
+        """Bring routes and Service rules in line after every change; changes meanwhile make one more round."""
+        while True:
+            await self._outdated.wait()
+            self._outdated.clear()
+            changes = self._changes
+            try:
+                if self._network is not None:
+                    await self._network.sync(self._view())
+                    await self._followed(changes)
+                    continue
+            except Exception:
+                log.exception("the pod network could not follow; trying again")
+                await self._followed(changes)
+            await self._sleep(RETRY_S)
+            self._outdated.set()

@@ -1,0 +1,32 @@
+"""The folder of pods' logs, mounted where collectors look: NAMESPACE_POD_UID/CONTAINER/N.log below /var/log/pods, as
+the kubelet has it.
+
+It is a mount, not a link: a collector that mounts /var/log from the host finds files in it.
+"""
+
+from __future__ import annotations
+
+import logging
+from pathlib import Path
+from typing import Final
+
+from node.host import mounts as kernel
+
+log = logging.getLogger(__name__)
+
+USUAL: Final = Path("/var/log/pods")
+
+
+def show(folder: Path, place: Path = USUAL) -> None:
+    """Mount the folder at its usual place. Pods run without it, so whatever prevents that is only logged."""
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        place.mkdir(parents=True, exist_ok=True)
+        if place.samefile(folder):
+            return
+        if not place.is_mount() and any(place.iterdir()):
+            log.warning("%s holds others' files: the logs of this node's pods are in %s alone", place, folder)
+            return
+        kernel.mount(str(folder), place, flags=kernel.MS_BIND)
+    except OSError as error:
+        log.warning("the logs of this node's pods are in %s alone: %s", folder, error)

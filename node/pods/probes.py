@@ -1,0 +1,255 @@
+"""Probes and hooks: ask a container whether it is healthy, as the kubelet does.
+
+`check` performs one probe and returns whether it succeeded, with a message if it failed. `node/pods/prober.py`
+decides when to probe and counts the results. Source: k8s.io/kubernetes/pkg/kubelet/prober and pkg/probe.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import ssl
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Protocol
+from urllib.parse import urljoin, urlsplit
+
+from node.host.connections import joined
+from node.runtime.interface import Runtime, RuntimeFailure
+from steersman.types.core import Container, ExecAction, GRPCAction, HTTPGetAction, IntOrString, Probe, TCPSocketAction
+
+log = logging.getLogger(__name__)
+
+MAX_BODY = 10 << 10  # bytes of an answer or output that a probe reads
+MAX_MESSAGE = 1 << 10
+TRIES = 3  # of a probe that could not be made
+MAX_REDIRECTS = 10  # as Go's client
+USER_AGENT = "kube-probe/1.37"  # what servers exempt from authentication and logging
+
+
+@dataclass(frozen=True, slots=True)
+class ProbeResult:
+    """How one probe went; `message` says why it failed, or, with `warning`, what to look at though it did not.
+
+    `unknown`: it could not be made (no such command in the image, a runtime that is away), which says nothing of the container.
+    """
+
+    ok: bool
+    message: str = ""
+    warning: bool = False
+    unknown: bool = False
+
+    @property
+    def name(self) -> str:
+        """Kubernetes' word for it."""
+        return "unknown" if self.unknown else "success" if self.ok else "failure"
+
+
+class Action(Protocol):
+    """What probes and hooks have in common: one of the fields is set."""
+
+    @property
+    def exec(self) -> ExecAction | None: ...
+    @property
+    def http_get(self) -> HTTPGetAction | None: ...
+    @property
+    def tcp_socket(self) -> TCPSocketAction | None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """Where a probe goes."""
+
+    runtime: Runtime
+    container: Container
+    container_id: str
+    address: str  # the pod's
+
+
+def port_number(container: Container, port: IntOrString) -> int:
+    """A port by number or by the name that the container gives it.
+
+    Raises:
+        ValueError: the container names no such port.
+    """
+    if isinstance(port, int):
+        return port
+    for named in container.ports:
+        if named.name == port:
+            return named.container_port
+    if port.isdigit():
+        return int(port)
+    raise ValueError(f"couldn't find port: {port!r} in container {container.name}")
+
+
+async def check(probe: Probe, target: Target) -> ProbeResult:
+    """Perform one probe within its time-out; one that could not be made is tried a few times."""
+    for _ in range(TRIES):
+        try:
+            outcome = await _check(probe, target)
+        except Exception as error:  # the next probe must come all the same
+            log.exception("a probe of container %s could not be made", target.container.name)
+            outcome = ProbeResult(False, str(error) or type(error).__name__, unknown=True)
+        if not outcome.unknown:
+            break
+    return outcome
+
+
+async def _check(probe: Probe, target: Target) -> ProbeResult:
+    try:
+        async with asyncio.timeout(max(1, probe.timeout_seconds)):
+            if probe.grpc is not None:
+                return await _grpc(probe.grpc, target.address)
+            return await act(probe, target)
+    except TimeoutError:
+        if probe.exec is not None:
+            return ProbeResult(
+                False, f'command timed out: "{" ".join(probe.exec.command)}" timed out after {probe.timeout_seconds}s'
+            )
+        return ProbeResult(False, "context deadline exceeded (probe timed out while awaiting an answer)")
+
+
+async def act(action: Action, target: Target, *, any_answer: bool = False) -> ProbeResult:
+    """Perform what a probe or a hook asks for, without a time limit of its own.
+
+    With `any_answer` an HTTP server need only respond, with any status: a hook is a notification, not a check.
+    """
+    try:
+        if action.exec is not None:
+            return await _exec(action.exec.command, target)
+        if action.http_get is not None:
+            return await _http(action.http_get, target, any_answer=any_answer)
+        if action.tcp_socket is not None:
+            port = port_number(target.container, action.tcp_socket.port)
+            return await _tcp(action.tcp_socket.host or target.address, port)
+    except ValueError as error:
+        return ProbeResult(False, str(error), unknown=True)
+    return ProbeResult(True)
+
+
+async def _exec(command: Sequence[str], target: Target) -> ProbeResult:
+    output = bytearray()
+    try:
+        async with await target.runtime.exec(target.container_id, command) as process:
+            async for _, data in process.output():
+                output += data[: MAX_BODY - len(output)]
+            code = await process.wait()
+    except RuntimeFailure as error:
+        return ProbeResult(False, error.message, unknown=True)
+    return ProbeResult(code == 0, bytes(output[:MAX_MESSAGE]).decode("utf-8", "replace"))
+
+
+async def _tcp(host: str, port: int) -> ProbeResult:
+    try:
+        _, writer = await asyncio.open_connection(host, port)
+    except OSError as error:
+        return ProbeResult(False, _dial_error(host, port, error))
+    writer.close()
+    return ProbeResult(True)
+
+
+# Go's wording, which people search for.
+_ERRORS = {
+    errno.ECONNREFUSED: "connection refused",
+    errno.ETIMEDOUT: "i/o timeout",
+    errno.EHOSTUNREACH: "no route to host",
+    errno.ECONNRESET: "connection reset by peer",
+}
+
+
+def _dial_error(host: str, port: int, error: OSError) -> str:
+    text = _ERRORS.get(error.errno or 0) or error.strerror or str(error)
+    return f"dial tcp {joined(host, port)}: connect: {text}"
+
+
+def _unverified() -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE  # a probe asks whether the server answers, as the kubelet's does
+    return context
+
+
+@dataclass(frozen=True, slots=True)
+class _Answer:
+    """What a server said; of a redirect also where it leads, and its text."""
+
+    status: int
+    location: str = ""
+    body: str = ""
+
+
+async def _http(action: HTTPGetAction, target: Target, *, any_answer: bool) -> ProbeResult:
+    """Ask a server. Redirects are followed on the same host; one to another host counts as success, with a warning."""
+    server = joined(action.host or target.address, port_number(target.container, action.port))
+    url = f"{action.scheme.lower()}://{server}/{action.path.removeprefix('/')}"
+    headers = {header.name.lower(): header.value for header in action.http_headers}
+    for _ in range(MAX_REDIRECTS):
+        try:
+            answer = await _get(url, headers)
+        except (OSError, EOFError, ValueError) as error:
+            return ProbeResult(False, f'Get "{url}": {error}')
+        if not 300 <= answer.status < 400:
+            well = any_answer or 200 <= answer.status < 300
+            return ProbeResult(well, f"HTTP probe failed with statuscode: {answer.status}")
+        onward = urljoin(url, answer.location)
+        if not answer.location or urlsplit(onward).hostname != urlsplit(url).hostname:
+            return ProbeResult(True, f"Probe terminated redirects, Response body: {answer.body}", warning=True)
+        url = onward
+    return ProbeResult(False, f'Get "{url}": stopped after {MAX_REDIRECTS} redirects')
+
+
+async def _get(url: str, headers: Mapping[str, str]) -> _Answer:
+    """One request. Raises OSError, ValueError and EOFError with a message that says why there was no answer."""
+    parts = urlsplit(url)
+    secure = parts.scheme == "https"
+    host, port = parts.hostname or "", parts.port or (443 if secure else 80)
+    try:
+        reader, writer = await asyncio.open_connection(host, port, ssl=_unverified() if secure else None)
+    except OSError as error:
+        raise ConnectionError(_dial_error(host, port, error)) from error
+    own = {"host": parts.netloc, "user-agent": USER_AGENT, "accept": "*/*", "connection": "close"}
+    target = f"{parts.path or '/'}?{parts.query}" if parts.query else parts.path or "/"
+    lines = [f"GET {target} HTTP/1.1", *(f"{name}: {value}" for name, value in {**own, **headers}.items()), "", ""]
+    try:
+        writer.write("\r\n".join(lines).encode())
+        words = (await reader.readline()).split(None, 2)
+        if len(words) < 2 or not words[0].startswith(b"HTTP/") or not words[1].isdigit():
+            raise EOFError("EOF")
+        status = int(words[1])
+        return await _redirect(status, reader) if 300 <= status < 400 else _Answer(status)
+    finally:
+        writer.close()
+
+
+async def _redirect(status: int, reader: asyncio.StreamReader) -> _Answer:
+    """The rest of a redirect response."""
+    location, length = "", MAX_BODY
+    while line := (await reader.readline()).strip():
+        name, _, value = line.decode("latin-1").partition(":")
+        if name.lower() == "location":
+            location = value.strip()
+        elif name.lower() == "content-length":
+            length = min(length, int(value))
+    try:
+        body = await reader.readexactly(length)
+    except asyncio.IncompleteReadError as error:
+        body = error.partial
+    return _Answer(status, location, body.decode("utf-8", "replace"))
+
+
+async def _grpc(action: GRPCAction, address: str) -> ProbeResult:
+    import grpc.aio  # noqa: PLC0415 - most pods have no such probe
+    from grpc_health.v1 import health_pb2, health_pb2_grpc  # noqa: PLC0415
+
+    async with grpc.aio.insecure_channel(
+        f"{address}:{action.port}", options=[("grpc.enable_http_proxy", 0)]
+    ) as channel:
+        try:
+            answer = await health_pb2_grpc.HealthStub(channel).Check(
+                health_pb2.HealthCheckRequest(service=action.service)
+            )
+        except grpc.aio.AioRpcError as error:
+            return ProbeResult(False, f"rpc error: {error.code().name}: {error.details()}")
+    status = health_pb2.HealthCheckResponse.ServingStatus.Name(answer.status)
+    return ProbeResult(status == "SERVING", f"service unhealthy (responded with {status!r})")

@@ -1,0 +1,1 @@
+"""Values derived from a pod's spec: environment variables, resource limits and the files in /etc."""

@@ -1,0 +1,1 @@
+"""Creates, starts, tracks and removes containers and pod sandboxes in containerd."""

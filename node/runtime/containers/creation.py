@@ -1,0 +1,218 @@
+"""Making a container in containerd: a snapshot for its files, its record, its task, and the start of that.
+
+The first two go side by side. The snapshot needs no lease: it is labelled as a root of garbage collection and removed by hand.
+
+The container's own files are below `<state>/containers/<id>`:
+
+    stdout, stderr, stdin    FIFOs between the shim and the agent
+    log                      a link to the file that its output goes to
+    volumes/<number>         the VOLUMEs of its image that the pod mounts nothing on, with what the image has there
+
+A pod with its own user namespace sees files through mounts that translate their owners. They are needed while the
+container is created, and lie below `<state>/idmapped/<id>`, apart from all that is ever deleted with its content.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import grpc
+import grpc.aio
+import msgspec
+
+from node.runtime.client import CALL_S, Containerd, both, explained, wrap
+from node.runtime.containerd import containers_pb2, snapshots_pb2, tasks_pb2, types_pb2
+from node.runtime.containers import records, rootfs
+from node.runtime.containers.records import LABEL
+from node.runtime.images.pull import Images
+from node.runtime.interface import (
+    CREATE_CONTAINER_ERROR,
+    RUN_CONTAINER_ERROR,
+    ContainerSpec,
+    Mount,
+    RuntimeFailure,
+    Stream,
+)
+from node.runtime.oci import spec as oci
+from node.runtime.oci import userns, users
+from node.runtime.oci.devices import access_to, host_devices, named_device
+from node.runtime.oci.handlers import Handlers
+from node.runtime.oci.seccomp import SeccompProfiles
+from node.runtime.stdio import attachments, standby
+from node.runtime.stdio.logs import LogWriter
+
+GC_ROOT = "containerd.io/gc.root"
+VOLUMES = "volumes"  # in a container's home: those of its image
+
+
+class ContainerCreator:
+    """Makes the containers of one node."""
+
+    def __init__(
+        self,
+        client: Containerd,
+        state: Path,
+        images: Images,
+        logs: LogWriter,
+        profiles: SeccompProfiles,
+        limits: oci.HostLimits,
+        handlers: Handlers,
+    ) -> None:
+        self.limits = limits
+        self.homes = state / "containers"
+        self._client = client
+        self._scratch = state / "scratch"
+        self._idmapped = state / "idmapped"
+        for directory in (self.homes, self._scratch, self._idmapped):
+            directory.mkdir(parents=True, exist_ok=True)
+        self._images = images
+        self._logs = logs
+        self._profiles = profiles
+        self._handlers = handlers
+        self._passwd: dict[str, tuple[str, str]] = {"": ("", "")}  # by chain id
+
+    async def create(self, container_id: str, spec: ContainerSpec, pid_namespace_of: int) -> int:
+        """Create and start a container; returns the process id. What a failure leaves behind is the caller's to remove.
+
+        Raises:
+            RuntimeFailure: CreateContainerConfigError, CreateContainerError or RunContainerError.
+        """
+        doing = f"container {spec.key.container}"
+        fifos = self._make_home(container_id, spec)
+        volumes = self._image_volumes(container_id, spec)
+        spec = replace(spec, mounts=(*spec.mounts, *(Mount(str(path), where) for where, path in volumes.items())))
+        translated = userns.IdMappedMounts(self._idmapped / container_id, spec.sandbox) if spec.sandbox.userns else None
+        if translated is not None:
+            try:
+                spec = replace(spec, mounts=translated.plan(spec.mounts))
+            except OSError as error:
+                raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{doing}: {error}") from error
+        with explained(CREATE_CONTAINER_ERROR, doing):
+            if spec.image.chain_id in self._passwd:
+                layers, _ = await both(
+                    self._prepare(container_id, spec), self._create_record(container_id, spec, pid_namespace_of)
+                )
+            else:
+                layers = await self._prepare(container_id, spec)
+                await self._learn_users(spec.image.chain_id, layers)
+                await self._create_record(container_id, spec, pid_namespace_of)
+        if volumes:
+            await rootfs.copy_directories(layers, self._scratch, volumes)
+        try:
+            if translated is not None:
+                layers = await asyncio.to_thread(translated.mount, layers)
+            if spec.log_path:
+                self._logs.open(container_id, spec.log_path, fifos, keep_first=spec.stdin_once)
+            with explained(RUN_CONTAINER_ERROR, doing):
+                return await self._run(container_id, spec, layers, fifos)
+        except OSError as error:
+            raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{doing}: {error}") from error
+        finally:
+            if translated is not None:
+                translated.unmount()
+
+    async def _run(
+        self, container_id: str, spec: ContainerSpec, layers: Sequence[types_pb2.Mount], fifos: dict[Stream, Path]
+    ) -> int:
+        created = await self._client.tasks.Create(
+            tasks_pb2.CreateTaskRequest(
+                container_id=container_id,
+                rootfs=layers,
+                stdin=str(self.homes / container_id / "stdin") if spec.stdin else "",
+                stdout=str(fifos["stdout"]) if "stdout" in fifos else "",
+                stderr=str(fifos["stderr"]) if "stderr" in fifos else "",
+                terminal=spec.tty,
+                options=self._handlers.get(spec.sandbox.runtime)[1],
+            ),
+            metadata=self._client.metadata,
+            timeout=CALL_S,
+        )
+        request = tasks_pb2.StartRequest(container_id=container_id)
+        await self._client.tasks.Start(request, metadata=self._client.metadata, timeout=CALL_S)
+        return int(created.pid)
+
+    def _make_home(self, container_id: str, spec: ContainerSpec) -> dict[Stream, Path]:
+        home = self.homes / container_id
+        streams: tuple[Stream, ...] = ("stdout",) if spec.tty else ("stdout", "stderr")
+        try:
+            home.mkdir()
+            if spec.log_path:
+                (home / standby.LOG).symlink_to(spec.log_path)
+                for stream in streams:
+                    os.mkfifo(home / stream, 0o600)
+            if spec.stdin:
+                attachments.make_input(home, once=spec.stdin_once)
+        except OSError as error:
+            raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"container {spec.key.container}: {error}") from error
+        return {stream: home / stream for stream in streams} if spec.log_path else {}
+
+    def _image_volumes(self, container_id: str, spec: ContainerSpec) -> dict[str, Path]:
+        """Where the container's own volumes lie, by the directories that its image names and the pod mounts nothing on."""
+        taken = {_absolute(mount.destination) for mount in spec.mounts}
+        wanted = sorted({_absolute(volume) for volume in spec.image.volumes} - {*taken, "/"})
+        return {volume: self.homes / container_id / VOLUMES / str(number) for number, volume in enumerate(wanted)}
+
+    async def _prepare(self, container_id: str, spec: ContainerSpec) -> Sequence[types_pb2.Mount]:
+        if spec.rootfs:
+            return (types_pb2.Mount(type="bind", source=spec.rootfs, options=["rbind", "ro"]),)
+        request = snapshots_pb2.PrepareSnapshotRequest(
+            snapshotter=self._client.snapshotter,
+            key=container_id,
+            parent=spec.image.chain_id,
+            labels={GC_ROOT: "true", LABEL + "pod-uid": spec.key.pod_uid},
+        )
+        try:
+            answer = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.NOT_FOUND:
+                self._images.forget(spec.image.name)
+            raise
+        return list(answer.mounts)
+
+    async def _learn_users(self, chain_id: str, layers: Sequence[types_pb2.Mount]) -> None:
+        passwd, group = await rootfs.read_files(layers, self._scratch, ("/etc/passwd", "/etc/group"))
+        self._passwd[chain_id] = (passwd, group)
+
+    async def _create_record(self, container_id: str, spec: ContainerSpec, pid_namespace_of: int) -> None:
+        user = users.resolve(spec.image.user, spec.security, *self._passwd[spec.image.chain_id])
+        security = spec.security
+        seccomp = None
+        if not security.privileged:
+            granted = oci.capabilities(security, self.limits)
+            seccomp = await self._profiles.get(security.seccomp, security.seccomp_file, granted)
+        try:
+            named, allowed = [named_device(one) for one in spec.devices], [access_to(one) for one in spec.devices]
+        except OSError as error:
+            raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"container {spec.key.container}: {error}") from error
+        document = oci.build(
+            spec,
+            container_id,
+            user,
+            self.limits,
+            pid_namespace_of=pid_namespace_of,
+            seccomp=seccomp,
+            devices=[*(host_devices() if security.privileged else ()), *named],
+            allowed=allowed,
+        )
+        runtime, options = self._handlers.get(spec.sandbox.runtime)
+        request = containers_pb2.CreateContainerRequest(
+            container=containers_pb2.Container(
+                id=container_id,
+                labels=records.labels(spec),
+                image=spec.image.name,
+                runtime=containers_pb2.Container.Runtime(name=runtime, options=options),
+                spec=wrap("types.containerd.io/opencontainers/runtime-spec/1/Spec", msgspec.json.encode(document)),
+                snapshotter=self._client.snapshotter,
+                snapshot_key=container_id,
+            )
+        )
+        await self._client.containers.Create(request, metadata=self._client.metadata, timeout=CALL_S)
+
+
+def _absolute(path: str) -> str:
+    """A path in a container, in one spelling. A Dockerfile may say `VOLUME data/`."""
+    return os.path.normpath(f"/{path.lstrip('/')}")

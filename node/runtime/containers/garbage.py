@@ -1,0 +1,76 @@
+"""Removes containers that an agent had asked containerd for before it died.
+
+containerd may still be making, or undoing, a container that a dead agent asked it for, and its undoing goes by the
+container's id. So each try to start a container has an id that was never used before, and what turns up without being ours is
+swept away: at once, and for as long as containerd may go on with it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import os
+from contextlib import suppress
+from pathlib import Path
+
+import grpc.aio
+
+from node.runtime.client import CALL_S, Containerd
+from node.runtime.containers import removal
+from node.runtime.containers.sandboxes import Sandboxes
+from node.runtime.containers.tracking import Containers
+from node.runtime.oci import userns
+from steersman._shared.logs import fields
+
+log = logging.getLogger("node.runtime.containers.garbage")
+
+SWEEP_S = 10.0  # between sweeps; containerd gives up by the deadline that the dead agent gave it, CALL_S
+
+
+class GarbageCollector:
+    """Finds them below the runtime's directory `state`, and in containerd."""
+
+    def __init__(self, client: Containerd, state: Path, containers: Containers, sandboxes: Sandboxes) -> None:
+        self._client = client
+        self._state = state
+        self._containers = containers
+        self._sandboxes = sandboxes
+        self._held: list[int] = []  # FIFOs
+
+    def free_waiting_shims(self) -> None:
+        """Open the FIFOs of all containers for reading, for a while.
+
+        A shim that was asked to create a container by an agent which then died waits for a reader, and so does every
+        other request to it, containerd's own undoing of that container included. Nothing is read here.
+        """
+        homes = self._state / "containers"
+        for fifo in (*homes.glob("*/stdout"), *homes.glob("*/stderr")):
+            with suppress(OSError):
+                self._held.append(os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC))
+
+    def let_go(self) -> None:
+        """Close them."""
+        while self._held:
+            os.close(self._held.pop())
+
+    async def sweep(self) -> None:
+        """Remove what is left of dead starts. Raises AioRpcError."""
+        for container_id in await removal.leftovers(self._client) | set(os.listdir(self._state / "containers")):  # noqa: PTH208
+            if not self._containers.owns(container_id):
+                log.info("what is left of a dead start is removed %s", fields(id=container_id))
+                await self._containers.discard(container_id)
+        for name in os.listdir(self._state / "idmapped"):  # noqa: PTH208
+            if not self._containers.owns(name):
+                userns.remove_mounts(self._state / "idmapped" / name)
+
+    async def sweep_late(self) -> None:
+        """Sweep for as long as containerd may go on making what an agent that died before us had asked it for."""
+        for _ in range(math.ceil(CALL_S / SWEEP_S) + 1):
+            await asyncio.sleep(SWEEP_S)
+            self.let_go()
+            try:
+                await self.sweep()
+                await self._sandboxes.remove_stray_cgroups()
+            except (grpc.aio.AioRpcError, OSError) as error:
+                log.warning("could not look for what is left of dead starts %s", fields(why=str(error)))

@@ -1,0 +1,74 @@
+"""Mounts images' files, read-only, on the host: what pods mount as volumes of kind `image`.
+
+Each has a snapshot of its own, though nobody writes to it: it keeps containerd from deleting the layers below while they are in
+use, also when the image's name moves on. A file in this runtime's directory says which there are, before they are made.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import shutil
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from node.host.mounts import MS_BIND, MS_NODEV, MS_NOEXEC, MS_NOSUID, MS_RDONLY, MS_REMOUNT, mount, unmount
+from node.runtime.background import in_daemon_thread
+from node.runtime.client import CALL_S, Containerd, explained
+from node.runtime.containerd import snapshots_pb2, types_pb2
+from node.runtime.containers import removal
+from node.runtime.containers.rootfs import mount_lower
+from node.runtime.interface import CREATE_CONTAINER_ERROR, Image, RuntimeFailure
+
+GC_ROOT = "containerd.io/gc.root"
+FLAGS = MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC
+
+
+class ImageVolumes:
+    """The image volumes of a node's pods; `home` has a directory for each pod."""
+
+    def __init__(self, client: Containerd, home: Path) -> None:
+        self._client = client
+        self._home = home
+        self._turn = asyncio.Lock()  # two containers of a pod may want the same at once
+
+    async def show(self, pod_uid: str, image: Image, place: Path) -> None:
+        """Mount an image's files at a directory; one that has been mounted there already stays. Raises RuntimeFailure."""
+        async with self._turn:
+            if await asyncio.to_thread(place.is_mount):
+                return
+            with explained(CREATE_CONTAINER_ERROR, f"ImageVolumeMountFailed: {image.name}"):
+                key = f"volume-{hashlib.sha256(str(place).encode()).hexdigest()[:40]}"
+                marker = self._home / pod_uid / key
+                marker.parent.mkdir(parents=True, exist_ok=True)
+                marker.touch()
+                await removal.remove_snapshot(self._client, key)  # left by an interrupted attempt
+                request = snapshots_pb2.PrepareSnapshotRequest(
+                    snapshotter=self._client.snapshotter, key=key, parent=image.chain_id, labels={GC_ROOT: "true"}
+                )
+                answer = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
+            try:
+                await in_daemon_thread(lambda: _mount(list(answer.mounts), place))
+            except OSError as error:
+                raise RuntimeFailure(
+                    CREATE_CONTAINER_ERROR, f"ImageVolumeMountFailed: {image.name}: {error}"
+                ) from error
+
+    async def forget(self, pod_uid: str) -> None:
+        """Release the layers of a pod's volumes to containerd. Raises AioRpcError."""
+        home = self._home / pod_uid
+        for marker in list(home.iterdir()) if home.is_dir() else ():
+            await removal.remove_snapshot(self._client, marker.name)
+        shutil.rmtree(home, ignore_errors=True)
+
+
+def _mount(layers: Sequence[types_pb2.Mount], place: Path) -> None:
+    try:
+        for layer in layers:
+            mount_lower(layer, str(place))
+        mount("none", place, flags=MS_REMOUNT | MS_BIND | FLAGS)
+    except OSError:
+        with suppress(OSError):
+            unmount(place)
+        raise

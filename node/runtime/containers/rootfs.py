@@ -1,0 +1,113 @@
+"""What is taken from an image's files before anything runs in it: its users, and the content of its volumes.
+
+The files may be in any layer and may be symbolic links, absolute ones too, so the root file system is mounted and
+entered: by a thread with a mount namespace and a root directory of its own, which vanish with it. Nothing of it can be
+seen, or left over, outside; and a link cannot lead out of the image.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import mmap
+import os
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+
+from node.host.mounts import CLONE_FS, CLONE_NEWNS, MS_BIND, MS_PRIVATE, MS_RDONLY, MS_REC, mount, unshare
+from node.runtime.background import in_daemon_thread
+from node.runtime.containerd import types_pb2
+from node.runtime.containers.volumecopy import copy_tree
+from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure
+
+T = TypeVar("T")
+
+MAX_BYTES = 1 << 20  # of a file that is read
+
+
+async def read_files(mounts: Sequence[types_pb2.Mount], scratch: Path, paths: Sequence[str]) -> list[str]:
+    """The text of files of a root file system, "" for those it does not have. `scratch` is an empty directory.
+
+    Raises:
+        RuntimeFailure: CreateContainerError: it cannot be mounted.
+    """
+
+    def read(enter: Callable[[], None]) -> list[str]:
+        enter()
+        texts = []
+        for path in paths:
+            text = ""
+            with contextlib.suppress(OSError), open(path, "rb") as file:  # noqa: PTH123 - relative to this thread's root
+                text = file.read(MAX_BYTES).decode("utf-8", "replace")
+            texts.append(text)
+        return texts
+
+    return await _inside(mounts, scratch, read, "read users")
+
+
+async def copy_directories(mounts: Sequence[types_pb2.Mount], scratch: Path, wanted: Mapping[str, Path]) -> None:
+    """Copy directories of a root file system to new places. One that it does not have is empty there.
+
+    Raises:
+        RuntimeFailure: CreateContainerError: it cannot be mounted, or copied.
+    """
+
+    def copy(enter: Callable[[], None]) -> None:
+        handles = {}
+        try:
+            for source, target in wanted.items():
+                target.parent.mkdir(0o700, exist_ok=True)  # keeps the host's users from setuid programs and devices
+                target.mkdir()
+                handles[source] = os.open(target, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            enter()
+            for source, handle in handles.items():
+                if Path(source).is_dir():
+                    os.fchdir(handle)  # absolute paths are now in the image, and relative ones in the volume
+                    copy_tree(Path(source), Path())
+        finally:
+            for handle in handles.values():
+                os.close(handle)
+
+    await _inside(mounts, scratch, copy, "make the image's volumes")
+
+
+async def _inside(
+    mounts: Sequence[types_pb2.Mount], scratch: Path, work: Callable[[Callable[[], None]], T], doing: str
+) -> T:
+    """Work in a thread of its own, which enters the root file system when `work` calls what it is given."""
+    try:
+        return await in_daemon_thread(lambda: work(partial(_enter, mounts, scratch)))
+    except OSError as error:
+        raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{doing}: {error}") from error
+
+
+def _enter(mounts: Sequence[types_pb2.Mount], scratch: Path) -> None:
+    unshare(CLONE_NEWNS)  # makes root and working directory the thread's own as well
+    mount("none", "/", flags=MS_REC | MS_PRIVATE)
+    for each in mounts:
+        mount_lower(each, str(scratch))
+    os.chroot(scratch)
+    os.chdir("/")
+
+
+def mount_lower(each: types_pb2.Mount, target: str) -> None:
+    """Mount what the snapshot stands on, without its writable top: that belongs to the container.
+
+    Call it in a thread that is not reused, because it detaches the thread's working directory from the process's.
+    """
+    if each.type != "overlay":
+        mount(each.source, target, "", MS_BIND | MS_REC)
+        return
+    layers = next((o.partition("=")[2] for o in each.options if o.startswith("lowerdir=")), "").split(":")
+    if len(layers) == 1:  # overlayfs wants two; one is itself
+        mount(layers[0], target, "", MS_BIND)
+        return
+    # The kernel reads one page of options, which holds some 50 absolute paths, or 400 relative ones.
+    common, place = os.path.commonpath(layers), Path(target).absolute()
+    options = "lowerdir=" + ":".join(os.path.relpath(layer, common) for layer in layers)
+    if len(options) >= mmap.PAGESIZE:
+        raise OSError(f"the image has {len(layers)} layers, more than overlayfs can mount")
+    unshare(CLONE_FS)
+    with contextlib.chdir(common):
+        mount("overlay", place, "overlay", MS_RDONLY, options)

@@ -1,0 +1,42 @@
+"""Signals to a container's first process: by name, and sent directly, which spares a run of runc."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+from pathlib import Path
+
+from node.host import syscalls
+
+KILL = int(signal.SIGKILL)
+
+
+def number_of(name: str) -> int:
+    """A StopSignal: "SIGTERM", "TERM", "15", "SIGRTMIN+3" or nothing."""
+    match = re.fullmatch(r"(?:SIG)?([A-Z0-9]*?)(?:([+-]\d+))?", name.upper())
+    word, offset = match.groups() if match else ("", None)
+    if word.isdigit():
+        return int(word)
+    try:
+        number = int(signal.Signals[f"SIG{word}"]) + int(offset or 0)
+    except KeyError:
+        return int(signal.SIGTERM)
+    return number if 0 < number <= signal.SIGRTMAX else int(signal.SIGTERM)
+
+
+def send(pid: int, container_id: str, number: int) -> bool:
+    """Send a signal to a process if it is surely still the container's, going by its cgroup; return whether it was."""
+    try:
+        handle = syscalls.pidfd_open(pid)
+    except OSError:
+        return False
+    try:
+        if container_id in Path(f"/proc/{pid}/cgroup").read_text():
+            syscalls.pidfd_send_signal(handle, number)
+            return True
+    except OSError:
+        pass  # it has just ended
+    finally:
+        os.close(handle)
+    return False

@@ -1,0 +1,151 @@
+"""Starting containers: each once, not too many at a time, and again when a shim ended under a start.
+
+`creation` makes the container in containerd. A start runs to its end even when its caller is cancelled: half a
+container is never left behind.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from dataclasses import replace
+from pathlib import Path
+
+from node.runtime import metrics
+from node.runtime.background import BackgroundTasks
+from node.runtime.client import shim_went
+from node.runtime.containers import pause, records, signals
+from node.runtime.containers.creation import ContainerCreator
+from node.runtime.containers.tracking import Containers, Entry
+from node.runtime.interface import (
+    CREATE_CONTAINER_CONFIG_ERROR,
+    Container,
+    ContainerKey,
+    ContainerSpec,
+    RuntimeFailure,
+)
+from steersman._shared.logs import fields
+from steersman.clock import Clock, Entropy
+
+log = logging.getLogger("node.runtime.containers.starts")
+
+SHIM_S = 10.0  # how long a start is tried again while shims end under it
+
+
+class ContainerStarter:
+    """Starts the containers of one node."""
+
+    def __init__(
+        self,
+        creator: ContainerCreator,
+        containers: Containers,
+        pause_rootfs: Path,
+        tasks: BackgroundTasks,
+        clock: Clock,
+        entropy: Entropy,
+        at_once: int | None = None,
+    ) -> None:
+        self.missed_events = 0  # how often exits may have been missed; a start in progress checks again
+        self._creator = creator
+        self._containers = containers
+        self._pause_rootfs = pause_rootfs
+        self._tasks = tasks
+        self._clock = clock
+        self._entropy = entropy
+        # runc is the cost. One more than there are processors fills their waits; measured, more gain nothing.
+        self._slots = asyncio.Semaphore(at_once or 1 + (os.cpu_count() or 1))
+        self._starting: dict[ContainerKey, asyncio.Task[Container]] = {}
+
+    async def start(self, spec: ContainerSpec) -> Container:
+        """The container of this key: the one that is there, or is being started, or another."""
+        for container in self._containers.of_pod(spec.key.pod_uid):
+            if container.key == spec.key:
+                return container
+        task = self._starting.get(spec.key)
+        if task is None:
+            task = self._tasks.spawn(self._start(spec), f"start {spec.key.container} of {spec.key.pod_uid}")
+            self._starting[spec.key] = task
+            task.add_done_callback(lambda done: self._ended(spec.key, done))
+        return await asyncio.shield(task)
+
+    def _ended(self, key: ContainerKey, task: asyncio.Task[Container]) -> None:
+        self._starting.pop(key, None)
+        if not task.cancelled() and (error := task.exception()) is not None:
+            metrics.FAILURES.labels(error.reason if isinstance(error, RuntimeFailure) else type(error).__name__).inc()
+
+    async def settled(self, pod_uid: str) -> None:
+        """Wait until none of a pod's containers is being started. Their callers may have been cancelled."""
+        if starting := [task for key, task in self._starting.items() if key.pod_uid == pod_uid]:
+            await asyncio.wait(starting)
+
+    async def _start(self, spec: ContainerSpec) -> Container:
+        pid_namespace_of = await self._pid_namespace_of(spec)
+        async with self._slots:
+            missed = self.missed_events
+            with metrics.OPERATION_SECONDS.labels("start_container").time():
+                container_id, pid = await self._create_with_new_id(spec, pid_namespace_of)
+        early = self._containers.under_way.pop(container_id)
+        started_at = self._clock.now()
+        try:
+            records.write(self._containers.homes / container_id / "started", {"pid": pid, "at": started_at})
+        except OSError as error:  # it runs all the same, and must not be started a second time beside itself
+            log.warning("start not kept %s", fields(container=container_id, why=str(error)))
+        container = Container(
+            id=container_id,
+            key=spec.key,
+            image=spec.image.name,
+            image_id=spec.image.repo_digest,
+            log_path=spec.log_path,
+            pid=pid,
+            started_at=started_at,
+            labels=spec.labels,
+        )
+        entry = Entry(container, signals.number_of(spec.stop_signal or spec.image.stop_signal))
+        self._containers.entries[container_id] = entry
+        if early is not None:
+            self._containers.finish(entry, *early)
+        elif missed != self.missed_events:
+            self._tasks.spawn(self._containers.recheck(entry), f"recheck {container_id[:12]}")
+        return container
+
+    async def _create_with_new_id(self, spec: ContainerSpec, pid_namespace_of: int) -> tuple[str, int]:
+        """Create and start a container under an id of its own; returns the id and the process id.
+
+        A pod's containers share a shim, which ends with the last of them: a container that comes at that moment is tried again.
+        """
+        under_way = self._containers.under_way
+        deadline = self._clock.monotonic() + SHIM_S
+        while True:
+            container_id = spec.key.stem + self._entropy.uid().replace("-", "")[:24]
+            under_way[container_id] = None
+            try:
+                return container_id, await self._creator.create(container_id, spec, pid_namespace_of)
+            except BaseException as error:
+                await asyncio.shield(self._containers.discard(container_id))
+                del under_way[container_id]
+                if not shim_went(error) or self._clock.monotonic() > deadline:
+                    raise
+                log.info("a shim ended under a start %s", fields(container=spec.key.container, why=str(error)))
+
+    async def _pid_namespace_of(self, spec: ContainerSpec) -> int:
+        """The process whose PID namespace a container joins: the one that it debugs, or its pod's; 0: it has its own."""
+        siblings = self._containers.of_pod(spec.key.pod_uid)
+        if spec.target:
+            for container in siblings:
+                if container.key.container == spec.target and container.pid:
+                    return container.pid
+            raise RuntimeFailure(
+                CREATE_CONTAINER_CONFIG_ERROR,
+                f'container {spec.key.container}: its target "{spec.target}" is not running',
+            )
+        if not spec.sandbox.share_pid or spec.key.container == pause.NAME:
+            return 0
+        attempt = 0
+        for container in siblings:
+            if container.key.container == pause.NAME:
+                if container.running:
+                    return container.pid
+                attempt = container.key.attempt + 1  # it ended, and with it all that shared its namespace
+        key = replace(spec.key, container=pause.NAME, attempt=attempt)
+        return (await self.start(pause.spec(key, spec.sandbox, self._pause_rootfs))).pid

@@ -1,0 +1,266 @@
+"""The containers that were started, and their ends.
+
+Each exit is recorded in a file beside the container's pipes before its task is deleted, so that the agent, at any later
+time, can say how the container ended.
+
+    <state>/containers/<id>/stdout, stderr   FIFOs between the shim and the log writer
+    <state>/containers/<id>/started          process id and time; absent: it never ran
+    <state>/containers/<id>/exit             how it ended
+
+`starts` starts containers; `adoption` finds them again after a restart.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import datetime as dt
+import logging
+import shutil
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import grpc
+import grpc.aio
+
+from node.runtime import metrics
+from node.runtime.background import BackgroundTasks
+from node.runtime.client import CALL_S, Containerd, explained, ignoring
+from node.runtime.containerd import task_pb2, tasks_pb2
+from node.runtime.containers import pause, records, removal, signals
+from node.runtime.containers.creation import VOLUMES
+from node.runtime.interface import Container, Exit, Exited, NotFound, RuntimeEvent, RuntimeFailure
+from node.runtime.oci.cgroups import Cgroups, container_path
+from node.runtime.stdio.logs import LogWriter
+from steersman._shared.logs import fields
+from steersman.clock import Clock
+
+log = logging.getLogger("node.runtime.containers.tracking")
+
+KILL_S = 15.0  # from SIGKILL until we say that the container does not end
+DRAIN_S = 10.0  # for output after the task is gone: the shim has closed its end by then, so only a busy host needs it
+UNKNOWN_EXIT_CODE = 137  # as Kubernetes has it for a container whose end nobody saw
+
+
+@dataclass(slots=True)
+class Entry:
+    """A container that was started."""
+
+    container: Container
+    stop_signal: int
+    exited: asyncio.Event = field(default_factory=asyncio.Event)
+    finishing: asyncio.Task[None] | None = None
+
+
+class Containers:
+    """Those of one node, by id."""
+
+    def __init__(
+        self,
+        client: Containerd,
+        homes: Path,
+        cgroups: Cgroups,
+        cgroup_parent: str,
+        logs: LogWriter,
+        tasks: BackgroundTasks,
+        clock: Clock,
+    ) -> None:
+        self.homes = homes
+        self.entries: dict[str, Entry] = {}
+        self.under_way: dict[str, tuple[int, dt.datetime] | None] = {}  # being made, and how it ended already
+        self._client = client
+        self._cgroups = cgroups
+        self._cgroup_parent = cgroup_parent
+        self._logs = logs
+        self._tasks = tasks
+        self._clock = clock
+        self._removing: dict[str, asyncio.Task[None]] = {}
+        self._subscribers: set[asyncio.Queue[RuntimeEvent | None]] = set()
+
+    def get(self, container_id: str) -> Container:
+        return self._entry(container_id).container
+
+    def get_running(self, container_id: str) -> Container:
+        container = self.get(container_id)
+        if not container.running:
+            raise NotFound(f"container {container.key.container} has exited")
+        return container
+
+    def _entry(self, container_id: str) -> Entry:
+        entry = self.entries.get(container_id)
+        if entry is None:
+            raise NotFound(f"container {container_id} is not there")
+        return entry
+
+    def of_pod(self, pod_uid: str) -> list[Container]:
+        return [entry.container for entry in self.entries.values() if entry.container.key.pod_uid == pod_uid]
+
+    def owns(self, container_id: str) -> bool:
+        """Whether a container is there, or being made."""
+        return container_id in self.entries or container_id in self.under_way
+
+    # --- events ---------------------------------------------------------------------------------------------------
+
+    def events(self) -> AsyncIterator[RuntimeEvent]:
+        queue: asyncio.Queue[RuntimeEvent | None] = asyncio.Queue()
+        self._subscribers.add(queue)
+        return self._deliver(queue)
+
+    async def _deliver(self, queue: asyncio.Queue[RuntimeEvent | None]) -> AsyncIterator[RuntimeEvent]:
+        try:
+            while (event := await queue.get()) is not None:
+                yield event
+        finally:
+            self._subscribers.discard(queue)
+
+    def publish(self, event: RuntimeEvent | None) -> None:
+        """Send an event to all subscribers; None ends the stream."""
+        for queue in self._subscribers:
+            queue.put_nowait(event)
+
+    # --- exits ----------------------------------------------------------------------------------------------------
+
+    def exited(self, container_id: str, code: int, at: dt.datetime) -> None:
+        """A container's process has ended."""
+        entry = self.entries.get(container_id)
+        if entry is not None:
+            self.finish(entry, code, at)
+        elif container_id in self.under_way:
+            self.under_way[container_id] = (code, at)
+
+    def check(self, entry: Entry, task: task_pb2.Process | None) -> None:
+        """Whether a container that we believe to be running has ended, by what containerd says of its task."""
+        if task is None:
+            self.finish(
+                entry, UNKNOWN_EXIT_CODE, self._clock.now(), "containerd no longer knows this container's process"
+            )
+        elif task.status == task_pb2.STOPPED:
+            self.finish(entry, task.exit_status, records.to_datetime(task.exited_at, self._clock))
+
+    async def recheck(self, entry: Entry) -> None:
+        """Its exit may have been published while we were not subscribed: ask containerd."""
+        request = tasks_pb2.GetRequest(container_id=entry.container.id)
+        try:
+            answer = await self._client.tasks.Get(request, metadata=self._client.metadata, timeout=CALL_S)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.NOT_FOUND:
+                self.check(entry, None)
+            return  # else it is lost again, and the next reconciliation knows the entry
+        self.check(entry, answer.process)
+
+    def finish(self, entry: Entry, code: int, at: dt.datetime, unknown: str = "") -> None:
+        """Collect, soon, what is left of a container whose process has ended."""
+        if entry.finishing is None:
+            name = f"finish {entry.container.id[:12]}"
+            entry.finishing = self._tasks.spawn(self._finish(entry, code, at, unknown), name)
+
+    async def _finish(self, entry: Entry, code: int, at: dt.datetime, unknown: str) -> None:
+        container = entry.container
+        path = container_path(self._cgroup_parent, container.key.pod_uid, container.id)
+        if unknown:
+            reason = "ContainerStatusUnknown"
+        elif code != 0 and self._cgroups.oom_kills(path):
+            reason = "OOMKilled"
+        else:
+            reason = "Error" if code else "Completed"
+        exit_ = Exit(code, reason, at, unknown)
+        home = self.homes / container.id
+        try:
+            records.write(home / "exit", {"code": code, "reason": reason, "at": at, "message": unknown})
+        except OSError as error:  # it can then be reported only as long as this agent runs
+            log.warning("exit not kept %s", fields(container=container.id, why=str(error)))
+        try:
+            await removal.delete_task(self._client, container.id)
+        except grpc.aio.AioRpcError as error:
+            log.warning("task not deleted %s", fields(container=container.id, why=error.details()))
+        await self._logs.drained(container.id, DRAIN_S)
+        self._logs.close(container.id)
+        entry.container = replace(container, pid=0, exit=exit_)
+        entry.exited.set()
+        if container.key.container != pause.NAME:
+            metrics.EXITS.labels(reason).inc()
+            self.publish(Exited(entry.container))
+
+    # --- stopping and removing ------------------------------------------------------------------------------------
+
+    async def stop(self, container_id: str, grace_seconds: float, signal: int | None = None) -> Exit:
+        entry = self._entry(container_id)
+        if grace_seconds > 0 and not entry.exited.is_set():
+            await self._kill(entry, signal or entry.stop_signal)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(grace_seconds):
+                    await entry.exited.wait()
+        if not entry.exited.is_set():
+            await self._kill(entry, signals.KILL)
+            try:
+                async with asyncio.timeout(KILL_S):
+                    await entry.exited.wait()
+            except TimeoutError:
+                await self.recheck(entry)  # never seen: an event that did not come
+                if entry.finishing is None:
+                    name = entry.container.key.container
+                    raise RuntimeFailure("KillContainerError", f"container {name} does not end on SIGKILL") from None
+                await entry.exited.wait()
+        exit_ = entry.container.exit
+        assert exit_ is not None
+        return exit_
+
+    async def _kill(self, entry: Entry, number: int) -> None:
+        """Send a signal to a container's first process."""
+        if entry.finishing is not None:
+            return
+        container = entry.container
+        if signals.send(container.pid, container.id, number):
+            return
+        request = tasks_pb2.KillRequest(container_id=container.id, signal=number)
+        with explained("KillContainerError", f"container {container.key.container}"):
+            await ignoring(
+                self._client.tasks.Kill(request, metadata=self._client.metadata, timeout=CALL_S),
+                grpc.StatusCode.NOT_FOUND,
+                grpc.StatusCode.UNKNOWN,  # the shim is going, or the process has; if not, `stop` says so in the end
+            )
+
+    async def remove(self, container_id: str) -> None:
+        """Stop it, if it runs, and leave nothing of it; completes even if the caller is cancelled."""
+        task = self._removing.get(container_id)
+        if task is None:
+            task = self._tasks.spawn(self._remove(container_id), f"remove {container_id[:12]}")
+            self._removing[container_id] = task
+            task.add_done_callback(lambda _: self._removing.pop(container_id, None))
+        await asyncio.shield(task)
+
+    async def _remove(self, container_id: str) -> None:
+        with metrics.OPERATION_SECONDS.labels("remove").time(), explained("RemoveContainerError", "remove container"):
+            if container_id in self.entries:
+                await self.stop(container_id, 0)
+                await asyncio.gather(
+                    removal.delete_record(self._client, container_id),
+                    removal.remove_snapshot(self._client, container_id),
+                )
+                self._forget(container_id)
+            else:
+                await self.discard(container_id)
+
+    def _forget(self, container_id: str) -> None:
+        self.entries.pop(container_id, None)
+        self._logs.close(container_id)
+        home = self.homes / container_id
+        if (home / VOLUMES).exists():  # they may be large
+            deletion = asyncio.to_thread(shutil.rmtree, home, ignore_errors=True)
+            self._tasks.spawn(deletion, f"delete {container_id[:12]}")
+        else:
+            shutil.rmtree(home, ignore_errors=True)
+
+    async def discard(self, container_id: str) -> None:
+        """Leave nothing of a container, whatever there is."""
+        try:
+            await removal.delete_task(self._client, container_id)
+            await removal.delete_record(self._client, container_id)
+            await removal.remove_snapshot(self._client, container_id)
+        except grpc.aio.AioRpcError as error:
+            # Its remains are found again by `garbage` when containerd is back.
+            log.warning("container left behind %s", fields(container=container_id, why=error.details()))
+            self._logs.close(container_id)
+        else:
+            self._forget(container_id)

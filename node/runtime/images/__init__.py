@@ -1,0 +1,1 @@
+"""Pulls images and stores them in containerd."""

@@ -1,0 +1,169 @@
+"""The cluster's own registry: what `steer image` puts there, served by every member of the control plane.
+
+It is asked before any other, so an image that was built here runs under the name that it was given. Silence is not "not
+found": if no member answers, a node must not run a stranger's image of the same name instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import ssl
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+
+from node.host import syscalls
+from node.runtime.background import in_daemon_thread
+from node.runtime.images.reference import Reference
+from node.runtime.images.sources import Source
+from steersman.clock import Clock, Entropy
+from steersman.images._client import Client
+from steersman.images._errors import Cause, RegistryError
+from steersman.images._manifests import Manifest
+from steersman.images._remote import RemoteImage
+from steersman.images._transport import Endpoint
+from steersman.types import EndpointSlice
+
+log = logging.getLogger("node.runtime.images.pull")
+
+NEXT_MEMBER_S = 0.5  # before another member is asked beside a silent one
+FIND_S = 10.0  # for any member to answer a pull; an election takes a second or two
+CHECK_S = 3.0  # the same for an image that the node has already
+SILENT_S = 30.0  # after an unanswered check, containers start without one for so long
+SERVED_NAME = "kubernetes"  # in every member's certificate
+
+
+def member_addresses(slices: Iterable[EndpointSlice]) -> list[str]:
+    """host:port of the members' HTTPS ports: the endpoints of the Service default/kubernetes."""
+    return [
+        f"[{address}]:{port.port}" if ":" in address else f"{address}:{port.port}"
+        for one in slices
+        if one.metadata.namespace == "default" and one.metadata.labels.get("kubernetes.io/service-name") == "kubernetes"
+        for port in one.ports
+        for endpoint in one.endpoints
+        for address in endpoint.addresses
+    ]
+
+
+def client_tls(ca: bytes, certificate: bytes, key: bytes) -> ssl.SSLContext:
+    """TLS with a member, presenting a node's certificate. Python reads the key from an in-memory file."""
+    context = ssl.create_default_context(cadata=ca.decode())
+    file = syscalls.memfd_create("identity")
+    try:
+        os.write(file, certificate + b"\n" + key)
+        context.load_cert_chain(f"/proc/self/fd/{file}")
+    finally:
+        os.close(file)
+    return context
+
+
+class ClusterImages:
+    """Looks images up in the cluster's registry.
+
+    Args:
+        members: where the control plane's members answer now.
+        tls: the TLS context for them; fetched each time, because certificates are renewed.
+    """
+
+    def __init__(
+        self, members: Callable[[], Sequence[str]], tls: Callable[[], ssl.SSLContext], clock: Clock, entropy: Entropy
+    ) -> None:
+        self._members = members
+        self._tls = tls
+        self._clock = clock
+        self._entropy = entropy
+        self._newest: dict[str, tuple[float, Manifest | None]] = {}  # by name: when it was asked for, and the answer
+        self._asking: dict[str, asyncio.Lock] = {}
+        self._silent_until: float | None = None
+
+    async def find(self, reference: Reference, timeout_s: float | None = None) -> Source | None:
+        """The image of a name, or None if the cluster has no such image.
+
+        Raises:
+            RegistryError: no member said either.
+        """
+        timeout_s = timeout_s or FIND_S
+        clients: list[Client] = []
+        errors: list[RegistryError] = []
+        try:
+            async with asyncio.timeout(timeout_s):
+                clients = await self._clients()
+                answer = await _first_answer(clients, reference, errors)
+        except TimeoutError:
+            answer = None
+        finally:
+            for client in clients:
+                client.close()
+        if answer is None:
+            why = errors[-1] if errors else f"no member of the control plane answered within {timeout_s:g}s"
+            raise RegistryError(f"{Cause.CLUSTER.value}: {why}", Cause.CLUSTER)
+        self._silent_until = None
+        member, top = answer
+        if top is None:
+            return None
+        readers = [Client(client.endpoint) for client in sorted(clients, key=lambda client: client is not member)]
+        return Source(RemoteImage(reference.repository, readers), top.digest, top=top)
+
+    async def _clients(self) -> list[Client]:
+        """A client for each member, in a random order so that the nodes spread over them."""
+        while not (members := self._members()):  # an agent that has just started learns them in a moment
+            await asyncio.sleep(0.05)
+        tls = self._tls()
+        return [
+            Client(Endpoint(f"https://{member}/v2", tls=lambda: tls, server_name=SERVED_NAME, direct=True))
+            for member in sorted(members, key=lambda _: self._entropy.jitter())
+        ]
+
+    async def newest(self, reference: Reference) -> Manifest | None:
+        """What a name stands for now; None if the cluster has no such image or is silent. Concurrent starts share a lookup."""
+        name, arrived = str(reference), self._clock.monotonic()
+        async with self._asking.setdefault(name, asyncio.Lock()):
+            now = self._clock.monotonic()
+            if self._silent_until is not None and now < self._silent_until:
+                return None
+            if name not in self._newest or self._newest[name][0] < arrived:
+                try:
+                    source = await self.find(reference, CHECK_S)
+                except RegistryError as error:
+                    log.warning("cannot check for a newer %s: %s", name, error)
+                    self._silent_until = self._clock.monotonic() + SILENT_S
+                    return None
+                self._newest[name] = now, source.top if source is not None else None
+        return self._newest[name][1]
+
+
+async def _first_answer(
+    clients: Sequence[Client], reference: Reference, errors: list[RegistryError]
+) -> tuple[Client, Manifest | None] | None:
+    """Ask one member after another, without waiting long for any, until one has the manifest or says that there is none."""
+
+    def ask(client: Client) -> tuple[Client, Manifest | None]:
+        try:
+            return client, client.manifest(reference.repository, reference.target)
+        except RegistryError as error:
+            if error.status == 404:
+                return client, None
+            raise
+
+    unasked = list(clients)
+    pending: set[asyncio.Task[tuple[Client, Manifest | None]]] = set()
+    try:
+        while unasked or pending:
+            if unasked:
+                pending.add(asyncio.create_task(in_daemon_thread(partial(ask, unasked.pop(0)))))
+            timeout_s = NEXT_MEMBER_S if unasked else None
+            done, _ = await asyncio.wait(pending, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
+                pending.remove(task)
+                try:
+                    return task.result()
+                except RegistryError as error:
+                    errors.append(error)
+        return None
+    finally:
+        for task in pending:
+            if not task.cancel():
+                with suppress(RegistryError):
+                    task.result()

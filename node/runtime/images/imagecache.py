@@ -1,0 +1,209 @@
+"""A directory of blobs and manifests that all nodes on one machine share, so that each is downloaded once.
+
+    blobs/ALGORITHM-HEX      complete content; its modification time says when it was last used
+    partial/ALGORITHM-HEX    a download; whoever holds its flock appends to it
+
+Nodes may be in different PID and mount namespaces, so nothing but flock and rename coordinates them. The kernel releases the
+lock of a node that is killed, and the next node continues the download. Content is verified every time it is used.
+
+The cache never fails a pull: when it is full, unwritable or stuck, the content comes straight from the registry. It does
+not authorize anything either. The caller has asked the registry for the image before it comes here.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import logging
+import os
+import shutil
+import time
+from collections.abc import Callable, Generator, Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import BinaryIO, TypeAlias
+
+from steersman.images._errors import RegistryError
+from steersman.images._manifests import digest_of, hasher
+from steersman.images._transport import CHUNK_BYTES
+
+log = logging.getLogger("node.runtime.images.pull")
+
+DEFAULT_LIMIT_BYTES = 10 << 30
+RESERVE_BYTES = 1 << 30  # of the disk stay free, besides the space to unpack the blob
+UNPACKED_FACTOR = 4  # a blob, its copy in containerd and its unpacked files, as a multiple of its size
+POLL_S = 0.05  # for a lock that another node holds
+STALL_S = 45.0  # a node whose download has not grown for so long is frozen or cut off, and is no longer waited for
+
+Download: TypeAlias = Callable[[int], Iterable[bytes]]  # the content from an offset on
+
+
+class _BypassError(Exception):
+    """Some content cannot be cached; the message says why."""
+
+
+class ImageCache:
+    """The cache in one directory. Calls block."""
+
+    def __init__(self, directory: Path, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> None:
+        self._directory = directory
+        self._blobs, self._partial = directory / "blobs", directory / "partial"
+        self._limit_bytes = limit_bytes
+
+    def read(
+        self, digest: str, size: int, offset: int, download: Download, cancelled: Callable[[], bool]
+    ) -> Generator[bytes, None, None]:
+        """Some content from `offset` on, downloaded only if no node has done so. `size` may be an estimate.
+
+        Raises:
+            RegistryError: the download failed, or does not match the digest.
+        """
+        hasher(digest)  # it becomes a file name
+        try:
+            with self._complete(digest) or self._fill(digest, size, download, cancelled) as file:
+                file.seek(offset)
+                while chunk := file.read(CHUNK_BYTES):
+                    offset += len(chunk)
+                    yield chunk
+            return
+        except (OSError, _BypassError) as error:
+            log.warning("the image cache %s is not used for %s: %s", self._directory, digest, error)
+        yield from download(offset)
+
+    def _complete(self, digest: str) -> BinaryIO | None:
+        """The verified content, if it is there. An open file stays readable when another node evicts it."""
+        path = self._blobs / _file_name(digest)
+        try:
+            file = path.open("rb")
+        except FileNotFoundError:
+            return None
+        try:
+            if digest_of(_hash(file, digest)) == digest:
+                with suppress(OSError):  # a read-only cache is still good for reading
+                    os.utime(file.fileno())
+                return file
+            log.warning("%s is damaged and is downloaded again", path)
+            if _is_at(file, path):
+                path.unlink(missing_ok=True)
+        except BaseException:
+            file.close()
+            raise
+        file.close()
+        return None
+
+    def _fill(self, digest: str, size: int, download: Download, cancelled: Callable[[], bool]) -> BinaryIO:
+        """Download the content, or wait for the node that is downloading it."""
+        if size > self._limit_bytes:
+            raise _BypassError(f"its {size} bytes exceed the cache's size")
+        for directory in (self._directory, self._blobs, self._partial):
+            directory.mkdir(mode=0o700, parents=True, exist_ok=True)  # it holds private images
+        path = self._partial / _file_name(digest)
+        while True:
+            with path.open("a+b") as partial:
+                _lock(partial, cancelled)
+                ours = _is_at(partial, path)  # otherwise the earlier holder has finished it or given it up
+                if (file := self._complete(digest)) is not None:
+                    if ours:
+                        path.unlink()
+                    return file
+                if ours:
+                    return self._download(partial, path, digest, size, download)
+
+    def _download(self, partial: BinaryIO, path: Path, digest: str, size: int, download: Download) -> BinaryIO:
+        try:
+            self._make_room(size - os.fstat(partial.fileno()).st_size)
+            resumed = os.fstat(partial.fileno()).st_size > 0
+            received = _append(partial, digest, download)
+            if received != digest and resumed:  # what an earlier download left was damaged
+                partial.truncate(0)
+                received = _append(partial, digest, download)
+            if received != digest:
+                path.unlink()
+                raise RegistryError(f"asked for {digest}, but received content with the digest {received}")
+            file = path.open("rb")
+        except (OSError, _BypassError):
+            path.unlink(missing_ok=True)
+            raise
+        with suppress(OSError):  # the open file serves this pull in any case
+            path.rename(self._blobs / path.name)
+            self._make_room(0, needed=False)  # downloads that ran side by side did not count each other
+        return file
+
+    def _make_room(self, size: int, *, needed: bool = True) -> None:
+        """Evict the least recently used entries until `size` more bytes fit into the limit and onto the disk."""
+        entries = []
+        for path in (*self._blobs.iterdir(), *self._partial.iterdir()):
+            with suppress(FileNotFoundError):
+                status = path.stat()
+                entries.append((status.st_mtime_ns, status.st_size, path))
+        used = sum(entry_size for _, entry_size, _ in entries)
+        excess = used + size - self._limit_bytes
+        if needed:
+            excess = max(excess, RESERVE_BYTES + UNPACKED_FACTOR * size - shutil.disk_usage(self._directory).free)
+        if excess > used and needed:
+            raise _BypassError("its disk is nearly full")
+        for _, entry_size, path in sorted(entries):
+            if excess <= 0:
+                return
+            if self._evict(path):
+                excess -= entry_size
+
+    def _evict(self, path: Path) -> bool:
+        """Remove an entry, unless it is a download in progress."""
+        try:
+            with path.open("rb") as file:
+                if path.parent == self._partial:
+                    fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                if _is_at(file, path):
+                    path.unlink()
+        except BlockingIOError:
+            return False
+        except FileNotFoundError:
+            pass
+        return True
+
+
+def _file_name(digest: str) -> str:
+    return digest.replace(":", "-")
+
+
+def _is_at(file: BinaryIO, path: Path) -> bool:
+    """Whether a path still names an open file."""
+    try:
+        return os.path.samestat(os.fstat(file.fileno()), path.stat())
+    except FileNotFoundError:
+        return False
+
+
+def _hash(file: BinaryIO, digest: str) -> hashlib._Hash:
+    hashed = hasher(digest)
+    file.seek(0)
+    while chunk := file.read(CHUNK_BYTES):
+        hashed.update(chunk)
+    return hashed
+
+
+def _append(partial: BinaryIO, digest: str, download: Download) -> str:
+    """Download what a file lacks. Returns the digest of the whole file."""
+    hashed = _hash(partial, digest)
+    for chunk in download(partial.tell()):
+        partial.write(chunk)
+        partial.flush()
+        hashed.update(chunk)
+    return digest_of(hashed)
+
+
+def _lock(partial: BinaryIO, cancelled: Callable[[], bool]) -> None:
+    """Take a download's lock, waiting for as long as its holder makes progress."""
+    size, stalled_s = -1, 0.0
+    while True:
+        with suppress(BlockingIOError):
+            fcntl.flock(partial, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return
+        if cancelled():
+            raise RegistryError("the pull was cancelled")
+        before, size = size, os.fstat(partial.fileno()).st_size
+        stalled_s = stalled_s + POLL_S if size == before else 0.0
+        if stalled_s > STALL_S:
+            raise _BypassError(f"another node's download has made no progress for {STALL_S:.0f}s")
+        time.sleep(POLL_S)

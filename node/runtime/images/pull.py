@@ -1,0 +1,304 @@
+"""The images of a node: which ones it has, and where it pulls the others from.
+
+The cluster's own registry is asked first, and an image there hides one of the same name elsewhere. Only its answer "not
+found" leads on to the registry in the image's name. If it does not answer, the pull fails.
+
+A stand-in in the cluster's registry hides nothing. It is used when the real registry cannot be resolved or reached and the
+node has no copy of the real image. A node of an offline lab does not try the real registry first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import ssl
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from enum import Enum
+from typing import Any, NamedTuple
+
+import grpc
+import grpc.aio
+
+from node.runtime import metrics
+from node.runtime.background import in_daemon_thread
+from node.runtime.client import Containerd, failure, ignoring
+from node.runtime.containerd import images_pb2, snapshots_pb2
+from node.runtime.images import reference
+from node.runtime.images.clusterimages import ClusterImages
+from node.runtime.images.reference import DEFAULT_DOMAIN, Reference
+from node.runtime.images.sources import PullSettings, Source
+from node.runtime.images.unpack import Unpacker, chain_ids
+from node.runtime.interface import (
+    ERR_IMAGE_NEVER_PULL,
+    ERR_IMAGE_PULL,
+    ClusterRegistryUnavailable,
+    Image,
+    RegistryAuth,
+    RuntimeFailure,
+)
+from steersman._shared.logs import fields
+from steersman.clock import Clock, Entropy
+from steersman.images._client import Pauses
+from steersman.images._errors import Cause, RegistryError
+from steersman.images._manifests import Manifest
+from steersman.images._platforms import Platform, candidates, select
+from steersman.images._remote import RemoteImage
+
+log = logging.getLogger("node.runtime.images.pull")
+
+PULLS_AT_ONCE = 4
+UNREACHABLE_S = 30.0  # for so long after a registry was out of reach, its stand-ins are used without another attempt
+ORIGIN_LABEL = "steersman.io/cluster-registry"
+MALFORMED = (ValueError, KeyError, TypeError, AttributeError)
+
+
+class Origin(Enum):
+    """Where an image on this node came from. The value is that of its ORIGIN_LABEL."""
+
+    REGISTRY = ""
+    CLUSTER = "true"
+    STAND_IN = "stand-in"
+
+
+class _Request(NamedTuple):
+    """A pull; callers that ask for the same share it."""
+
+    reference: Reference
+    auths: tuple[RegistryAuth, ...]
+    cluster_only: bool
+
+
+def describe(
+    name: str, digest: str, manifest: Mapping[str, Any], config_digest: str, config: Mapping[str, Any]
+) -> Image:
+    """An Image from the documents that make it up."""
+    run = config.get("config") or {}
+    chain = chain_ids((config.get("rootfs") or {}).get("diff_ids") or ())
+    return Image(
+        name=name,
+        id=config_digest,
+        digest=digest,
+        size_bytes=sum(int(part.get("size", 0)) for part in (manifest["config"], *(manifest.get("layers") or ()))),
+        entrypoint=tuple(run.get("Entrypoint") or ()),
+        command=tuple(run.get("Cmd") or ()),
+        env=tuple(run.get("Env") or ()),
+        working_dir=run.get("WorkingDir") or "",
+        user=run.get("User") or "",
+        stop_signal=run.get("StopSignal") or "",
+        chain_id=chain[-1] if chain else "",
+        volumes=tuple(sorted(run.get("Volumes") or ())),
+    )
+
+
+class Images:
+    """The images of this node, by normalised name. Removing one behind its back makes a start fail once: see `forget`."""
+
+    def __init__(self, client: Containerd, settings: PullSettings, clock: Clock, entropy: Entropy) -> None:
+        self._client = client
+        self._settings = settings
+        self._clock = clock
+        self._entropy = entropy
+        self._platform = Platform.local()
+        self._unpacker = Unpacker(client, clock, entropy)
+        self._known: dict[str, Image] = {}
+        self._origins: dict[str, Origin] = {}
+        self._pulling: dict[_Request, asyncio.Task[Image]] = {}
+        self._slots = asyncio.Semaphore(PULLS_AT_ONCE)
+        self._pauses: Pauses = {}
+        self._unreachable: dict[str, tuple[float, RegistryError]] = {}  # by registry: until when, and why
+        self._cluster: ClusterImages | None = None
+
+    def use_cluster(self, members: Callable[[], Sequence[str]], tls: Callable[[], ssl.SSLContext]) -> None:
+        """Ask the cluster's own registry before any other; see ClusterImages."""
+        self._cluster = ClusterImages(members, tls, self._clock, self._entropy)
+
+    # --- what is here ---------------------------------------------------------------------------------------------
+
+    async def load(self) -> None:
+        """Read containerd's images. Those that are not whole, or not unpacked, are left out: a pull repairs them."""
+        answer = await self._client.images.List(
+            images_pb2.ListImagesRequest(), metadata=self._client.metadata, timeout=30
+        )
+        known = {}
+        for record in answer.images:
+            try:
+                known[record.name] = await self._read(record.name, record.target.digest)
+                self._origins[record.name] = Origin(record.labels.get(ORIGIN_LABEL, ""))
+            except (grpc.aio.AioRpcError, RegistryError, *MALFORMED) as error:
+                log.info("image is not whole %s", fields(name=record.name, why=type(error).__name__))
+        self._known = known
+
+    async def _read(self, name: str, digest: str) -> Image:
+        stored: dict[str, Manifest] = {}
+        wanted = [digest]
+        for each in wanted:
+            data = await ignoring(self._client.read_content(each), grpc.StatusCode.NOT_FOUND)
+            if data is not None and each not in stored:
+                stored[each] = Manifest.read(data, digest=each)
+                wanted += [entry["digest"] for entry in candidates(stored[each].document, self._platform)]
+        manifest = select(stored[digest], self._platform, stored.get)[-1].document
+        config_digest = manifest["config"]["digest"]
+        image = describe(
+            name, digest, manifest, config_digest, json.loads(await self._client.read_content(config_digest))
+        )
+        await self._client.snapshots.Stat(
+            snapshots_pb2.StatSnapshotRequest(snapshotter=self._client.snapshotter, key=image.chain_id),
+            metadata=self._client.metadata,
+            timeout=10,
+        )
+        return image
+
+    def get(self, name: str) -> Image | None:
+        return self._known.get(str(reference.parse(name)))
+
+    async def is_outdated(self, name: str) -> bool:
+        """See Runtime.is_outdated."""
+        ref = reference.parse(name)
+        known = self._known.get(str(ref))
+        if self._cluster is None or known is None or ref.digest:
+            return False
+        is_stand_in = self._origins[known.name] is Origin.STAND_IN
+        if is_stand_in and not self._settings.offline:
+            return True
+        newest = await self._cluster.newest(ref)
+        return newest is not None and newest.digest != known.digest and (is_stand_in or not newest.is_stand_in)
+
+    def list(self) -> list[Image]:
+        return list(self._known.values())
+
+    def forget(self, name: str) -> None:
+        """Stop assuming that an image is here."""
+        self._known.pop(name, None)
+
+    async def remove(self, name: str) -> None:
+        """Remove an image's name; containerd frees its content unless another image uses it."""
+        name = str(reference.parse(name))
+        self._known.pop(name, None)
+        request = images_pb2.DeleteImageRequest(name=name, sync=True)
+        call = self._client.images.Delete(request, metadata=self._client.metadata, timeout=60)
+        await ignoring(call, grpc.StatusCode.NOT_FOUND)
+
+    # --- pulling --------------------------------------------------------------------------------------------------
+
+    async def pull(self, name: str, auths: Sequence[RegistryAuth], *, cluster_only: bool = False) -> Image:
+        """See Runtime.pull."""
+        request = _Request(reference.parse(name), tuple(auths), cluster_only)
+        task = self._pulling.get(request)
+        if task is None:
+            task = asyncio.create_task(self._pull(request), name=f"pull {request.reference}")
+            self._pulling[request] = task
+            task.add_done_callback(lambda done: self._pull_ended(request, done))
+        return await asyncio.shield(task)
+
+    def _pull_ended(self, request: _Request, task: asyncio.Task[Image]) -> None:
+        self._pulling.pop(request, None)
+        if not task.cancelled():
+            task.exception()  # seen, also when every caller has gone
+
+    async def close(self) -> None:
+        """Give up pulls that are under way."""
+        tasks = list(self._pulling.values())
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _pull(self, request: _Request) -> Image:
+        doing = f'failed to pull image "{request.reference}"'
+        try:
+            return await self._from_best_source(request)
+        except RegistryError as error:
+            if error.cause is Cause.CLUSTER:
+                raise ClusterRegistryUnavailable(f"{doing}: {error}") from error
+            raise RuntimeFailure(ERR_IMAGE_PULL, f"{doing}: {error}{self._hint(request.reference, error)}") from error
+        except grpc.aio.AioRpcError as error:
+            raise failure(error, ERR_IMAGE_PULL, doing) from error
+        except MALFORMED as error:
+            raise RuntimeFailure(
+                ERR_IMAGE_PULL, f"{doing}: its manifest or configuration is malformed: {error!r}"
+            ) from error
+
+    def _hint(self, ref: Reference, error: RegistryError) -> str:
+        if error.unreachable and self._settings.offline:
+            return f"; {Cause.OFFLINE.value}: copy the image into the cluster with `steer image pull {ref.familiar}`"
+        if error.denied and ref.domain == DEFAULT_DOMAIN:
+            return "; an image that you built enters the cluster by `steer image build` or `steer image load`"
+        return ""
+
+    async def _from_best_source(self, request: _Request) -> Image:
+        ref = request.reference
+        own = await self._cluster.find(ref) if self._cluster is not None else None
+        if own is not None:
+            with own:
+                if own.top is not None and own.top.is_stand_in and not ref.digest:
+                    return await self._real_or_stand_in(request, own)
+                try:
+                    return await self._store(ref, own, Origin.CLUSTER)
+                except RegistryError as error:
+                    # The cluster may hold only some platforms of an index. A digest means the same index everywhere.
+                    if error.cause is not Cause.PLATFORM or not ref.digest or request.cluster_only:
+                        raise
+        if request.cluster_only:
+            raise RuntimeFailure(ERR_IMAGE_NEVER_PULL, f"the cluster has no image {ref}")
+        with await self._resolve(request, impatient=False) as source:
+            return await self._store(ref, source, Origin.REGISTRY)
+
+    async def _real_or_stand_in(self, request: _Request, stand_in: Source) -> Image:
+        ref = request.reference
+        until, error = self._unreachable.get(ref.domain, (0.0, None))
+        if not (self._settings.offline or request.cluster_only) and (error is None or self._clock.monotonic() >= until):
+            try:
+                source = await self._resolve(request, impatient=True)
+            except RegistryError as failed:
+                if not failed.unreachable:
+                    raise
+                error = failed
+                self._unreachable[ref.domain] = self._clock.monotonic() + UNREACHABLE_S, error
+            else:
+                with source:
+                    return await self._store(ref, source, Origin.REGISTRY)
+        image = self._known.get(str(ref))
+        if image is not None and self._origins[image.name] is Origin.REGISTRY:
+            used = f'Using the copy of image "{ref.familiar}" that this node pulled earlier'
+        else:
+            used = f"""Using the cluster's stand-in for image "{ref.familiar}", not the real image"""
+            image = await self._store(ref, stand_in, Origin.STAND_IN)
+        if self._settings.offline:
+            return image
+        return replace(image, warning=f"{used}: {'imagePullPolicy is Never' if request.cluster_only else error}")
+
+    async def _resolve(self, request: _Request, *, impatient: bool) -> Source:
+        """Ask the registry in an image's name for it. This is also what authorizes the use of cached content."""
+        ref, settings = request.reference, self._settings
+        remote = await in_daemon_thread(
+            lambda: RemoteImage.of(ref, settings.hosts, request.auths, impatient=impatient, pauses=self._pauses)
+        )
+        try:
+            return Source(remote, await in_daemon_thread(lambda: remote.resolve(ref.target)), cache=settings.cache)
+        except BaseException:
+            remote.close()
+            raise
+
+    async def _store(self, ref: Reference, source: Source, origin: Origin) -> Image:
+        name = str(ref)
+        known = self._known.get(name)
+        if known is not None and (known.digest, self._origins[name]) == (source.digest, origin):
+            return known
+        async with self._slots:
+            began = self._clock.monotonic()
+            manifests = await source.manifests(self._platform)
+            labels = {ORIGIN_LABEL: origin.value} if origin.value else {}
+            config = await self._unpacker.store(name, source, manifests, labels)
+        manifest = manifests[-1].document
+        image = describe(name, source.digest, manifest, manifest["config"]["digest"], config)
+        self._known[name], self._origins[name] = image, origin
+        took = self._clock.monotonic() - began
+        metrics.PULL_SECONDS.observe(took)
+        log.info("image pulled %s", fields(name=name, digest=image.digest, seconds=f"{took:.3f}"))
+        built_for = Platform.of(config)
+        if built_for.architecture and built_for not in self._platform.runs():
+            return replace(
+                image, warning=f'Image "{ref.familiar}" was built for {built_for}, but this node is {self._platform}'
+            )
+        return image

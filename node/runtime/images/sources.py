@@ -1,0 +1,90 @@
+"""Where a node reads an image from: a registry, through the machine's image cache if there is one.
+
+The registry client blocks, so its calls run in threads. Closing a source ends them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+
+from node.runtime import metrics
+from node.runtime.background import in_daemon_thread
+from node.runtime.images.imagecache import Download, ImageCache
+from steersman.images._errors import RegistryError
+from steersman.images._hosts import Hosts
+from steersman.images._manifests import Manifest
+from steersman.images._platforms import Platform, select
+from steersman.images._remote import RemoteImage
+
+
+@dataclass(frozen=True, slots=True)
+class PullSettings:
+    """How a node pulls images.
+
+    Attributes:
+        offline: the node belongs to an offline lab. This blocks nothing: it selects stand-ins and explains failures.
+    """
+
+    hosts: Hosts = field(default_factory=Hosts)
+    cache: ImageCache | None = None
+    offline: bool = False
+
+
+class Source:
+    """An image whose name has been resolved to `digest`. Calls raise RegistryError.
+
+    Attributes:
+        top: its top manifest, if resolving has fetched that already.
+    """
+
+    def __init__(
+        self, remote: RemoteImage, digest: str, *, top: Manifest | None = None, cache: ImageCache | None = None
+    ) -> None:
+        self.digest = digest
+        self.top = top
+        self._remote = remote
+        self._cache = cache
+
+    def __enter__(self) -> Source:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self._remote.close()
+
+    async def manifests(self, platform: Platform) -> list[Manifest]:
+        """The manifests from the top one down to the image for a platform."""
+        return await in_daemon_thread(
+            lambda: select(self.top or self._manifest(self.digest), platform, self._stored_manifest)
+        )
+
+    async def blob(self, digest: str, size: int, offset: int = 0) -> AsyncIterator[bytes]:
+        """The bytes of a blob from `offset` on."""
+        chunks = self._read(digest, size, offset, partial(self._download, digest, size))
+        while (chunk := await in_daemon_thread(lambda: next(chunks, None))) is not None:
+            yield chunk
+
+    def _manifest(self, digest: str) -> Manifest:
+        if self._cache is None:
+            return self._remote.manifest(digest)
+        data = b"".join(self._read(digest, 0, 0, lambda offset: [self._remote.manifest(digest).data[offset:]]))
+        return Manifest.read(data, digest=digest)
+
+    def _stored_manifest(self, digest: str) -> Manifest | None:
+        try:
+            return self._manifest(digest)
+        except RegistryError as error:
+            if error.status == 404:
+                return None
+            raise
+
+    def _read(self, digest: str, size: int, offset: int, download: Download) -> Iterator[bytes]:
+        if self._cache is None:
+            return iter(download(offset))
+        return self._cache.read(digest, size, offset, download, lambda: self._remote.closed)
+
+    def _download(self, digest: str, size: int, offset: int) -> Iterator[bytes]:
+        for chunk in self._remote.blob(digest, size, offset):
+            metrics.PULL_BYTES.inc(len(chunk))
+            yield chunk

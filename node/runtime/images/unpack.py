@@ -1,0 +1,281 @@
+"""Stores one image in containerd: its blobs in the content store, its layers as snapshots, and its name.
+
+1. A lease protects everything that is made from containerd's garbage collection until the end.
+2. The configuration and the layers are fetched into the content store, several at a time, each only if it is not there.
+   The store checks every digest.
+3. Layers are unpacked in order, each into a snapshot named by its chain ID (OCI image specification, "Layer ChainID"), so
+   that images share what they have in common. What was unpacked must have the digest that the configuration names.
+4. Labels tie index → manifest → configuration, layers and snapshot together, and the image's name is written. Only from
+   here on does the image exist. The lease ends.
+
+After a network failure or a restart of the agent the lease stays, and the next pull continues the partial downloads.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from datetime import timedelta
+from itertools import pairwise
+from typing import Any
+from weakref import WeakValueDictionary
+
+import grpc
+import grpc.aio
+from google.protobuf import field_mask_pb2
+
+from node.runtime.client import Containerd, ignoring
+from node.runtime.containerd import content_pb2, diff_pb2, images_pb2, leases_pb2, snapshots_pb2, types_pb2
+from node.runtime.images.sources import Source
+from steersman.clock import Clock, Entropy, rfc3339
+from steersman.images._errors import RegistryError
+from steersman.images._manifests import Manifest
+
+LAYERS_AT_ONCE = 3  # fetched, as containerd and Docker do
+LEASE_LIFE = timedelta(hours=24)  # the longest pull, and how long an abandoned one keeps its downloads
+UNPACK_S = 1800.0  # one layer
+MAX_CONFIG_BYTES = 16 << 20
+WRITER_RELEASE_S = (0.05, 0.2, 1.0)  # waits for containerd to notice that an earlier writer of a blob has gone
+# Some builders label a compressed layer as uncompressed. Given Docker's type, containerd looks at the layer's first bytes.
+UNCOMPRESSED = "application/vnd.oci.image.layer.v1.tar"
+DETECTED = "application/vnd.docker.image.rootfs.diff.tar"
+GC_CONTENT = "containerd.io/gc.ref.content"
+GC_SNAPSHOT = "containerd.io/gc.ref.snapshot"
+
+Chunks = Callable[[int], AsyncIterator[bytes]]  # some content from an offset on
+
+
+def chain_ids(diff_ids: Sequence[str]) -> list[str]:
+    """The names of the snapshots that a stack of layers makes, from the lowest up."""
+    chain: list[str] = []
+    for diff_id in diff_ids:
+        below = f"{chain[-1]} {diff_id}" if chain else ""
+        chain.append(f"sha256:{hashlib.sha256(below.encode()).hexdigest()}" if below else diff_id)
+    return chain
+
+
+class Unpacker:
+    """Stores images. Pulls that need the same blob download it once."""
+
+    def __init__(self, client: Containerd, clock: Clock, entropy: Entropy) -> None:
+        self._client = client
+        self._clock = clock
+        self._entropy = entropy
+        self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by image name and by digest
+
+    async def store(
+        self, name: str, source: Source, manifests: Sequence[Manifest], labels: Mapping[str, str]
+    ) -> dict[str, Any]:
+        """Store the image that `manifests` lead to under a name, and return its configuration.
+
+        Raises:
+            RegistryError, AioRpcError.
+        """
+        lease = f"pull-{hashlib.sha256(name.encode()).hexdigest()[:32]}"
+        leases, metadata = self._client.leases, self._client.metadata
+        async with self._lock(name):
+            expiry = {"containerd.io/gc.expire": rfc3339(self._clock.now() + LEASE_LIFE)}
+            create = leases.Create(leases_pb2.CreateRequest(id=lease, labels=expiry), metadata=metadata, timeout=10)
+            await ignoring(create, grpc.StatusCode.ALREADY_EXISTS)
+            resumable = False
+            try:
+                return await _Pull(self._client, source, lease, self._entropy, self._lock).run(name, manifests, labels)
+            except (RegistryError, asyncio.CancelledError) as error:
+                resumable = (
+                    not isinstance(error, RegistryError) or error.retryable or error.unreachable or error.status > 0
+                )
+                raise
+            finally:
+                if not resumable:
+                    release = leases.Delete(leases_pb2.DeleteRequest(id=lease), metadata=metadata, timeout=10)
+                    await asyncio.shield(ignoring(release, *grpc.StatusCode))
+
+    def _lock(self, key: str) -> asyncio.Lock:
+        return self._locks.setdefault(key, asyncio.Lock())
+
+
+class _Pull:
+    """One pull, under one lease."""
+
+    def __init__(
+        self, client: Containerd, source: Source, lease: str, entropy: Entropy, lock: Callable[[str], asyncio.Lock]
+    ) -> None:
+        self._client = client
+        self._source = source
+        self._metadata = client.leased(lease)
+        self._entropy = entropy
+        self._lock = lock
+        self._slots = asyncio.Semaphore(LAYERS_AT_ONCE)
+
+    async def run(self, name: str, manifests: Sequence[Manifest], labels: Mapping[str, str]) -> dict[str, Any]:
+        document = manifests[-1].document
+        config_digest, layers = document["config"]["digest"], document.get("layers") or []
+        config = await self._config(document["config"])
+        diff_ids = config["rootfs"].get("diff_ids") or []
+        if len(layers) != len(diff_ids):
+            raise RegistryError(f"the image has {len(layers)} layers, but its configuration lists {len(diff_ids)}")
+        await self._fetch_and_unpack(layers, diff_ids)
+        if diff_ids:
+            await self._label(config_digest, {f"{GC_SNAPSHOT}.{self._client.snapshotter}": chain_ids(diff_ids)[-1]})
+        parts = {f"{GC_CONTENT}.config": config_digest}
+        parts |= {f"{GC_CONTENT}.l.{number}": layer["digest"] for number, layer in enumerate(layers)}
+        await self._store_manifest(manifests[-1], parts)
+        for child, index in pairwise(reversed(manifests)):
+            await self._store_manifest(index, {f"{GC_CONTENT}.m.0": child.digest})
+        await self._name(name, manifests[0], labels)
+        return config
+
+    async def _config(self, descriptor: Mapping[str, Any]) -> dict[str, Any]:
+        config = None
+        if int(descriptor["size"]) <= MAX_CONFIG_BYTES:
+            await self._fetch(descriptor)
+            config = json.loads(await self._client.read_content(descriptor["digest"]) or b"null")
+        if not isinstance(config, dict) or "rootfs" not in config:
+            raise RegistryError(
+                f"it is not a container image: its configuration has the type {descriptor.get('mediaType')}"
+            )
+        return config
+
+    async def _fetch_and_unpack(self, layers: Sequence[Mapping[str, Any]], diff_ids: Sequence[str]) -> None:
+        """Unpack each layer as soon as it has arrived, while later ones are still being fetched."""
+        fetches = [asyncio.create_task(self._fetch(layer)) for layer in layers]
+        try:
+            parent = ""
+            for fetch, layer, diff_id, chain_id in zip(fetches, layers, diff_ids, chain_ids(diff_ids), strict=True):
+                await fetch
+                if not await self._has_snapshot(chain_id):
+                    await self._unpack(layer, diff_id, chain_id, parent)
+                parent = chain_id
+        finally:
+            for fetch in fetches:
+                fetch.cancel()
+            await asyncio.gather(*fetches, return_exceptions=True)
+
+    # --- content ---
+
+    async def _fetch(self, descriptor: Mapping[str, Any]) -> None:
+        digest, size = descriptor["digest"], int(descriptor["size"])
+        async with self._slots:
+            await self._store(digest, size, lambda offset: self._source.blob(digest, size, offset))
+
+    async def _store_manifest(self, manifest: Manifest, labels: Mapping[str, str]) -> None:
+        async def chunks(offset: int) -> AsyncIterator[bytes]:
+            yield manifest.data[offset:]
+
+        await self._store(manifest.digest, len(manifest.data), chunks)
+        await self._label(manifest.digest, labels)
+
+    async def _store(self, digest: str, size: int, chunks: Chunks) -> None:
+        """Put content into the store, unless it is there. In both cases containerd adds it to the lease."""
+        async with self._lock(digest):
+            for wait_s in (*WRITER_RELEASE_S, None):
+                try:
+                    await ignoring(self._write(digest, size, chunks), grpc.StatusCode.ALREADY_EXISTS)
+                    return
+                except grpc.aio.AioRpcError as error:
+                    if wait_s is None or "locked" not in (error.details() or ""):
+                        abort = content_pb2.AbortRequest(ref=_ingest(digest))  # what it holds may be the cause
+                        call = self._client.content.Abort(abort, metadata=self._metadata, timeout=10)
+                        await ignoring(call, *grpc.StatusCode)
+                        raise
+                    await asyncio.sleep(wait_s)
+
+    async def _write(self, digest: str, size: int, chunks: Chunks) -> None:
+        """Write content, from where an earlier attempt stopped."""
+        call = self._client.content.Write(metadata=self._metadata)
+
+        async def send(action: content_pb2.WriteAction.ValueType, **fields: Any) -> int:
+            await call.write(content_pb2.WriteContentRequest(action=action, ref=_ingest(digest), **fields))
+            answer = await call.read()
+            if answer is grpc.aio.EOF:
+                raise grpc.aio.AioRpcError(
+                    await call.code(),
+                    await call.initial_metadata(),
+                    await call.trailing_metadata(),
+                    await call.details(),
+                )
+            return int(answer.offset)
+
+        try:
+            offset = await send(content_pb2.STAT, total=size, expected=digest)
+            async for chunk in chunks(offset):
+                offset = await send(content_pb2.WRITE, offset=offset, data=chunk)
+            await send(content_pb2.COMMIT, total=size, expected=digest, offset=offset)
+        finally:
+            call.cancel()
+
+    async def _label(self, digest: str, labels: Mapping[str, str]) -> None:
+        await self._client.content.Update(
+            content_pb2.UpdateRequest(
+                info=content_pb2.Info(digest=digest, labels=labels),
+                update_mask=field_mask_pb2.FieldMask(paths=[f"labels.{name}" for name in labels]),
+            ),
+            metadata=self._metadata,
+            timeout=10,
+        )
+
+    # --- snapshots ---
+
+    async def _has_snapshot(self, chain_id: str) -> bool:
+        request = snapshots_pb2.StatSnapshotRequest(snapshotter=self._client.snapshotter, key=chain_id)
+        stat = self._client.snapshots.Stat(request, metadata=self._metadata, timeout=10)
+        return await ignoring(stat, grpc.StatusCode.NOT_FOUND) is not None
+
+    async def _unpack(self, layer: Mapping[str, Any], diff_id: str, chain_id: str, parent: str) -> None:
+        snapshotter = self._client.snapshotter
+        key = f"unpack-{self._entropy.token(8)}-{chain_id}"
+        prepared = await self._client.snapshots.Prepare(
+            snapshots_pb2.PrepareSnapshotRequest(snapshotter=snapshotter, key=key, parent=parent),
+            metadata=self._metadata,
+            timeout=30,
+        )
+        try:
+            applied = await self._client.diff.Apply(
+                diff_pb2.ApplyRequest(
+                    diff=types_pb2.Descriptor(
+                        media_type=DETECTED if layer["mediaType"] == UNCOMPRESSED else layer["mediaType"],
+                        digest=layer["digest"],
+                        size=int(layer["size"]),
+                    ),
+                    mounts=prepared.mounts,
+                ),
+                metadata=self._metadata,
+                timeout=UNPACK_S,
+            )
+            if applied.applied.digest != diff_id:
+                raise RegistryError(
+                    f"layer {layer['digest']} unpacks to {applied.applied.digest}, the configuration says {diff_id}"
+                )
+            commit = self._client.snapshots.Commit(
+                snapshots_pb2.CommitSnapshotRequest(snapshotter=snapshotter, name=chain_id, key=key),
+                metadata=self._metadata,
+                timeout=30,
+            )
+            if await ignoring(commit, grpc.StatusCode.ALREADY_EXISTS) is not None:
+                return
+        except BaseException:
+            await asyncio.shield(self._discard(key))
+            raise
+        await self._discard(key)
+
+    async def _discard(self, key: str) -> None:
+        request = snapshots_pb2.RemoveSnapshotRequest(snapshotter=self._client.snapshotter, key=key)
+        await ignoring(self._client.snapshots.Remove(request, metadata=self._metadata, timeout=30), *grpc.StatusCode)
+
+    async def _name(self, name: str, top: Manifest, labels: Mapping[str, str]) -> None:
+        target = types_pb2.Descriptor(media_type=top.media_type, digest=top.digest, size=len(top.data))
+        record = images_pb2.Image(name=name, target=target, labels=labels)
+        create = self._client.images.Create(
+            images_pb2.CreateImageRequest(image=record), metadata=self._metadata, timeout=10
+        )
+        if await ignoring(create, grpc.StatusCode.ALREADY_EXISTS) is None:
+            await self._client.images.Update(
+                images_pb2.UpdateImageRequest(image=record), metadata=self._metadata, timeout=10
+            )
+
+
+def _ingest(digest: str) -> str:
+    """Containerd's name for the unfinished write of some content."""
+    return f"pull-{digest}"

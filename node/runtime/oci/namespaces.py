@@ -1,0 +1,176 @@
+"""A pod's namespaces, held by bind mounts instead of by a process.
+
+A namespace lives as long as something refers to it: a process, an open descriptor, or a bind mount of its file under
+/proc. A thread of the agent makes new ones for itself (unshare(2) acts on one thread), mounts them at
+
+    <directory>/<pod uid>/{net,ipc,uts}      and a tmpfs at   <directory>/<pod uid>/shm
+
+and ends. (With a user namespace, `userns` makes them.) Nothing runs in a pod that its user did not ask for, and the
+namespaces outlive the agent. They do not outlive the host, and not the mount namespace they were mounted in: the agent and
+containerd must share one.
+
+A file that is there but nothing mounted on it (a host that was restarted, a crash half-way) is not a namespace:
+`create` recreates the missing ones. Making one takes about a millisecond.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import fcntl
+import os
+import socket
+import struct
+import threading
+from pathlib import Path
+
+from node.host import sysctls
+from node.host.files import write_atomically
+from node.host.mounts import (
+    CLONE_NEWIPC,
+    CLONE_NEWNET,
+    CLONE_NEWUTS,
+    MS_BIND,
+    MS_NODEV,
+    MS_NOEXEC,
+    MS_NOSUID,
+    enter,
+    mount,
+    unmount,
+    unshare,
+)
+from node.runtime.interface import CREATE_SANDBOX_ERROR, RuntimeFailure, Sandbox, SandboxSpec
+from node.runtime.oci import userns
+
+SIOCSIFFLAGS = 0x8914
+IFF_UP = 1
+
+_FLAGS = {"net": CLONE_NEWNET, "ipc": CLONE_NEWIPC, "uts": CLONE_NEWUTS}
+
+
+class Namespaces:
+    """The namespaces of the pods of this node, below one directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._ids = threading.Lock()
+        directory.mkdir(parents=True, exist_ok=True)
+
+    async def create(self, spec: SandboxSpec) -> Sandbox:
+        """Make what is missing of a pod's namespaces; see Runtime.create_sandbox."""
+        loop = asyncio.get_running_loop()
+        done: asyncio.Future[Sandbox] = loop.create_future()
+
+        def work() -> None:
+            try:
+                result = self._create(spec)
+            except OSError as error:
+                failure = RuntimeFailure(CREATE_SANDBOX_ERROR, f"namespaces of pod {spec.pod_uid}: {error}")
+                loop.call_soon_threadsafe(_set_outcome, done, None, failure)
+            else:
+                loop.call_soon_threadsafe(_set_outcome, done, result, None)
+
+        # A thread of its own: what it unshared must never be seen by other work, as a pool's thread would let it.
+        threading.Thread(target=work, name="namespaces").start()
+        return await done
+
+    def _create(self, spec: SandboxSpec) -> Sandbox:
+        """Runs in a thread that ends afterwards."""
+        home = self._directory / spec.pod_uid
+        home.mkdir(exist_ok=True)
+        wanted = {
+            "user": spec.user_namespace,
+            "net": not spec.host_network,
+            "ipc": not spec.host_ipc,
+            "uts": not spec.host_network,
+        }
+        own = [kind for kind, is_own in wanted.items() if is_own]
+        missing = [kind for kind in own if not _is_mounted(home / kind)]
+        host_id = 0
+        if spec.user_namespace:
+            host_id = self._host_id(home)
+            if missing:  # one user namespace owns them all: they are made together
+                missing = own
+                for kind in own:
+                    unmount(home / kind)
+                userns.create(home, own, host_id)
+                for kind in own[1:]:
+                    enter(home / kind)
+        elif missing:
+            unshare(sum(_FLAGS[kind] for kind in missing))
+        if "uts" in missing:
+            socket.sethostname(spec.hostname)
+        if "net" in missing:
+            _prepare_network()
+        sysctls.write(spec.sysctls, missing)
+        for kind in missing:
+            if not spec.user_namespace:
+                (home / kind).touch()
+                mount(f"/proc/thread-self/ns/{kind}", home / kind, flags=MS_BIND)
+        shm = home / "shm"
+        if not spec.host_ipc and not _is_mounted(shm):
+            shm.mkdir(exist_ok=True)
+            mount("shm", shm, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, f"mode=1777,size={spec.shm_bytes}")
+            os.chown(shm, host_id, host_id)
+        paths = {kind: str(home / kind) if is_own else "" for kind, is_own in wanted.items()}
+        return Sandbox(
+            spec.pod_uid,
+            paths["net"],
+            paths["ipc"],
+            paths["uts"],
+            "/dev/shm" if spec.host_ipc else str(shm),  # noqa: S108 - the host's own
+            spec.host_pid,
+            spec.share_pid,
+            spec.runtime,
+            paths["user"],
+            host_id,
+        )
+
+    def _host_id(self, home: Path) -> int:
+        """What a pod's own root is on the host, kept for as long as its namespaces."""
+        kept = home / "host-id"
+        with self._ids:
+            if not kept.exists():
+                taken = {int(other.read_text()) for other in self._directory.glob("*/host-id")}
+                write_atomically(kept, str(userns.free_host_id(taken)))
+            return int(kept.read_text())
+
+    def remove(self, pod_uid: str) -> None:
+        """Remove a pod's namespaces, with whatever an agent of another version kept beside them. Raises OSError."""
+        home = self._directory / pod_uid
+        with contextlib.suppress(FileNotFoundError):
+            for entry in list(home.iterdir()):
+                unmount(entry)
+                entry.rmdir() if entry.is_dir() else entry.unlink(missing_ok=True)
+            home.rmdir()
+
+    def list(self) -> list[str]:
+        """The pods that have something here."""
+        return sorted(path.name for path in self._directory.iterdir())
+
+
+def _set_outcome(done: asyncio.Future[Sandbox], result: Sandbox | None, failure: RuntimeFailure | None) -> None:
+    if done.cancelled():
+        return
+    if failure is not None:
+        done.set_exception(failure)
+    else:
+        assert result is not None
+        done.set_result(result)
+
+
+def _is_mounted(path: Path) -> bool:
+    """Whether something is mounted there: it is then on another device than the directory that holds it."""
+    try:
+        return path.stat().st_dev != path.parent.stat().st_dev
+    except FileNotFoundError:
+        return False
+
+
+def _prepare_network() -> None:
+    """In the new network namespace: loopback up; ports below 1024, and ping, for all users, as Docker and containerd 2 do."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as handle:
+        fcntl.ioctl(handle, SIOCSIFFLAGS, struct.pack("16sh14x", b"lo", IFF_UP))
+    for name, value in (("ip_unprivileged_port_start", "0"), ("ping_group_range", "0 2147483647")):
+        with contextlib.suppress(OSError):
+            Path("/proc/sys/net/ipv4", name).write_text(value)

@@ -1,0 +1,108 @@
+"""Which system calls a container may make: its `seccompProfile`.
+
+`Unconfined` is no filter. `Localhost` is a file that the node's administrator wrote, in the OCI's form, below a directory of
+the node. `RuntimeDefault` is containerd's own profile, which depends on the container's capabilities. containerd has it in
+its client: `ctr` writes it into the record of a container that is never run, from where it is read, once for each set of
+capabilities.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+import grpc
+import grpc.aio
+import msgspec
+
+from node.runtime.client import CALL_S, Containerd
+from node.runtime.containerd import containers_pb2
+from node.runtime.interface import CREATE_CONTAINER_ERROR, RuntimeFailure
+from steersman.clock import Entropy
+
+RUNTIME_DEFAULT, LOCALHOST = "RuntimeDefault", "Localhost"
+NAMESPACE = "steersman-seccomp"  # containerd's: our own containers are in another
+CTR = "ctr"
+
+Profile = dict[str, Any]
+
+
+class SeccompProfiles:
+    """The profiles of one node. `directory` is where those of type Localhost lie."""
+
+    def __init__(self, client: Containerd, directory: Path, entropy: Entropy) -> None:
+        self._client = client
+        self._directory = directory
+        self._entropy = entropy
+        self._defaults: dict[frozenset[str], Profile] = {}
+        self._asking = asyncio.Lock()
+
+    async def get(self, kind: str, file: str, capabilities: Iterable[str]) -> Profile | None:
+        """The filter for a container with these capabilities; None: it has none.
+
+        Raises:
+            RuntimeFailure: CreateContainerError: there is no such profile on this node.
+        """
+        if kind == LOCALHOST:
+            return self._read(file)
+        if kind != RUNTIME_DEFAULT:
+            return None
+        wanted = frozenset(capabilities)
+        async with self._asking:
+            if wanted not in self._defaults:
+                self._defaults[wanted] = await self._default(wanted)
+            return self._defaults[wanted]
+
+    def _read(self, file: str) -> Profile:
+        path = self._directory / file
+        try:
+            return msgspec.json.decode(path.read_bytes(), type=Profile)
+        except (OSError, msgspec.MsgspecError) as error:
+            why = error.strerror if isinstance(error, OSError) else error
+            raise RuntimeFailure(
+                CREATE_CONTAINER_ERROR, f'cannot load seccomp profile "localhost/{file}" from {path}: {why}'
+            ) from error
+
+    async def _default(self, capabilities: frozenset[str]) -> Profile:
+        name = f"profile-{self._entropy.token(8)}"
+        arguments = ["--address", self._client.socket, "--namespace", NAMESPACE, "containers", "create", "--seccomp"]
+        for capability in sorted(ctr_defaults() - capabilities):
+            arguments += ["--cap-drop", capability]
+        for capability in sorted(capabilities - ctr_defaults()):
+            arguments += ["--cap-add", capability]
+        try:
+            process = await asyncio.create_subprocess_exec(
+                CTR, *arguments, "--rootfs", "/", name, "true",
+                stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT,
+            )  # fmt: skip
+            output, _ = await process.communicate()
+        except OSError as error:
+            raise _unknown(f"containerd's program {CTR} cannot be run: {error}") from error
+        if process.returncode:
+            raise _unknown(output.decode("utf-8", "replace").strip())
+        metadata = (("containerd-namespace", NAMESPACE),)
+        request = containers_pb2.GetContainerRequest(id=name)
+        try:
+            record = await self._client.containers.Get(request, metadata=metadata, timeout=CALL_S)
+            await self._client.containers.Delete(
+                containers_pb2.DeleteContainerRequest(id=name), metadata=metadata, timeout=CALL_S
+            )
+        except grpc.aio.AioRpcError as error:
+            raise _unknown(error.details() or error.code().name) from error
+        profile: Profile = msgspec.json.decode(record.container.spec.value)["linux"]["seccomp"]
+        return profile
+
+
+def ctr_defaults() -> frozenset[str]:
+    """The capabilities that `ctr` gives a container by default, which are containerd's defaults."""
+    from node.runtime.oci.spec import DEFAULT_CAPABILITIES  # noqa: PLC0415 - which asks this module for nothing
+
+    return frozenset(DEFAULT_CAPABILITIES)
+
+
+def _unknown(why: str) -> RuntimeFailure:
+    return RuntimeFailure(
+        CREATE_CONTAINER_ERROR, f"seccomp profile {RUNTIME_DEFAULT} cannot be had of containerd: {why}"
+    )

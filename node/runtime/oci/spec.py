@@ -1,0 +1,278 @@
+"""From a ContainerSpec to an OCI runtime spec: a pure function.
+
+Defaults are containerd's for Linux (mounts, masked and read-only paths, the fourteen capabilities), so that an image
+behaves as it does elsewhere. Two things differ from a container under Kubernetes' own node agent:
+
+- a pod that names no seccomp profile has none: `Unconfined`, Kubernetes' own default where `SeccompDefault` is off;
+- `oom_score_adj` is raised to what containerd itself may set, because runc fails on a value that it may not set.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from node.runtime.interface import (
+    CREATE_CONTAINER_CONFIG_ERROR,
+    ContainerSpec,
+    Image,
+    Mount,
+    RuntimeFailure,
+    Sandbox,
+    Security,
+)
+from node.runtime.oci import cgroups
+from node.runtime.oci.userns import IDS
+from node.runtime.oci.users import User
+
+OCI_VERSION = "1.0.2"
+DEFAULT_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+DEFAULT_CAPABILITIES = (
+    "CAP_AUDIT_WRITE",
+    "CAP_CHOWN",
+    "CAP_DAC_OVERRIDE",
+    "CAP_FOWNER",
+    "CAP_FSETID",
+    "CAP_KILL",
+    "CAP_MKNOD",
+    "CAP_NET_BIND_SERVICE",
+    "CAP_NET_RAW",
+    "CAP_SETFCAP",
+    "CAP_SETGID",
+    "CAP_SETPCAP",
+    "CAP_SETUID",
+    "CAP_SYS_CHROOT",
+)  # fmt: skip
+
+# Numbered as in linux/capability.h; the host may hold fewer (HostLimits.capabilities).
+ALL_CAPABILITIES = (
+    "CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_DAC_READ_SEARCH", "CAP_FOWNER", "CAP_FSETID", "CAP_KILL", "CAP_SETGID",
+    "CAP_SETUID", "CAP_SETPCAP", "CAP_LINUX_IMMUTABLE", "CAP_NET_BIND_SERVICE", "CAP_NET_BROADCAST", "CAP_NET_ADMIN",
+    "CAP_NET_RAW", "CAP_IPC_LOCK", "CAP_IPC_OWNER", "CAP_SYS_MODULE", "CAP_SYS_RAWIO", "CAP_SYS_CHROOT",
+    "CAP_SYS_PTRACE", "CAP_SYS_PACCT", "CAP_SYS_ADMIN", "CAP_SYS_BOOT", "CAP_SYS_NICE", "CAP_SYS_RESOURCE",
+    "CAP_SYS_TIME", "CAP_SYS_TTY_CONFIG", "CAP_MKNOD", "CAP_LEASE", "CAP_AUDIT_WRITE", "CAP_AUDIT_CONTROL",
+    "CAP_SETFCAP", "CAP_MAC_OVERRIDE", "CAP_MAC_ADMIN", "CAP_SYSLOG", "CAP_WAKE_ALARM", "CAP_BLOCK_SUSPEND",
+    "CAP_AUDIT_READ", "CAP_PERFMON", "CAP_BPF", "CAP_CHECKPOINT_RESTORE",
+)  # fmt: skip
+
+MASKED_PATHS = (
+    "/proc/acpi", "/proc/asound", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list",
+    "/proc/timer_stats", "/proc/sched_debug", "/sys/firmware", "/proc/scsi",
+)  # fmt: skip
+READ_ONLY_PATHS = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
+
+_PROPAGATION = {"None": "rprivate", "HostToContainer": "rslave", "Bidirectional": "rshared"}
+
+
+@dataclass(frozen=True, slots=True)
+class HostLimits:
+    """What this host lets containers have; see `read_host_limits`."""
+
+    cgroup_parent: str = "steersman"
+    capabilities: frozenset[str] = frozenset(ALL_CAPABILITIES)  # that containerd holds and so may grant
+    lowest_oom_score_adj: int = -1000
+    cgroup_version: int = 1
+    swap: bool = False  # whether the kernel can bound how much containers swap
+    memory_controller: bool = True
+
+
+def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostLimits:
+    """Look at the process that starts containers, or at this one while that is not known.
+
+    runc, its child, fails on what this process may not do: granting a capability that it lacks, or an oom_score_adj
+    below its own without CAP_SYS_RESOURCE.
+    """
+    process = Path("/proc") / str(containerd or "self")
+    status = (process / "status").read_text(encoding="utf-8")
+    bits = next(int(line.split()[1], 16) for line in status.split("\n") if line.startswith("CapEff:"))
+    held = frozenset(name for number, name in enumerate(ALL_CAPABILITIES) if bits & (1 << number))
+    lowest = -1000 if "CAP_SYS_RESOURCE" in held else int((process / "oom_score_adj").read_text())
+    trees = cgroups.Cgroups()
+    return HostLimits(cgroup_parent, held, lowest, trees.version, trees.swap, trees.memory)
+
+
+def arguments(image: Image, command: tuple[str, ...] | None, args: tuple[str, ...] | None) -> tuple[str, ...]:
+    """What to run: `command` replaces entrypoint and the image's command, `args` only the image's command.
+
+    Raises:
+        RuntimeFailure: CreateContainerConfigError: neither the pod nor the image says what to run.
+    """
+    if command:
+        argv = (*command, *(args or ()))
+    else:
+        argv = (*image.entrypoint, *(args or image.command))
+    if not argv:
+        raise RuntimeFailure(CREATE_CONTAINER_CONFIG_ERROR, "no command specified", retryable=False)
+    return argv
+
+
+def build(
+    spec: ContainerSpec,
+    container_id: str,
+    user: User,
+    host: HostLimits,
+    *,
+    pid_namespace_of: int = 0,
+    seccomp: dict[str, Any] | None = None,
+    devices: Sequence[dict[str, Any]] = (),
+    allowed: Sequence[dict[str, Any]] = (),
+) -> dict[str, Any]:
+    """The OCI runtime spec of a container, ready to be written as JSON.
+
+    Args:
+        spec: the container to run.
+        container_id: the runtime's name for it.
+        user: the user that its process runs as.
+        host: what this host allows.
+        pid_namespace_of: a process whose PID namespace it joins; 0: it has its own.
+        seccomp: the filter of its system calls.
+        devices: the host's, for a privileged one, and those that the pod names.
+        allowed: what it may do with the latter.
+
+    Raises:
+        RuntimeFailure: CreateContainerConfigError: the pod asks for something impossible.
+    """
+    security = spec.security
+    linux = _linux(spec, container_id, host, pid_namespace_of)
+    if seccomp is not None:
+        linux["seccomp"] = seccomp
+    if devices:
+        linux["devices"] = list(devices)
+        linux["resources"]["devices"] += allowed
+    return {
+        "ociVersion": OCI_VERSION,
+        "hostname": "" if not spec.sandbox.utsns else spec.hostname,
+        "process": process(spec, user, host),
+        "root": {"path": "rootfs", "readonly": security.read_only_root},
+        "mounts": _mounts(spec),
+        "linux": linux,
+        "annotations": {
+            # containerd's shim for runc keeps containers with the same group in one shim process.
+            "io.containerd.runc.v2.group": spec.sandbox.pod_uid,
+        },
+    }
+
+
+def process(spec: ContainerSpec, user: User, host: HostLimits) -> dict[str, Any]:
+    """The `process` of the spec; exec starts from the same one."""
+    granted = sorted(capabilities(spec.security, host))
+    # A user other than root has them in its bounding set only, as execve(2) of a set-user-ID file needs them there.
+    effective = granted if user.uid == 0 else []
+    return {
+        "terminal": spec.tty,
+        "user": {"uid": user.uid, "gid": user.gid, "additionalGids": list(user.groups)},
+        "args": list(arguments(spec.image, spec.command, spec.args)),
+        "env": [f"{name}={value}" for name, value in _environment(spec, user).items()],
+        "cwd": spec.working_dir or spec.image.working_dir or "/",
+        "capabilities": {"bounding": granted, "effective": effective, "permitted": effective},
+        "noNewPrivileges": not (spec.security.allow_privilege_escalation or spec.security.privileged),
+        "oomScoreAdj": max(spec.resources.oom_score_adj, host.lowest_oom_score_adj),
+    }
+
+
+def _environment(spec: ContainerSpec, user: User) -> Mapping[str, str]:
+    environment = {"PATH": DEFAULT_PATH, "HOSTNAME": spec.hostname, "HOME": user.home}
+    if spec.tty:
+        environment["TERM"] = "xterm"
+    for pair in spec.image.env:
+        name, _, value = pair.partition("=")
+        environment[name] = value
+    environment.update(spec.env)
+    return environment
+
+
+def capabilities(security: Security, host: HostLimits) -> frozenset[str]:
+    """What a container may have. Raises RuntimeFailure: it names an unknown one."""
+    if security.privileged:
+        return host.capabilities
+    add, drop = _named(security.add_capabilities), _named(security.drop_capabilities)
+    granted = set() if "CAP_ALL" in drop else set(DEFAULT_CAPABILITIES)
+    granted |= set(ALL_CAPABILITIES) if "CAP_ALL" in add else add
+    unknown = granted - set(ALL_CAPABILITIES)
+    if unknown:
+        raise RuntimeFailure(
+            CREATE_CONTAINER_CONFIG_ERROR, f"unknown capability {', '.join(sorted(unknown))} to add", retryable=False
+        )
+    return frozenset((granted - drop) & host.capabilities)
+
+
+def _named(capabilities: tuple[str, ...]) -> set[str]:
+    return {name.upper() if name.upper().startswith("CAP_") else f"CAP_{name.upper()}" for name in capabilities}
+
+
+def _mounts(spec: ContainerSpec) -> list[dict[str, Any]]:
+    privileged = spec.security.privileged
+    access = "rw" if privileged else "ro"
+    mounts: list[dict[str, Any]] = [
+        _mount("/proc", "proc", "proc", "nosuid", "noexec", "nodev"),
+        _mount("/dev", "tmpfs", "tmpfs", "nosuid", "strictatime", "mode=755", "size=65536k"),
+        _mount(
+            "/dev/pts", "devpts", "devpts", "nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"
+        ),
+        _mount("/dev/mqueue", "mqueue", "mqueue", "nosuid", "noexec", "nodev"),
+        _mount("/sys", "sysfs", "sysfs", "nosuid", "noexec", "nodev", access),
+        _mount("/sys/fs/cgroup", "cgroup", "cgroup", "nosuid", "noexec", "nodev", "relatime", access),
+    ]
+    if spec.sandbox.shm:
+        mounts.append(_mount("/dev/shm", "bind", spec.sandbox.shm, "rbind", "rprivate", "rw"))  # noqa: S108
+    # Parents before what is mounted below them.
+    mounts += [_bind(mount) for mount in sorted(spec.mounts, key=lambda m: m.destination.rstrip("/").count("/"))]
+    return mounts
+
+
+def _mount(destination: str, kind: str, source: str, *options: str) -> dict[str, Any]:
+    return {"destination": destination, "type": kind, "source": source, "options": list(options)}
+
+
+def _bind(mount: Mount) -> dict[str, Any]:
+    access = "rro" if mount.recursive_read_only else "ro" if mount.read_only else "rw"
+    return _mount(
+        mount.destination, "bind", mount.source, "rbind", _PROPAGATION[mount.propagation], *mount.flags, access
+    )
+
+
+def _linux(spec: ContainerSpec, container_id: str, host: HostLimits, target_pid: int) -> dict[str, Any]:
+    privileged = spec.security.privileged
+    if spec.resources.memory_limit and not host.memory_controller:
+        raise RuntimeFailure(CREATE_CONTAINER_CONFIG_ERROR, cgroups.NO_MEMORY_CONTROLLER, retryable=False)
+    resources = cgroups.oci_resources(
+        spec.resources, host.cgroup_version, swap=host.swap, memory=host.memory_controller
+    )
+    resources["devices"] = [{"allow": privileged, "access": "rwm"}]
+    linux: dict[str, Any] = {
+        "cgroupsPath": cgroups.container_path(host.cgroup_parent, spec.key.pod_uid, container_id),
+        "namespaces": _namespaces(spec.sandbox, target_pid, own_cgroups=host.cgroup_version == 2 and not privileged),
+        "resources": resources,
+    }
+    if any(mount.propagation == "Bidirectional" for mount in spec.mounts):
+        linux["rootfsPropagation"] = "rshared"
+    elif any(mount.propagation == "HostToContainer" for mount in spec.mounts):
+        linux["rootfsPropagation"] = "rslave"
+    if spec.sandbox.userns:
+        linux["uidMappings"] = linux["gidMappings"] = [{"containerID": 0, "hostID": spec.sandbox.host_id, "size": IDS}]
+    if not privileged and not spec.security.unmasked_proc:
+        linux["maskedPaths"] = list(MASKED_PATHS)
+        linux["readonlyPaths"] = list(READ_ONLY_PATHS)
+    return linux
+
+
+def _namespaces(sandbox: Sandbox, target_pid: int, *, own_cgroups: bool) -> list[dict[str, str]]:
+    namespaces = [{"type": "mount"}]
+    if own_cgroups:  # with version 2 a container sees its own cgroup as the root; version 1 hides the rest by mounts
+        namespaces.append({"type": "cgroup"})
+    if target_pid:
+        namespaces.append({"type": "pid", "path": f"/proc/{target_pid}/ns/pid"})
+    elif not sandbox.host_pid:
+        namespaces.append({"type": "pid"})
+    for kind, path in (
+        ("user", sandbox.userns),
+        ("network", sandbox.netns),
+        ("ipc", sandbox.ipcns),
+        ("uts", sandbox.utsns),
+    ):
+        if path:
+            namespaces.append({"type": kind, "path": path})
+    return namespaces

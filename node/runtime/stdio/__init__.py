@@ -1,0 +1,1 @@
+"""Containers' standard input and output: log files and attaching."""

@@ -1,0 +1,70 @@
+"""Attaching to a container: a copy of its output, and its standard input.
+
+A container with `stdin` has a third FIFO, which its shim reads and itself holds open for writing: so the process sees no end
+of its input when a client goes, nor when the agent does. Only with `stdin_once` is the shim asked to close it (CloseIO)
+when the first client's input ends.
+
+Output is tapped where it is read for the log (`logs`), so every client sees all of it from its arrival on, and the first
+client of a container with `stdin_once` also what came before.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import AsyncIterator
+from pathlib import Path
+from typing import Self
+
+from node.runtime.client import Containerd
+from node.runtime.interface import Stream
+from node.runtime.stdio.inputs import Stdin
+from node.runtime.stdio.logs import Tap
+
+ONCE = "stdin-once"  # a file beside the FIFO that says so, for agents to come
+
+
+def make_input(home: Path, *, once: bool) -> None:
+    """Make the FIFO of a container's input. Raises OSError."""
+    with contextlib.suppress(FileExistsError):
+        os.mkfifo(home / "stdin", 0o600)
+    if once:
+        (home / ONCE).touch()
+
+
+class Attached:
+    """One client's part in a container's streams (`interface.Attachment`)."""
+
+    def __init__(self, client: Containerd, container_id: str, home: Path, tap: Tap, *, stdin: bool) -> None:
+        self._tap = tap
+        self._once = (home / ONCE).exists()
+        self.tty = not (home / "stderr").exists()
+        self._input = Stdin(client, container_id)
+        if stdin and (home / "stdin").exists():
+            self._input.open(home / "stdin")
+
+    def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
+        return self._tap.output()
+
+    async def write(self, data: bytes) -> None:
+        await self._input.write(data)
+
+    async def close_stdin(self) -> None:
+        if self._once and not self.tty:  # a terminal has no end of input
+            await self._input.end()
+        else:
+            self._input.close()
+
+    async def resize(self, width: int, height: int) -> None:
+        if self.tty:
+            await self._input.resize(width, height)
+
+    async def close(self) -> None:
+        self._tap.close()
+        await self.close_stdin()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *error: object) -> None:
+        await self.close()

@@ -1,0 +1,401 @@
+"""Containers' output: from pipes to log files, and never lost in between.
+
+The way of a line
+-----------------
+    container ─pipe─► shim ─FIFO─► this thread ─► <log path> in the form of Kubernetes' CRI logs:
+                                                  2026-01-02T03:04:05.678901000Z stdout F text
+
+One thread waits on the FIFOs of all containers. The shim holds each FIFO open in both directions, so when the agent
+ends, output waits in the FIFO (1 MiB) and the next agent reads on where this one stopped: nothing is lost. When there is
+no next one soon, another process reads (`standby`), because a container whose FIFO is full stops at its next write.
+
+Nothing is kept back either: what a read ends in the middle of a line is written at once as a part (tag P instead of F),
+and readers join parts. Only a kill between the read and the write just after it can lose what that one read took.
+
+A client attached to a container gets a copy of what is read (`Tap`). A tap that is not emptied holds the container's
+output back, as a slow terminal does: nobody buffers without end and nothing is left out. When the container has ended
+nothing is held back any more, because what is left fits into its pipe.
+
+A container whose input is for one client (`stdin_once`) is used interactively by the client that started it, as with
+`kubectl run -i`: that client attaches when the container runs already, and must not miss its first output. So the first
+tap of such a container begins with what it has written until then, if that is little (`EARLY_OUTPUT_BYTES`).
+
+A file that would grow past 10 MiB is renamed to `<log path>.1`, that one to `.2`, and so on to `.4`. When the disk is
+full, output is counted and thrown away: containers must not stop because their log cannot be kept.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import datetime as dt
+import errno
+import fcntl
+import logging
+import os
+import select
+import threading
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import BinaryIO
+
+from node.runtime import metrics
+from node.runtime.interface import Stream
+from steersman._shared.logs import fields
+from steersman.clock import Clock
+
+log = logging.getLogger("node.runtime.stdio.logs")
+
+MAX_FILE_BYTES = 10 << 20  # kubelet's containerLogMaxSize
+MAX_FILES = 5  # with the current one; kubelet's containerLogMaxFiles
+MAX_PART_BYTES = 16 << 10  # of text in one line of the file, as other writers of this form have it
+PIPE_BYTES = 1 << 20  # what may wait while no agent runs; the kernel's default pipe-max-size
+READ_BYTES = 64 << 10  # at once from one FIFO, then it is the next one's turn
+TAP_BYTES = 1 << 20  # that one attached client may leave untaken before the container waits for it
+EARLY_OUTPUT_BYTES = 64 << 10  # kept for the first client; a container that wrote more is not interactive
+
+
+def timestamp(when: dt.datetime) -> str:
+    """RFC 3339 with nanoseconds, always of the same width, so that times compare as text."""
+    return f"{when.astimezone(dt.UTC):%Y-%m-%dT%H:%M:%S.%f}000Z"
+
+
+def frame(data: bytes, stream: Stream, time: str) -> bytes:
+    """Write raw output as lines of a log file."""
+    full = f"{time} {stream} F ".encode()
+    part = f"{time} {stream} P ".encode()
+    *lines, rest = data.split(b"\n")
+    out: list[bytes] = []
+    for line in lines:
+        while len(line) > MAX_PART_BYTES:
+            out += (part, line[:MAX_PART_BYTES], b"\n")
+            line = line[MAX_PART_BYTES:]
+        out += (full, line, b"\n")
+    while rest:
+        out += (part, rest[:MAX_PART_BYTES], b"\n")
+        rest = rest[MAX_PART_BYTES:]
+    return b"".join(out)
+
+
+def rotated(path: Path, number: int) -> Path:
+    """The name of the file that is `number` rotations old."""
+    return path if number == 0 else path.with_name(f"{path.name}.{number}")
+
+
+def _private(path: str, flags: int) -> int:
+    """A container's output is only for authorized clients, not for every user of the host."""
+    return os.open(path, flags, 0o640)
+
+
+class LogFile:
+    """A file that is appended to and rotated. One that cannot be opened now (the disk is full) is tried again with each write."""
+
+    def __init__(self, path: Path, max_bytes: int = MAX_FILE_BYTES, max_files: int = MAX_FILES) -> None:
+        self.path = path
+        self._max_bytes, self._max_files = max_bytes, max_files
+        self._file: BinaryIO | None = None
+        self._size = 0
+        with contextlib.suppress(OSError):
+            self._open()
+
+    def _open(self) -> BinaryIO:
+        self.path.parent.mkdir(parents=True, exist_ok=True)
+        self._file = open(self.path, "ab", buffering=0, opener=_private)  # noqa: SIM115 - kept
+        self._size = self._file.tell()
+        return self._file
+
+    def write(self, data: bytes) -> None:
+        """Append whole lines. Raises OSError."""
+        file = self._file or self._open()
+        if self._size and self._size + len(data) > self._max_bytes:
+            file = self._rotate()
+        written = file.write(data)
+        if written < len(data):  # the disk has no room for the rest: half a line would swallow the next one
+            whole = data.rfind(b"\n", 0, written) + 1
+            file.truncate(self._size + whole)
+            self._size += whole
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        self._size += written
+
+    def _rotate(self) -> BinaryIO:
+        for number in range(self._max_files - 1, 0, -1):
+            with contextlib.suppress(FileNotFoundError):
+                rotated(self.path, number - 1).rename(rotated(self.path, number))
+        self.close()
+        return self._open()
+
+    def close(self) -> None:
+        if self._file is not None:
+            self._file.close()
+            self._file = None
+
+
+class Tap:
+    """A copy of a container's output from now on, for an attached client. Iterate in the event loop that made it."""
+
+    def __init__(self, writer: LogWriter, output: _Output) -> None:
+        self._writer = writer
+        self._output = output
+        self._loop = asyncio.get_running_loop()
+        self._chunks: asyncio.Queue[tuple[Stream, bytes] | None] = asyncio.Queue()
+        self.backlog = 0  # bytes fed and not taken; under the writer's lock
+
+    def feed(self, chunk: tuple[Stream, bytes] | None) -> None:
+        """From the writer's thread: more output, or (None) its end."""
+        with contextlib.suppress(RuntimeError):  # the loop has ended
+            self._loop.call_soon_threadsafe(self._chunks.put_nowait, chunk)
+
+    async def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
+        """What the container writes, until its output ends."""
+        while (chunk := await self._chunks.get()) is not None:
+            self._writer.taken(self._output, self, len(chunk[1]))
+            yield chunk
+
+    def close(self) -> None:
+        """Stop receiving output. Idempotent."""
+        self._writer.untap(self._output, self)
+
+
+@dataclass(slots=True)
+class _Output:
+    """The output of one container."""
+
+    container_id: str
+    file: LogFile
+    open: dict[int, Stream] = field(default_factory=dict)  # FIFO descriptors that have not ended
+    drained: threading.Event = field(default_factory=threading.Event)
+    waiters: list[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = field(default_factory=list)
+    failing: bool = False
+    taps: list[Tap] = field(default_factory=list)
+    held: set[int] = field(default_factory=set)  # descriptors that wait until the taps are emptied
+    ending: bool = False  # the container has ended: hold nothing back
+    early_output: list[tuple[Stream, bytes]] | None = None  # kept for the first tap; None: it only gets what comes
+
+
+def _open_and_close_writer(fd: int) -> None:
+    """Open and close a FIFO as a writer: one that has had no writer since it was opened reports no hang-up."""
+    with contextlib.suppress(OSError):
+        os.close(os.open(f"/proc/self/fd/{fd}", os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC))
+
+
+class LogWriter:
+    """The thread that writes all logs of this node."""
+
+    def __init__(self, clock: Clock, *, max_bytes: int = MAX_FILE_BYTES, max_files: int = MAX_FILES) -> None:
+        self._clock = clock
+        self._max_bytes, self._max_files = max_bytes, max_files
+        self._epoll = select.epoll()
+        self._lock = threading.Lock()  # guards everything below
+        self._by_fd: dict[int, _Output] = {}
+        self._by_id: dict[str, _Output] = {}
+        self._by_path: dict[str, _Output] = {}
+        self._wake = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
+        self._epoll.register(self._wake, select.EPOLLIN)
+        self._thread = threading.Thread(target=self._run, name="logs", daemon=True)
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def stop(self) -> None:
+        """End the thread. What was not read stays in the FIFOs."""
+        os.eventfd_write(self._wake, 1)
+        if self._thread.ident is not None:
+            self._thread.join()
+        with self._lock:
+            for output in list(self._by_id.values()):
+                self._forget(output)
+        self._epoll.close()
+        os.close(self._wake)
+
+    def open(self, container_id: str, log_path: str, fifos: dict[Stream, Path], *, keep_first: bool = False) -> None:
+        """Begin, or go on, to write a container's output to its file; with `keep_first` the first tap gets it from here on.
+
+        Raises OSError.
+        """
+        with self._lock:
+            if container_id in self._by_id:
+                return
+            output = _Output(container_id, LogFile(Path(log_path), self._max_bytes, self._max_files))
+            output.early_output = [] if keep_first else None
+            self._by_id[container_id] = self._by_path[log_path] = output
+            for stream, fifo in fifos.items():
+                # Not waiting for a writer; without one there is no hang-up yet either, until one came and went.
+                fd = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+                with contextlib.suppress(OSError):  # a host with a lower limit: what it has must do
+                    fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
+                output.open[fd] = stream
+                self._by_fd[fd] = output
+                self._epoll.register(fd, select.EPOLLIN)
+
+    async def drained(self, container_id: str, timeout: float) -> bool:
+        """Wait until the writers have gone and everything is in the file; False when that took longer than `timeout` seconds."""
+        with self._lock:
+            output = self._by_id.get(container_id)
+            if output is None or output.drained.is_set():
+                return True
+            output.ending = True
+            self._release(output)
+            for fd in output.open:
+                _open_and_close_writer(fd)
+            event = asyncio.Event()
+            output.waiters.append((asyncio.get_running_loop(), event))
+        try:
+            async with asyncio.timeout(timeout):
+                while not output.drained.is_set():
+                    await event.wait()
+                    event.clear()
+        except TimeoutError:
+            return False
+        finally:
+            self._unsubscribe(output, event)
+        return True
+
+    def close(self, container_id: str) -> None:
+        """Stop reading a container's output. Idempotent."""
+        with self._lock:
+            output = self._by_id.get(container_id)
+            if output is not None:
+                self._forget(output)
+
+    def tap(self, container_id: str) -> Tap | None:
+        """A copy of a container's output from now on, or from its beginning if that was kept; None when it has ended."""
+        with self._lock:
+            output = self._by_id.get(container_id)
+            if output is None or output.drained.is_set():
+                return None
+            tap = Tap(self, output)
+            for chunk in output.early_output or ():
+                tap.backlog += len(chunk[1])
+                tap.feed(chunk)
+            output.early_output = None
+            output.taps.append(tap)
+            return tap
+
+    def untap(self, output: _Output, tap: Tap) -> None:
+        with self._lock:
+            if tap in output.taps:
+                output.taps.remove(tap)
+                self._release(output)
+
+    def taken(self, output: _Output, tap: Tap, count: int) -> None:
+        """A tap was emptied by so many bytes."""
+        with self._lock:
+            tap.backlog -= count
+            self._release(output)
+
+    def _release(self, output: _Output) -> None:
+        """Read on what was held back, if nothing holds it any more. With the lock held."""
+        if output.held and (output.ending or all(tap.backlog < TAP_BYTES // 2 for tap in output.taps)):
+            for fd in output.held:
+                self._epoll.register(fd, select.EPOLLIN)
+            output.held.clear()
+
+    def subscribe(self, log_path: str) -> asyncio.Event | None:
+        """An event that is set whenever the file grew or ended; None when nobody writes it."""
+        with self._lock:
+            output = self._by_path.get(log_path)
+            if output is None or output.drained.is_set():
+                return None
+            event = asyncio.Event()
+            output.waiters.append((asyncio.get_running_loop(), event))
+            return event
+
+    def unsubscribe(self, log_path: str, event: asyncio.Event) -> None:
+        with self._lock:
+            output = self._by_path.get(log_path)
+        if output is not None:
+            self._unsubscribe(output, event)
+
+    def writing(self, log_path: str) -> bool:
+        """Whether more may come."""
+        with self._lock:
+            output = self._by_path.get(log_path)
+            return output is not None and not output.drained.is_set()
+
+    # --- the thread -----------------------------------------------------------------------------------------------
+
+    def _run(self) -> None:
+        while True:
+            for fd, _ in self._epoll.poll():
+                if fd == self._wake:
+                    return
+                try:
+                    self._read(fd)
+                except Exception:  # one container's trouble must not end the output of all others
+                    log.exception("lost a container's output")
+                    self._epoll.unregister(fd)
+
+    def _read(self, fd: int) -> None:
+        with self._lock:  # so that close() cannot close the descriptor, and another open() take its number, meanwhile
+            output = self._by_fd.get(fd)
+            if output is None:
+                return
+            try:
+                data = os.read(fd, READ_BYTES)
+            except BlockingIOError:
+                return
+            except OSError:
+                data = b""
+            if data:
+                self._write(output, output.open[fd], data)
+                self._feed(output, fd, data)
+            else:
+                self._ended(output, fd)
+            for loop, event in output.waiters:
+                with contextlib.suppress(RuntimeError):  # the loop has ended
+                    loop.call_soon_threadsafe(event.set)
+
+    def _write(self, output: _Output, stream: Stream, data: bytes) -> None:
+        try:
+            output.file.write(frame(data, stream, timestamp(self._clock.now())))
+            output.failing = False
+            metrics.LOG_BYTES.inc(len(data))
+        except OSError as error:
+            metrics.LOG_BYTES_DROPPED.inc(len(data))
+            if not output.failing:
+                output.failing = True
+                log.warning("log output thrown away %s", fields(path=output.file.path, error=str(error)))
+
+    def _feed(self, output: _Output, fd: int, data: bytes) -> None:
+        """Copy to attached clients, or keep it for the first to attach; hold the rest back while one is behind."""
+        if output.early_output is not None:
+            output.early_output.append((output.open[fd], data))
+            if sum(len(chunk) for _, chunk in output.early_output) > EARLY_OUTPUT_BYTES:
+                output.early_output = None
+        for tap in output.taps:
+            tap.backlog += len(data)
+            tap.feed((output.open[fd], data))
+        if not output.ending and any(tap.backlog > TAP_BYTES for tap in output.taps):
+            self._epoll.unregister(fd)
+            output.held.add(fd)
+
+    def _ended(self, output: _Output, fd: int) -> None:
+        if fd in output.held:
+            output.held.discard(fd)
+        else:
+            self._epoll.unregister(fd)
+        os.close(fd)
+        del self._by_fd[fd], output.open[fd]
+        if not output.open:
+            output.drained.set()
+            output.file.close()
+            for tap in output.taps:
+                tap.feed(None)
+            output.taps.clear()
+
+    def _forget(self, output: _Output) -> None:
+        """With the lock held."""
+        for fd in list(output.open):
+            self._ended(output, fd)
+        output.drained.set()
+        self._by_id.pop(output.container_id, None)
+        if self._by_path.get(str(output.file.path)) is output:
+            del self._by_path[str(output.file.path)]
+        for loop, event in output.waiters:
+            with contextlib.suppress(RuntimeError):
+                loop.call_soon_threadsafe(event.set)
+
+    def _unsubscribe(self, output: _Output, event: asyncio.Event) -> None:
+        with self._lock:
+            output.waiters[:] = [(loop, other) for loop, other in output.waiters if other is not event]

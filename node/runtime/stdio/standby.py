@@ -1,0 +1,116 @@
+"""Reads containers' output while no agent runs: one that writes more than its pipe holds would stop until there is an
+agent again.
+
+Each agent starts such a process beside itself. It waits for the agent's end, which closes its standard input, and costs
+a few megabytes meanwhile. Most agents are back within `PAUSE_S`, and it just ends. Otherwise it takes the lock that an
+agent holds as long as it lives, writes its process id into it, and does what the agent's `LogWriter` did. The next
+agent stops it before it reads itself.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import logging
+import os
+import signal
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+import steersman_servers
+from steersman._shared.limits import allow_all_open_files
+
+if TYPE_CHECKING:
+    from node.runtime.interface import Stream
+
+log = logging.getLogger(__name__)
+
+PAUSE_S: Final = 3.0  # after the agent's end; a container's pipe holds 1 MiB
+LOOK_S: Final = 1.0  # between checks of whether it is still needed
+HOLDER_BYTES: Final = 20  # of the lock's file
+AGENT: Final = 0  # in the place of a process id there
+LOG: Final = "log"  # beside a container's pipes: a link to its log file
+
+
+def start(data_dir: Path) -> None:
+    """Start a standby process for as long as this one lives. The agent runs even without one."""
+    waiting, _living = os.pipe()  # the second end stays open as long as this process, and nobody else has it
+    # `setsid --fork`: it is not our child, so we need not reap it.
+    argv = ["setsid", "--fork", *steersman_servers.command("steer-standby", str(data_dir.absolute()))]
+    try:
+        subprocess.run(argv, stdin=waiting, cwd="/", check=True)
+    except (OSError, subprocess.SubprocessError) as error:
+        log.warning("nobody will read containers' output while the agent is away: %s", error)
+    os.close(waiting)
+
+
+def lock(data_dir: Path) -> int:
+    """Hold the data directory for an agent, which alone may act on its pods, as long as this process lives or the
+    descriptor is open.
+
+    Raises:
+        BlockingIOError: another agent does.
+    """
+    held = os.open(data_dir / "lock", os.O_RDWR | os.O_CREAT, 0o644)
+    try:
+        fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        standby = int(os.pread(held, HOLDER_BYTES, 0) or AGENT)
+        if standby == AGENT:
+            os.close(held)
+            raise
+        os.kill(standby, signal.SIGTERM)
+        fcntl.flock(held, fcntl.LOCK_EX)
+    _sign(held, AGENT)
+    return held
+
+
+def _sign(held: int, holder: int) -> None:
+    """Write the standby's pid into the lock file. The length is fixed, so that this works on a full disk."""
+    with suppress(OSError):
+        os.pwrite(held, f"{holder:<{HOLDER_BYTES}}".encode(), 0)
+
+
+def main() -> None:
+    """Wait for the end of the agent, and read until the next one comes."""
+    data_dir = Path(sys.argv[1])
+    os.read(0, 1)
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    signal.sigtimedwait([signal.SIGTERM], PAUSE_S)
+    with suppress(BlockingIOError, FileNotFoundError):  # there is an agent, or the node has left the cluster
+        held = os.open(data_dir / "lock", os.O_RDWR)
+        fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        _sign(held, os.getpid())
+        _read(data_dir)
+
+
+def _read(data_dir: Path) -> None:
+    """Write containers' output to their log files, if there are any, until asked to stop, or the node has left the
+    cluster and its data is gone.
+    """
+    from node.runtime.stdio.logs import LogWriter  # noqa: PLC0415 - most who stand by never need it
+    from steersman._shared import logs  # noqa: PLC0415
+    from steersman.clock import SystemClock  # noqa: PLC0415
+
+    logs.setup()
+    allow_all_open_files()
+    homes = list((data_dir / "runtime" / "containers").iterdir())
+    if not homes:
+        return
+    writer = LogWriter(SystemClock())
+    writer.start()
+    streams: tuple[Stream, ...] = ("stdout", "stderr")
+    for home in homes:
+        with suppress(OSError):  # it ended long ago, or nobody wants its output
+            log_path = str((home / LOG).readlink())
+            writer.open(home.name, log_path, {s: home / s for s in streams if (home / s).is_fifo()})
+    while _is_wanted(data_dir / "lock") and signal.sigtimedwait([signal.SIGTERM], LOOK_S) is None:
+        pass
+    writer.stop()
+
+
+def _is_wanted(lock: Path) -> bool:
+    """Whether no agent wants to take over: agents of version 0.1 do not ask, but empty the lock's file on each try."""
+    return lock.exists() and lock.stat().st_size > 0

@@ -1,0 +1,1 @@
+"""The node's desired state, as the control plane sent it: pods, related objects and tokens."""

@@ -1,0 +1,273 @@
+"""What the control plane sent to this node, and what follows from it. Pure.
+
+`Assignments` is the node's copy of the objects that the gateway sends: the pods bound to it, the ConfigMaps,
+Secrets and volume claims that those name, and all Nodes, Namespaces, Services and EndpointSlices. A session begins with
+the present state; when its last part has arrived (`synced`), whatever the agent held and was not sent is gone. Until
+then nothing is taken away, so a slow or broken first sync stops no pod. An agent that starts while the control plane is
+away goes on from what its predecessor received (`objectfiles`).
+
+`plan` compares the assigned pods with the pods that run here and returns actions with reasons.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+import msgspec
+
+from node.state.persistentvolumes import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from steersman.references import claim_names, config_map_names, secret_names
+from steersman.types import ConfigMap, EndpointSlice, KubeObject, Namespace, Node, Pod, Secret, Service
+from steersman.types.networking import NetworkPolicy, PodPeer
+from steersman.types.node import RuntimeClass
+from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
+from steersman.v1 import node_pb2
+from steersman.v1 import objects_pb2 as pb
+
+log = logging.getLogger(__name__)
+
+Keep = Callable[[str, str, bytes | None], None]  # kind, key, the document; None: it is gone
+KINDS: dict[str, type[KubeObject]] = {
+    kind.KIND: kind
+    for kind in (
+        Pod,
+        ConfigMap,
+        Secret,
+        PersistentVolumeClaim,
+        PersistentVolume,
+        CSIDriver,
+        VolumeAttachment,
+        Node,
+        Namespace,
+        Service,
+        EndpointSlice,
+        RuntimeClass,
+        NetworkPolicy,
+        PodPeer,
+        ProxyHost,
+        ProxyPorts,
+    )
+}
+
+
+@dataclass(slots=True)
+class Difference:
+    """What one message changed: the keys of pods, ConfigMaps, Secrets and claims, whether any volume did, or what its
+    driver needs, whether the network's view did, and what the proxy is to do.
+    """
+
+    pods: set[str] = field(default_factory=set)
+    config_maps: set[str] = field(default_factory=set)
+    secrets: set[str] = field(default_factory=set)
+    claims: set[str] = field(default_factory=set)
+    volumes: bool = False
+    network: bool = False
+    services: bool = False
+    proxy: bool = False
+
+    def note(self, kind: str, key: str) -> None:
+        match kind:
+            case "Pod":
+                self.pods.add(key)
+            case "ConfigMap":
+                self.config_maps.add(key)
+            case "Secret":
+                self.secrets.add(key)
+            case "PersistentVolumeClaim":
+                self.claims.add(key)
+            case "PersistentVolume" | "CSIDriver" | "VolumeAttachment":
+                self.volumes = True
+            case "ProxyHost" | "ProxyPorts":
+                self.proxy = True
+            case _:
+                self.network = True
+                self.services = self.services or kind == "Service"
+
+
+class Assignments:
+    """The objects by kind and "namespace/name", and the JSON documents of the pods (for their records)."""
+
+    def __init__(self) -> None:
+        self.objects: dict[str, dict[str, Any]] = {kind: {} for kind in KINDS}
+        self.documents: dict[str, bytes] = {}
+        self.revision = 0
+        self.synced = False  # whether the state is complete as of some point in this session or an earlier one
+        self._arrived: dict[str, set[str]] | None = None
+        self.keep: Keep = lambda _kind, _key, _document: None  # receives everything but pods, for the next agent
+
+    @property
+    def pods(self) -> dict[str, Pod]:
+        return self.objects["Pod"]
+
+    @property
+    def config_maps(self) -> dict[str, ConfigMap]:
+        return self.objects["ConfigMap"]
+
+    @property
+    def secrets(self) -> dict[str, Secret]:
+        return self.objects["Secret"]
+
+    @property
+    def claims(self) -> dict[str, PersistentVolumeClaim]:
+        return self.objects["PersistentVolumeClaim"]
+
+    @property
+    def volumes(self) -> dict[str, PersistentVolume]:
+        return self.objects["PersistentVolume"]
+
+    @property
+    def services(self) -> dict[str, Service]:
+        return self.objects["Service"]
+
+    def seed(self, document: bytes) -> Pod:
+        """Add a pod from a record: it counts as assigned until a session says otherwise."""
+        pod = Pod.decode(document)
+        self.pods[pod.key] = pod
+        self.documents[pod.key] = document
+        return pod
+
+    def restore(self, kind: str, key: str, document: bytes) -> None:
+        """Restore an object that a previous agent received. Raises MsgspecError, ValueError."""
+        if kind in KINDS:
+            self.objects[kind][key] = KINDS[kind].decode(document)
+
+    def begin(self) -> None:
+        """A session begins: note what arrives until it is synced."""
+        self._arrived = {kind: set() for kind in KINDS}
+
+    def apply(self, changes: node_pb2.Changes) -> Difference:
+        """Apply one message."""
+        difference = Difference()
+        for event in changes.events:
+            message = event.object
+            kind = KINDS.get(message.kind)
+            if kind is None:
+                continue  # a newer gateway may send kinds that this agent does not know
+            key = f"{message.namespace}/{message.name}" if message.namespace else message.name
+            held = self.objects[message.kind]
+            if event.kind == pb.WatchEvent.DELETED:
+                self._drop(message.kind, key)
+                if self._arrived is not None:
+                    self._arrived[message.kind].discard(key)
+            else:
+                if self._arrived is not None:
+                    self._arrived[message.kind].add(key)
+                old = held.get(key)
+                if (
+                    old is not None
+                    and old.metadata.resource_version == str(message.revision)
+                    and old.uid == message.uid
+                ):
+                    continue
+                try:
+                    held[key] = kind.decode(message.json)
+                except (msgspec.MsgspecError, ValueError) as error:  # the others count all the same
+                    log.error("%s %s cannot be read, what was known of it stays: %s", message.kind, key, error)  # noqa: TRY400
+                    continue
+                if message.kind == "Pod":
+                    self.documents[key] = message.json
+                else:
+                    self.keep(message.kind, key, message.json)
+            difference.note(message.kind, key)
+        self.revision = max(self.revision, changes.revision)
+        if changes.synced and self._arrived is not None:
+            if PORTS not in self._arrived[ProxyPorts.KIND]:  # the leader does not have the proxies' configuration yet
+                del self._arrived[ProxyPorts.KIND], self._arrived[ProxyHost.KIND]
+            for name, arrived in self._arrived.items():
+                for key in [key for key in self.objects[name] if key not in arrived]:
+                    self._drop(name, key)
+                    difference.note(name, key)
+            self._arrived = None
+            self.synced = True
+        return difference
+
+    def _drop(self, kind: str, key: str) -> None:
+        self.objects[kind].pop(key, None)
+        if kind == "Pod":
+            self.documents.pop(key, None)
+        else:
+            self.keep(kind, key, None)
+
+    def naming(self, difference: Difference) -> list[Pod]:
+        """The pods that name a changed ConfigMap, Secret or claim; when a volume or a Secret of one changed, all that
+        have volumes of that kind.
+        """
+        if not (difference.config_maps or difference.secrets or difference.claims or difference.volumes):
+            return []
+        return [
+            pod
+            for pod in self.pods.values()
+            if any(f"{pod.namespace}/{name}" in difference.config_maps for name in config_map_names(pod))
+            or any(f"{pod.namespace}/{name}" in difference.secrets for name in secret_names(pod))
+            or any(f"{pod.namespace}/{name}" in difference.claims for name in claim_names(pod))
+            or ((difference.volumes or difference.secrets) and _outlives(pod))
+        ]
+
+
+def _outlives(pod: Pod) -> bool:
+    """Whether a pod has volumes that are more than its own files."""
+    return bool(claim_names(pod)) or any(volume.csi is not None for volume in pod.spec.volumes)
+
+
+# --- what to do ---------------------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """Run a pod that is not here yet."""
+
+    pod: Pod
+
+
+@dataclass(frozen=True, slots=True)
+class Update:
+    """The document of a running pod changed."""
+
+    pod: Pod
+
+
+@dataclass(frozen=True, slots=True)
+class Kill:
+    """Stop a pod at once and clean up after it: it is gone from the API."""
+
+    uid: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class ReportGone:
+    """Report to the API that nothing is left here of a pod that is being deleted."""
+
+    pod: Pod
+
+
+Action = Start | Update | Kill | ReportGone
+
+
+def plan(assigned: Mapping[str, Pod], running: Collection[str], *, synced: bool) -> list[Action]:
+    """What to do so that exactly the assigned pods run.
+
+    Args:
+        assigned: the assigned pods by key.
+        running: uids of the pods that are here, running or finished but not cleaned up.
+        synced: whether `assigned` is complete; before that, nothing is killed for being absent.
+    """
+    actions: list[Action] = []
+    wanted: dict[str, Pod] = {pod.uid: pod for pod in assigned.values()}
+    if synced:
+        actions += [
+            Kill(uid, "it is no longer assigned to this node: deleted, or replaced by another of its name")
+            for uid in running
+            if uid not in wanted
+        ]
+    for uid, pod in wanted.items():
+        if uid in running:
+            actions.append(Update(pod))
+        elif pod.deleting:
+            actions.append(ReportGone(pod))
+        elif not pod.finished:
+            actions.append(Start(pod))
+    return actions

@@ -1,0 +1,47 @@
+"""`kubeconfig`: let Kubernetes' tools use the cluster."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import click
+import yaml
+
+from steersman import config as configuration
+from steersman import kubeconfig as kube
+from steersman.cli.common.session import Session
+
+
+@click.command()
+@click.option("--merge", is_flag=True, help="Add the cluster to an existing kubeconfig and make it the current one.")
+@click.option(
+    "--file",
+    "path",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Write here instead of printing.  [with --merge: $KUBECONFIG or ~/.kube/config]",
+)
+@click.option("--server", default="", metavar="URL", help="Where the REST interface is reached, if not as configured.")
+@click.option("-o", "--output", type=click.Choice(["yaml", "json"]), default="yaml", help="Form of what is printed.")
+@click.pass_obj
+def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, output: str) -> None:
+    """Print a kubeconfig for the cluster, or write one: for kubectl and Kubernetes' client libraries.
+
+    It holds the user's key: keep it as private as the key itself.
+    """
+    if server and not server.startswith("https://"):
+        raise click.UsageError(f"--server {server!r} must be a URL as https://HOST:6443")
+    cluster = configuration.load(session.config, session.cluster)
+    made = kube.document(cluster, server)
+    if session.namespace:
+        made["contexts"][0]["context"]["namespace"] = session.namespace
+    if not merge and path is None:
+        click.echo(json.dumps(made, indent=2) if output == "json" else yaml.safe_dump(made, sort_keys=False).rstrip())
+        return
+    target = path or kube.default_path()
+    if merge:
+        made = kube.merged(kube.read(target), made)
+    elif target.exists():
+        raise click.ClickException(f"{target} is there already: --merge adds to it")
+    kube.write(target, made)
+    click.echo(f"wrote {target}: context {made['current-context']}")

@@ -1,0 +1,1 @@
+"""Commands for cluster administrators: members, snapshots, nodes, volumes and doctor."""

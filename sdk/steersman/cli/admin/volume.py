@@ -1,0 +1,158 @@
+"""`volume`: the data of local volumes, as the store and the nodes' disks have it."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+import click
+
+from steersman import quantity
+from steersman._volumes import recovery, removal
+from steersman._volumes.listing import MISSING, ORPHANED, Listing, Volume, list_volumes
+from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman.cli.common.session import Session
+from steersman.client import AsyncClient
+
+T = TypeVar("T")
+
+_node_option = click.option("--node", default="", help="Consider only the volumes of this node.")
+_yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
+
+
+@click.group()
+def volume() -> None:
+    """List local volumes, and recover from missing or orphaned data."""
+
+
+def _run(session: Session, work: Callable[[AsyncClient], Awaitable[T]]) -> T:
+    try:
+        return session.run(work)
+    except recovery.VolumeError as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _listing(session: Session, node: str) -> Listing:
+    listing = session.run(lambda client: list_volumes(client, node))
+    print_warnings(f"{name} was not searched for orphaned volumes: {why}" for name, why in listing.unsearched.items())
+    return listing
+
+
+def _select(session: Session, name: str, node: str, *, orphans_first: bool) -> Volume:
+    try:
+        return recovery.select(_listing(session, node).volumes, name, session.namespace, orphans_first=orphans_first)
+    except recovery.VolumeError as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _confirm(question: str, *, yes: bool) -> None:
+    if not (yes or (sys.stdin.isatty() and click.confirm(question, err=True))):
+        raise click.ClickException("nothing was changed: confirm in a terminal, or add --yes")
+
+
+def _report(output: str, text: str, **result: str) -> None:
+    print_json(result) if output == "json" else print_line(text)
+
+
+@volume.command("list")
+@_node_option
+@format_option
+@click.pass_obj
+def list_(session: Session, node: str, output: str) -> None:
+    """List the local volumes of all namespaces, including orphaned and missing ones.
+
+    An Orphaned volume is on a node's disk, and no PersistentVolume names it. A Missing volume had data that its node no
+    longer has.
+    """
+    listing = _listing(session, node)
+    if output == "json":
+        print_json({"volumes": [entry.to_dict() for entry in listing.volumes], "unsearchedNodes": listing.unsearched})
+        return
+    if not listing.volumes:
+        click.echo(f"No local volumes found{f' on {node}' if node else ''}.", err=True)
+        return
+    rows = [(entry.name, entry.status, entry.claim, entry.node, entry.capacity) for entry in listing.volumes]
+    print_rows([("NAME", "STATUS", "CLAIM", "NODE", "CAPACITY"), *([cell or "-" for cell in row] for row in rows)])
+    hints = {
+        ORPHANED: "Orphaned: keep the data with `steer volume adopt NAME`, or delete it with `steer volume delete NAME`.",
+        MISSING: "Missing: bring back the disk or node, or start empty with `steer volume accept-loss NAME`.",
+    }
+    for status, hint in hints.items():
+        if any(entry.status == status for entry in listing.volumes):
+            click.echo(hint, err=True)
+
+
+def _size(_context: click.Context, _parameter: click.Parameter, text: str) -> str:
+    try:
+        if text and quantity.units(text) <= 0:
+            raise click.BadParameter("it must be greater than zero")
+    except ValueError:
+        raise click.BadParameter(f"{text!r} is not a size such as 10Gi") from None
+    return text
+
+
+@volume.command()
+@click.argument("name")
+@click.option("--claim", default="", help="The claim to create or bind.  [default: the volume's previous claim]")
+@click.option("--size", default="", callback=_size, help="The claim's size, such as 10Gi.  [default: the volume's]")
+@_node_option
+@format_option
+@click.pass_obj
+def adopt(session: Session, name: str, claim: str, size: str, node: str, output: str) -> None:
+    """Bind an orphaned or released volume to a claim, with its data."""
+    selected = _select(session, name, node, orphans_first=True)
+    namespace, _, previous = selected.claim.rpartition("/")
+    if session.explicit_namespace or not namespace:
+        namespace = session.namespace
+    if not (claim := claim or previous):
+        raise click.ClickException(f"the claim of {selected.name} is not recorded: name one with --claim")
+    adopted = _run(session, lambda client: recovery.adopt(client, selected, namespace, claim, size))
+    key = f"{namespace}/{claim}"
+    _report(output, f"volume/{adopted} adopted by claim {key}", volume=adopted, claim=key, node=selected.node)
+
+
+@volume.command()
+@click.argument("name")
+@_node_option
+@_yes_option
+@format_option
+@click.pass_obj
+def delete(session: Session, name: str, node: str, yes: bool, output: str) -> None:
+    """Delete an orphaned or released volume and its data."""
+    selected = _select(session, name, node, orphans_first=True)
+    if selected.status in recovery.UNCLAIMED:
+        _confirm(f"Delete the data in {selected.path} on {selected.node or 'the shared storage'}?", yes=yes)
+    _run(session, lambda client: recovery.delete(client, selected))
+    _report(output, f"volume/{selected.name} deleted", volume=selected.name, node=selected.node)
+
+
+@volume.command("accept-loss")
+@click.argument("name", metavar="CLAIM|VOLUME")
+@click.option("--to", "target", default="", help="The new node, if the volume's node has left the cluster.")
+@format_option
+@click.pass_obj
+def accept_loss(session: Session, name: str, target: str, output: str) -> None:
+    """Continue with an empty volume where a claim's data is missing.
+
+    The claim stays, and the pods that wait for it start. This deletes nothing.
+    """
+    selected = _select(session, name, "", orphans_first=False)
+    node = _run(session, lambda client: recovery.accept_loss(client, selected, target))
+    text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
+    _report(output, text, volume=selected.name, claim=selected.claim, node=node)
+
+
+@volume.command("check-removal")
+@click.argument("node")
+@click.option("--override-hint", default="the flag that deletes volumes", hidden=True)
+@format_option
+@click.pass_obj
+def check_removal(session: Session, node: str, override_hint: str, output: str) -> None:
+    """Check whether a node's disk can be erased without losing volumes. Exit code 1: it can't."""
+    refusal = removal.refusal(node, _listing(session, node), override_hint)
+    if output == "json":
+        print_json({"node": node, "removable": not refusal, "message": refusal})
+    else:
+        click.echo(refusal or f"{node} has no volumes with data", err=bool(refusal))
+    sys.exit(1 if refusal else 0)

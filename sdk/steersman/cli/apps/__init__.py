@@ -1,0 +1,1 @@
+"""Commands for images, Compose files and Helm charts."""

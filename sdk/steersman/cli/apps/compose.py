@@ -1,0 +1,340 @@
+"""`compose`: run a Compose file on the cluster, with Docker Compose's commands."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import click
+
+from steersman import config as configuration
+from steersman.cli.common.durations import seconds_of
+from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman.cli.common.session import Session
+from steersman.cli.containers.exec import exec_
+from steersman.cli.containers.logs import logs as show_logs
+from steersman.cli.formats.documents import yaml_text
+from steersman.client import AsyncClient
+from steersman.compose import project as projects
+from steersman.compose.builds import build_images, digests
+from steersman.compose.convert import PROJECT, SERVICE, Conversion, convert
+from steersman.compose.project import Project, ProjectError
+from steersman.compose.running import Running, StartError
+from steersman.compose.storage import object_name
+from steersman.errors import ApiError
+from steersman.images.buildah import BuildError
+from steersman.kubeconfig import server_of
+from steersman.types import Pod
+
+
+@dataclass
+class _Invocation:
+    """What the options before the command name."""
+
+    session: Session
+    files: tuple[Path, ...]
+    name: str
+    profiles: tuple[str, ...]
+    env_files: tuple[Path, ...]
+
+    @cached_property
+    def project(self) -> Project:
+        try:
+            return projects.load(self.files, name=self.name, profiles=self.profiles, env_files=self.env_files)
+        except ProjectError as error:
+            raise click.ClickException(str(error)) from None
+
+    @cached_property
+    def cluster(self) -> configuration.ClusterConfig:
+        return configuration.load(self.session.config, self.session.cluster)
+
+    @property
+    def namespace(self) -> str:
+        """The project's own, unless the command line names one."""
+        named = self.session.namespace if self.session.explicit_namespace else ""
+        return named or object_name(self.project.name)
+
+    @property
+    def is_local(self) -> bool:
+        """Whether the cluster is a lab on this machine."""
+        return (urlsplit(server_of(self.cluster)).hostname or "").startswith("127.")
+
+    def converted(self, built: dict[str, str] | None = None) -> Conversion:
+        """The project's objects; keys without a counterpart are reported."""
+        try:
+            made = convert(self.project, local=self.is_local, namespace=self.namespace, built=built)
+        except OSError as error:
+            raise click.ClickException(f"{error.filename}: {error.strerror}") from None
+        except ProjectError as error:
+            raise click.ClickException(str(error)) from None
+        for notes, verdict in ((made.left_out, " has no effect"), (made.changed, "")):
+            for path, why in notes:
+                place = self.project.line(*path)
+                print_warnings([f"{place + ': ' if place else ''}{'.'.join(path)}{verdict}: {why}"])
+        return made
+
+    def checked(self, services: Sequence[str]) -> tuple[str, ...]:
+        """Check that the named services exist. Raises click.ClickException."""
+        for name in services:
+            if name not in self.project.services:
+                raise click.ClickException(f"no such service: {name}; there are {', '.join(self.project.services)}")
+        return tuple(services)
+
+    def select(self, services: Sequence[str]) -> str:
+        """The label selector of some services' pods; none named: of all."""
+        some = f",{SERVICE} in ({','.join(self.checked(services))})" if services else ""
+        return f"{PROJECT}={self.project.name}{some}"
+
+    def running(self, client: AsyncClient) -> Running:
+        return Running(client, self.project.name, self.namespace, lambda text: click.echo(text, err=True))
+
+
+@click.group()
+@click.option(
+    "-f", "--file", "files", type=click.Path(path_type=Path), multiple=True, help="Compose files; repeatable."
+)
+@click.option("-p", "--project-name", default="", help="[default: the folder's name]")
+@click.option("--profile", "profiles", multiple=True, help="Services of this profile, too.")
+@click.option("--env-file", "env_files", type=click.Path(path_type=Path), multiple=True, help="[default: .env]")
+@click.pass_context
+def compose(
+    ctx: click.Context,
+    files: tuple[Path, ...],
+    project_name: str,
+    profiles: tuple[str, ...],
+    env_files: tuple[Path, ...],
+) -> None:
+    """Run a Compose file on the cluster: `steer compose up`.
+
+    The project gets a namespace of its own. Published ports answer on this machine where the cluster is a lab.
+    """
+    ctx.obj = _Invocation(ctx.obj, files, project_name, profiles, env_files)
+
+
+@compose.command()
+@click.argument("services", nargs=-1)
+@click.option("-d", "--detach", is_flag=True, help="Don't show what the services write.")
+@click.option("--build", is_flag=True, help="Rebuild images.")
+@click.option("--wait-timeout", default="5m", show_default=True, help="For every service to run.")
+@click.pass_obj
+def up(invocation: _Invocation, services: tuple[str, ...], detach: bool, build: bool, wait_timeout: str) -> None:
+    """Build what is missing, start the services in their order, and wait until they run."""
+    wanted = invocation.checked(services)
+    _build(invocation, wanted, rebuild=build)
+    made = invocation.converted(digests(invocation.project, invocation.cluster))
+    limit = seconds_of(wait_timeout)
+    try:
+        invocation.session.run(lambda client: invocation.running(client).up(made, invocation.project, wanted, limit))
+    except StartError as error:
+        raise click.ClickException(str(error)) from None
+    for line in invocation.session.run(lambda client: _published(invocation, client)):
+        print_line(line)
+    if detach:
+        return
+    try:
+        _logs(invocation, wanted, follow=True, tail=-1)
+    except KeyboardInterrupt:
+        click.echo("\nStopping; `up --detach` leaves the services running", err=True)
+        invocation.session.run(lambda client: _stop(invocation, client, wanted))
+
+
+async def _published(invocation: _Invocation, client: AsyncClient) -> list[str]:
+    """Where published ports answer."""
+    found = []
+    for service in (
+        await client.list("services", invocation.namespace, labels=f"{PROJECT}={invocation.project.name}")
+    ).items:
+        balancer = (service.get("status") or {}).get("loadBalancer") or {}
+        where = [ingress.get("ip") or ingress.get("hostname") for ingress in balancer.get("ingress") or ()]
+        for port in service["spec"]["ports"] if where else ():
+            scheme, end = ("http://", "") if port["protocol"] == "TCP" else ("", "/udp")
+            found.append(f"{service['spec']['selector'][SERVICE]}: {scheme}{where[0]}:{port['port']}{end}")
+    return found
+
+
+def _build(invocation: _Invocation, services: Sequence[str], *, rebuild: bool) -> list[str]:
+    try:
+        return build_images(
+            invocation.project,
+            invocation.cluster,
+            services,
+            rebuild=rebuild,
+            say=lambda text: click.echo(text, err=True),
+        )
+    except BuildError as error:
+        raise click.ClickException(str(error)) from None
+
+
+@compose.command("build")
+@click.argument("services", nargs=-1)
+@format_option
+@click.pass_obj
+def build_(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
+    """Build the images of services that have a `build` section."""
+    names = _build(invocation, invocation.checked(services), rebuild=True)
+    if output == "json":
+        print_json({"images": names})
+        return
+    for name in names:
+        print_line(f"image/{name} built")
+
+
+@compose.command()
+@click.option("-v", "--volumes", is_flag=True, help="Remove the named volumes, too: their data is lost.")
+@click.pass_obj
+def down(invocation: _Invocation, volumes: bool) -> None:
+    """Stop and remove the services. Volumes stay."""
+    if not invocation.session.run(lambda client: invocation.running(client).down(volumes=volumes)):
+        print_line(f"there is nothing of project {invocation.project.name}")
+
+
+@compose.command()
+@click.argument("services", nargs=-1)
+@click.pass_obj
+def stop(invocation: _Invocation, services: tuple[str, ...]) -> None:
+    """Stop services and keep all that belongs to them."""
+    invocation.session.run(lambda client: _stop(invocation, client, invocation.checked(services)))
+
+
+async def _stop(invocation: _Invocation, client: AsyncClient, services: Sequence[str]) -> None:
+    """Deployments get no pods, Jobs are suspended, DaemonSets find no node."""
+    patches = {
+        "deployments": {"spec": {"replicas": 0}},
+        "jobs": {"spec": {"suspend": True}},
+        "daemonsets": {"spec": {"template": {"spec": {"nodeSelector": {"compose.steersman.io/stopped": "true"}}}}},
+    }
+    for kind, patch in patches.items():
+        for one in (await client.list(kind, invocation.namespace, labels=f"{PROJECT}={invocation.project.name}")).items:
+            name = one["spec"]["template"]["metadata"]["labels"][SERVICE]
+            if not services or name in services:
+                await client.patch(kind, one["metadata"]["name"], patch, invocation.namespace)
+                print_line(f"service/{name} stopped")
+
+
+@compose.command()
+@click.argument("services", nargs=-1)
+@click.pass_context
+def start(ctx: click.Context, services: tuple[str, ...]) -> None:
+    """Start services that were stopped."""
+    ctx.invoke(up, services=services, detach=True, build=False, wait_timeout="5m")
+
+
+@compose.command()
+@click.argument("services", nargs=-1)
+@click.pass_obj
+def restart(invocation: _Invocation, services: tuple[str, ...]) -> None:
+    """End the containers of services; new ones take their places."""
+    labels = invocation.select(services)
+
+    async def work(client: AsyncClient) -> list[str]:
+        pods = (await client.list(Pod, invocation.namespace, labels=labels)).items
+        for pod in pods:
+            await client.delete(Pod, pod.name, invocation.namespace)
+        return sorted({pod.metadata.labels[SERVICE] for pod in pods})
+
+    for name in invocation.session.run(work):
+        print_line(f"service/{name} restarted")
+
+
+@compose.command()
+@click.argument("services", nargs=-1)
+@format_option
+@click.pass_obj
+def ps(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
+    """List the services' containers."""
+    labels = invocation.select(services)
+
+    async def work(client: AsyncClient) -> tuple[list[Pod], list[str]]:
+        return list((await client.list(Pod, invocation.namespace, labels=labels)).items), await _published(
+            invocation, client
+        )
+
+    pods, published = invocation.session.run(work)
+    rows = [[pod.name, pod.metadata.labels[SERVICE], _status(pod), pod.spec.node_name or "-"] for pod in pods]
+    if output == "json":
+        keys = ("name", "service", "status", "node")
+        print_json({"containers": [dict(zip(keys, row, strict=True)) for row in rows], "published": published})
+        return
+    print_rows([["NAME", "SERVICE", "STATUS", "NODE"], *sorted(rows, key=lambda row: row[1])])
+    for line in published:
+        print_line(line)
+
+
+def _status(pod: Pod) -> str:
+    """The status in Docker's terms, where it has one."""
+    if pod.deleting:
+        return "stopping"
+    if pod.status.phase == "Running":
+        health = any(container.readiness_probe for container in pod.spec.containers)
+        return ("running (healthy)" if pod.ready else "running (unhealthy)") if health else "running"
+    ended = [one.state.terminated for one in pod.status.container_statuses if one.state.terminated]
+    if ended:
+        return f"exited ({ended[0].exit_code})"
+    waiting = [one.state.waiting.reason for one in pod.status.container_statuses if one.state.waiting]
+    return waiting[0] if waiting else pod.status.phase.lower()
+
+
+@compose.command()
+@click.argument("services", nargs=-1)
+@click.option("-f", "--follow", is_flag=True, help="Go on with what is written.")
+@click.option("-n", "--tail", type=int, default=-1, help="Only the last lines.")
+@click.pass_obj
+def logs(invocation: _Invocation, services: tuple[str, ...], follow: bool, tail: int) -> None:
+    """Show what services have written."""
+    _logs(invocation, services, follow=follow, tail=tail)
+
+
+def _logs(invocation: _Invocation, services: Sequence[str], *, follow: bool, tail: int) -> None:
+    labels, invocation.session.namespace = invocation.select(services), invocation.namespace
+    context = click.get_current_context()
+    with click.Context(show_logs, parent=context, obj=invocation.session) as inner:
+        inner.invoke(show_logs, what=(), selector=labels, follow=follow, tail=tail, prefix=True)
+
+
+@compose.command("exec", context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
+@click.option("-T", "--no-tty", is_flag=True, help="Without a terminal, as in scripts.")
+@click.argument("service")
+@click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
+@click.pass_obj
+def exec_in(invocation: _Invocation, no_tty: bool, service: str, command: tuple[str, ...]) -> int:
+    """Run a command in a service's container: `steer compose exec db psql`."""
+    labels = invocation.select((service,))
+
+    async def find(client: AsyncClient) -> str:
+        pods = [pod for pod in (await client.list(Pod, invocation.namespace, labels=labels)).items if not pod.deleting]
+        if not pods:
+            raise ApiError("NotFound", f"service {service} has no container: `steer compose up` starts it")
+        return min(pods, key=lambda pod: (pod.status.phase != "Running", not pod.ready, pod.name)).name
+
+    pod, invocation.session.namespace = invocation.session.run(find), invocation.namespace
+    terminal = not no_tty and sys.stdin.isatty()
+    with click.Context(exec_, parent=click.get_current_context(), obj=invocation.session) as inner:
+        words = (pod, "--", *command)
+        return int(inner.invoke(exec_, words=words, stdin=True, terminal=terminal, container="", both=False))
+
+
+@compose.command()
+@format_option
+@click.pass_obj
+def config(invocation: _Invocation, output: str) -> None:
+    """Show the project as it is read: variables filled in, files joined."""
+    if output == "json":
+        print_json(invocation.project.document)
+    else:
+        click.echo(yaml_text(invocation.project.document), nl=False)
+
+
+@compose.command("convert")
+@format_option
+@click.pass_obj
+def convert_(invocation: _Invocation, output: str) -> None:
+    """Show the project as Kubernetes' objects, to go on with `steer apply` or kubectl."""
+    documents = invocation.converted().documents
+    if output == "json":
+        print_json({"apiVersion": "v1", "kind": "List", "items": documents})
+    else:
+        click.echo("---\n".join(map(yaml_text, documents)), nl=False)

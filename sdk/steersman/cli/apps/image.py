@@ -1,0 +1,286 @@
+"""`image`: the cluster's own images. What is built or loaded here runs in the cluster under its name."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import IO
+
+import click
+
+from steersman import config as configuration
+from steersman.cli.common.output import format_option, print_json, print_line, print_rows
+from steersman.cli.common.session import Session, program
+from steersman.errors import ApiError
+from steersman.images import _copying, archives, buildah, transfer
+from steersman.images._platforms import Platform
+from steersman.images.reference import ImageNameError, Reference, parse
+from steersman.images.registry import Held, Registry
+from steersman.types import Node
+
+
+class _Name(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument
+    name = "name"
+
+    def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Reference:
+        if isinstance(value, Reference):
+            return value
+        try:
+            return parse(str(value))
+        except ImageNameError as error:
+            self.fail(str(error), param, ctx)
+
+
+NAME = _Name()
+
+
+def _say(text: str) -> None:
+    click.echo(text, err=True)
+
+
+def _registry(session: Session) -> Registry:
+    return Registry.of(configuration.load(session.config, session.cluster))
+
+
+@contextmanager
+def _buildah(session: Session) -> Iterator[buildah.Buildah]:
+    cluster = configuration.load(session.config, session.cluster)
+    try:
+        buildah.ensure(_say)
+        with buildah.buildah(cluster) as program:
+            yield program
+    except buildah.BuildError as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _done(names: Sequence[Reference], what: str, output: str) -> None:
+    if output == "json":
+        print_json({"images": [name.familiar for name in names]})
+        return
+    for name in names:
+        print_line(f"image/{name.familiar} {what}")
+
+
+@click.group()
+def image() -> None:
+    """The cluster's own images: build, load, list, save, copy and remove them.
+
+    An image that is here runs in the cluster under its name: `steer run web --image web:v1`.
+    """
+
+
+@image.command()
+@click.argument("context", default=".")
+@click.option("-t", "--tag", "names", type=NAME, multiple=True, required=True, help="Its name, as web:v1; repeatable.")
+@click.option("-f", "--file", help="The Dockerfile.  [default: CONTEXT/Dockerfile]")
+@click.option("--build-arg", multiple=True, metavar="NAME=VALUE", help="For an ARG of the Dockerfile.")
+@click.option("--target", help="The stage to stop at.")
+@click.option("--secret", multiple=True, metavar="id=ID,src=FILE", help="For RUN --mount=type=secret.")
+@click.option("--label", multiple=True, metavar="NAME=VALUE")
+@click.option("--no-cache", is_flag=True, help="Do every step again.")
+@click.option("--pull", is_flag=True, help="Look for newer base images.")
+@click.option("--load/--no-load", default=True, help="Whether to put it into the cluster.")
+@format_option
+@click.pass_obj
+def build(
+    session: Session,
+    context: str,
+    names: tuple[Reference, ...],
+    file: str | None,
+    build_arg: tuple[str, ...],
+    target: str | None,
+    secret: tuple[str, ...],
+    label: tuple[str, ...],
+    no_cache: bool,
+    pull: bool,
+    load: bool,
+    output: str,
+) -> None:
+    """Build an image from a folder with a Dockerfile, and put it into the cluster."""
+    if "://" not in context and not Path(context).is_dir():
+        raise click.ClickException(f"{context} is no folder: name the one that the Dockerfile's COPY reads from")
+    options = [
+        *(("--file", file) if file else ()),
+        *(("--target", target) if target else ()),
+        *(word for value in build_arg for word in ("--build-arg", value)),
+        *(word for value in secret for word in ("--secret", value)),
+        *(word for value in label for word in ("--label", value)),
+        *(("--no-cache",) if no_cache else ()),
+        *(("--pull-always",) if pull else ()),
+    ]
+    with _buildah(session) as builder:
+        builder.build(context, names, options)
+        if load:
+            for name in names:
+                builder.give(name)
+    _done(names, "built", output)
+
+
+@image.command("load")
+@click.argument("source", default="-")
+@click.option("-i", "--input", "given", metavar="FILE", help="As SOURCE, for who is used to Docker's.")
+@click.option("-t", "--tag", "names", type=NAME, multiple=True, help="Its name.  [default: those in the file]")
+@format_option
+@click.pass_obj
+def load_images(session: Session, source: str, given: str | None, names: tuple[Reference, ...], output: str) -> None:
+    """Put images of a file into the cluster: `docker save web | steer image load`.
+
+    SOURCE is an archive as Docker, Podman, Buildah and Skopeo write them, compressed or not, an OCI layout's folder, or
+    - for standard input.
+    """
+    source = given or source
+    if source == "-" and sys.stdin.isatty():
+        raise click.UsageError(f"name a file, or pipe one in: docker save IMAGE | {program()} image load")
+    path = Path(source)
+    if path.is_dir() and not (path / "index.json").exists() and not (path / "manifest.json").exists():
+        raise click.ClickException(f"{source} holds no image; `{program()} image build -t NAME {source}` builds one")
+    origin: Path | IO[bytes] = sys.stdin.buffer if source == "-" else path
+    try:
+        with archives.opened(origin) as archive, _registry(session) as registry:
+            loaded = transfer.load(archive, registry, names, _say)
+    except FileNotFoundError:
+        raise click.ClickException(f"there is no file {source}") from None
+    except ValueError as error:
+        what = "standard input" if source == "-" else source
+        raise click.ClickException(f"{what}: {error}") from None
+    _done(loaded, "loaded", output)
+
+
+@image.command("list")
+@format_option
+@click.pass_obj
+def list_images(session: Session, output: str) -> None:
+    """List the cluster's own images."""
+    with _registry(session) as registry:
+        images = registry.list()
+    if output == "json":
+        print_json({"images": [found._asdict() for found in images]})
+        return
+    rows = [["NAME", "TAG", "DIGEST", "SIZE", "PUSHED", "BY"]]
+    print_rows(rows + [_row(found) for found in images])
+
+
+def _row(found: Held) -> list[str]:
+    name = parse(f"{found.name}:{found.tag}").familiar.removesuffix(f":{found.tag}")
+    digest = found.digest.removeprefix("sha256:")[:12]
+    return [name, found.tag, digest, f"{found.size / 1e6:.1f} MB", found.pushed, found.by]
+
+
+@image.command("save")
+@click.argument("names", type=NAME, nargs=-1, required=True)
+@click.option("-o", "--output", "target", metavar="FILE", help="The archive to write.  [default: standard output]")
+@click.pass_obj
+def save_images(session: Session, names: tuple[Reference, ...], target: str | None) -> None:
+    """Write images to an archive that Docker and Podman load."""
+    if target is None and sys.stdout.isatty():
+        raise click.UsageError("an archive is nothing for a terminal: name a file with -o FILE, or pipe it on")
+    with _registry(session) as registry:
+        if target is None:
+            transfer.save(registry, names, sys.stdout.buffer, _say)
+            return
+        part = Path(f"{target}.part")
+        try:
+            with part.open("wb") as file:
+                transfer.save(registry, names, file, _say)
+            part.replace(target)
+        finally:
+            part.unlink(missing_ok=True)
+
+
+@image.command("tag")
+@click.argument("source", type=NAME)
+@click.argument("name", type=NAME)
+@format_option
+@click.pass_obj
+def tag_image(session: Session, source: Reference, name: Reference, output: str) -> None:
+    """Give an image of the cluster one more name."""
+    with _registry(session) as registry:
+        transfer.tag(registry, source, name)
+    _done([name], "tagged", output)
+
+
+@image.command("pull")
+@click.argument("names", type=NAME, nargs=-1, required=True)
+@click.option(
+    "--platform",
+    "platforms",
+    multiple=True,
+    metavar="OS/ARCH[/VARIANT]",
+    help="Platform to copy; repeatable.  [default: those of the cluster's nodes]",
+)
+@click.option("--all-platforms", is_flag=True, help="Copy every platform of the image.")
+@format_option
+@click.pass_obj
+def pull_images(
+    session: Session, names: tuple[Reference, ...], platforms: tuple[str, ...], all_platforms: bool, output: str
+) -> None:
+    """Copy images from the registries in their names into the cluster, so that nodes need no access to those.
+
+    Credentials are those of `docker login` or `podman login`.
+    """
+    if platforms and all_platforms:
+        raise click.UsageError("give --platform or --all-platforms, not both")
+    try:
+        wanted = [Platform.parse(text) for text in platforms]
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--platform") from None
+    if not wanted and not all_platforms:
+        wanted = _node_platforms(session)
+    with _copy_errors(), _registry(session) as registry:
+        for name in names:
+            _copying.pull(name, registry, wanted, _say)
+    _done(names, "pulled", output)
+
+
+def _node_platforms(session: Session) -> list[Platform]:
+    """The platforms of the cluster's nodes; this machine's if there is no node or the user may not list them."""
+    try:
+        nodes = session.run(lambda client: client.list(Node))
+    except ApiError as error:
+        if error.reason != "Forbidden":
+            raise
+        _say(f"Warning: you may not list nodes, so {Platform.local()} is assumed; choose another with --platform")
+        return [Platform.local()]
+    architectures = {node.metadata.labels.get("kubernetes.io/arch", "") for node in nodes}
+    return [Platform.local(architecture) for architecture in sorted(architectures - {""})] or [Platform.local()]
+
+
+@contextmanager
+def _copy_errors() -> Iterator[None]:
+    try:
+        yield
+    except _copying.CopyError as error:
+        raise click.ClickException(str(error)) from None
+
+
+@image.command("push")
+@click.argument("name", type=NAME)
+@click.argument("to", type=NAME, required=False)
+@format_option
+@click.pass_obj
+def push_image(session: Session, name: Reference, to: Reference | None, output: str) -> None:
+    """Copy an image of the cluster to the registry in its name, or in TO.
+
+    Credentials are those of `docker login` or `podman login`.
+    """
+    with _copy_errors(), _registry(session) as registry:
+        _copying.push(name, to or name, registry, _say)
+    _done([to or name], "pushed", output)
+
+
+@image.command("remove")
+@click.argument("names", type=NAME, nargs=-1, required=True)
+@format_option
+@click.pass_obj
+def remove_images(session: Session, names: tuple[Reference, ...], output: str) -> None:
+    """Remove images from the cluster. Containers that run go on."""
+    with _registry(session) as registry:
+        for name in names:
+            registry.remove(name)
+    _done(names, "removed", output)
+
+
+image.add_command(list_images, "ls")
+image.add_command(remove_images, "rm")

@@ -1,0 +1,1 @@
+"""Code that all commands share: the session, options, manifests, errors and the terminal."""

@@ -1,0 +1,150 @@
+"""`top nodes`, `top pods`: what is in use now, as metrics.k8s.io reports it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any, Final
+
+import click
+
+from steersman import quantity
+from steersman.cli.common.output import print_rows
+from steersman.cli.common.session import Session
+from steersman.cli.objects.get import everywhere_option, selector_option
+from steersman.client import AsyncClient
+from steersman.types import Node
+
+METRICS: Final = "metrics.k8s.io/v1beta1"
+MEBIBYTE: Final = 1 << 20
+NOT_YET: Final = "metrics not available yet: agents measure every 15 seconds by default"
+
+sort_option = click.option("--sort-by", type=click.Choice(["cpu", "memory"]), help="The largest first.")
+headers_option = click.option("--no-headers", is_flag=True, help="No line of column names.")
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """CPU in thousandths of a core, memory in bytes."""
+
+    cpu: int
+    memory: int
+
+    @classmethod
+    def of(cls, parts: Iterable[dict[str, Any]]) -> Usage:
+        """The sum of several `usage`s; CPU rounded up once, as kubectl does."""
+        usages = list(parts)
+        nano = sum(quantity.parse(usage["cpu"]) for usage in usages)
+        return cls(-(-int(nano * 10**9) // 10**6), sum(quantity.units(usage["memory"]) for usage in usages))
+
+    def cells(self) -> list[str]:
+        return [f"{self.cpu}m", f"{self.memory // MEBIBYTE}Mi"]
+
+
+@click.group()
+def top() -> None:
+    """Show what nodes or pods use."""
+
+
+@top.command(name="nodes")
+@click.argument("name", required=False, default="", metavar="[NODE]")
+@selector_option
+@sort_option
+@headers_option
+@click.pass_obj
+def nodes(session: Session, /, name: str, **options: Any) -> None:
+    """What nodes use, and which share of what pods may use there."""
+    session.run(lambda client: _nodes(session, client, name, options))
+
+
+async def _nodes(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> None:
+    found = await _documents(session, client, "NodeMetrics", "", name, options["selector"])
+    held = await client.list(Node, labels=options["selector"], timeout=session.timeout)
+    allocatable = {node.name: node.status.allocatable for node in held.items}
+    rows = []
+    for document in _sorted(found, options["sort_by"]):
+        use = _use(document)
+        has = allocatable.get(document["metadata"]["name"], {})
+        cpu, memory = use.cells()
+        shares = [
+            _share(used, quantity.amount(resource, has.get(resource, "0")))
+            for resource, used in (("cpu", use.cpu), ("memory", use.memory))
+        ]
+        rows.append([document["metadata"]["name"], cpu, shares[0], memory, shares[1]])
+    if not rows:
+        raise click.ClickException(NOT_YET)
+    _print(rows, ["NAME", "CPU(cores)", "CPU(%)", "MEMORY(bytes)", "MEMORY(%)"], options)
+
+
+@top.command(name="pods")
+@click.argument("name", required=False, default="", metavar="[POD]")
+@selector_option
+@everywhere_option
+@click.option("--containers", is_flag=True, help="Each container by itself.")
+@click.option("--sum", "total", is_flag=True, help="A last line with the sum.")
+@sort_option
+@headers_option
+@click.pass_obj
+def pods(session: Session, /, name: str, **options: Any) -> None:
+    """What pods use."""
+    session.run(lambda client: _pods(session, client, name, options))
+
+
+async def _pods(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> None:
+    everywhere = options["all_namespaces"]
+    if everywhere and name:
+        raise click.UsageError("a name belongs to one namespace: leave out --all-namespaces")
+    namespace = "" if everywhere else session.namespace
+    found = await _documents(session, client, "PodMetrics", namespace, name, options["selector"])
+    if not found:
+        there = await client.list("v1/Pod", namespace, labels=options["selector"], timeout=session.timeout)
+        if len(there):
+            raise click.ClickException(NOT_YET)
+        click.echo("No resources found" + (f" in {namespace} namespace." if namespace else ""), err=True)
+        return
+    rows = []
+    for document in _sorted(found, options["sort_by"]):
+        head = [document["metadata"]["namespace"]] if everywhere else []
+        head.append(document["metadata"]["name"])
+        if options["containers"]:
+            rows += [[*head, part["name"], *Usage.of([part["usage"]]).cells()] for part in document["containers"]]
+        else:
+            rows.append([*head, *_use(document).cells()])
+    if options["total"]:
+        whole = Usage.of(part["usage"] for document in found for part in document["containers"])
+        blank = [""] * (len(rows[0]) - 3)
+        rows.append([*blank, "", *whole.cells()])
+    names = ["POD", "NAME"] if options["containers"] else ["NAME"]
+    _print(rows, [*(["NAMESPACE"] if everywhere else []), *names, "CPU(cores)", "MEMORY(bytes)"], options)
+
+
+async def _documents(
+    session: Session, client: AsyncClient, kind: str, namespace: str, name: str, selector: str
+) -> list[dict[str, Any]]:
+    if name:
+        return [await client.get(f"{METRICS}/{kind}", name, namespace, timeout=session.timeout)]
+    found = await client.list(f"{METRICS}/{kind}", namespace, labels=selector, timeout=session.timeout)
+    return list(found.items)
+
+
+def _use(document: dict[str, Any]) -> Usage:
+    parts = document.get("containers", [document])
+    return Usage.of(part["usage"] for part in parts)
+
+
+def _sorted(found: list[dict[str, Any]], by: str | None) -> list[dict[str, Any]]:
+    if not by:
+        return found
+    return sorted(found, key=lambda document: getattr(_use(document), by), reverse=True)
+
+
+def _share(used: int, has: int) -> str:
+    return f"{used * 100 // has}%" if has else "<unknown>"
+
+
+def _print(rows: list[list[str]], head: list[str], options: dict[str, Any]) -> None:
+    print_rows(rows if options["no_headers"] else [head, *rows])
+
+
+top.add_command(nodes, "node")
+top.add_command(pods, "pod")

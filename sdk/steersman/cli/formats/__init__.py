@@ -1,0 +1,1 @@
+"""Output formats for `-o`: JSON, YAML, custom columns, JSONPath and Go templates."""

@@ -1,0 +1,1 @@
+"""Commands that explain a cluster, such as why, whatif, history and undo."""

@@ -1,0 +1,25 @@
+"""Which change a command means: a revision, or the last change that a person made of an object."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+
+from steersman.cli.common.session import Session, namespace_for, one
+from steersman.client import AsyncClient
+from steersman.v1 import objects_pb2 as pb
+
+
+async def change_named(session: Session, client: AsyncClient, what: Sequence[str]) -> pb.ChangeName:
+    """Read `812`, `deploy/web` or `deploy web`.
+
+    Raises:
+        click.UsageError: nothing is named.
+    """
+    if not what:
+        raise click.UsageError("name a change by its revision, or an object: `steer history` lists what was changed")
+    if len(what) == 1 and what[0].isdecimal():
+        return pb.ChangeName(revision=int(what[0]))
+    target, name = await one(session, client, what)
+    return pb.ChangeName(type=target.type, namespace=namespace_for(target.info, session), name=name)

@@ -1,0 +1,137 @@
+"""`policy`: rules in Python, tried on a copy of the cluster before they take effect."""
+
+from __future__ import annotations
+
+import subprocess
+from collections import Counter
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from steersman import policyworker
+from steersman.cli.common.groups import LazyGroup
+from steersman.cli.common.output import format_option, print_json, print_line
+from steersman.cli.common.session import Session
+from steersman.cli.insight.whatif import lines_of
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.manifests import Document
+from steersman.simulation import Simulation, simulate
+from steersman.texts import read_text
+from steersman.v1 import objects_pb2 as pb
+from steersman.v1 import simulation_pb2
+
+KIND: Final = "steersman.io/v1/PythonPolicy"
+TRIED_MAX: Final = 500  # objects of a kind that a policy is tried on
+MEMORY: Final = 256  # MiB
+OWN: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
+
+
+@click.group(cls=LazyGroup)
+def policy() -> None:
+    """Put rules in Python into the cluster (docs/guides/policies.md)."""
+
+
+@policy.command()
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
+@click.option("--name", default="", help="Instead of the file's.")
+@click.option("--timeout", default=1.0, show_default=True, help="Seconds that a function may take.")
+@click.option("--memory", default=MEMORY, show_default=True, help="MiB that the file's process may take.")
+@click.option("--dry-run", is_flag=True, help="Only try it on a copy of the cluster.")
+@format_option
+@click.pass_obj
+def apply(session: Session, file: Path, name: str, timeout: float, memory: int, dry_run: bool, output: str) -> None:
+    """Try the functions of FILE on a copy of the cluster, then put them into effect."""
+    source = read_text(file)
+    name = name or file.stem.replace("_", "-").lower()
+    document = {
+        "apiVersion": "steersman.io/v1",
+        "kind": "PythonPolicy",
+        "metadata": {"name": name},
+        "spec": {
+            "source": source,
+            "functions": described(name, source, memory),
+            "timeoutSeconds": timeout,
+            "memoryMiB": memory,
+        },
+    }
+
+    async def work(client: AsyncClient) -> tuple[Counter[str], simulation_pb2.Forecast]:
+        async with simulate(client) as copy:
+            await copy.client.apply(document, check=True)
+            refused = await tried(copy, document)
+            forecast = await copy.foretell()
+            stored = await copy.client.get(KIND, name, "")
+        for condition in (stored.get("status") or {}).get("conditions", ()):
+            if condition["type"] == "Working" and condition["status"] == "False":
+                raise click.ClickException(f"{file} was not applied: {condition['message']}")
+        if not dry_run:
+            await client.apply(document, check=True)
+        return refused, forecast
+
+    refused, forecast = session.run(work)
+    done = "tried" if dry_run else "applied"
+    if output == "json":
+        functions = document["spec"]["functions"]  # type: ignore[index]
+        print_json({"name": name, "done": done, "functions": functions, "refused": dict(refused)})
+        return
+    print_line(f"pythonpolicy.steersman.io/{name} {done}")
+    for reason, count in refused.most_common():
+        print_line(f"{count} present objects would not be admitted again: {reason}")
+    mine = [one for one in forecast.made if one.kind != "PythonPolicy"]
+    if mine:
+        print_line("It makes:")
+        own = simulation_pb2.Forecast(revision=forecast.revision, seconds=forecast.seconds, made=mine)
+        for line in list(lines_of(own, session.namespace))[:-1]:
+            print_line(f"  {line}")
+
+
+def described(name: str, source: str, memory: int = MEMORY) -> list[Document]:
+    """The decorated functions of a file, which is run for it. Raises click.ClickException."""
+    with subprocess.Popen(policyworker.COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin is not None
+        assert process.stdout is not None
+        policyworker.write_frame(process.stdin, {"name": name, "source": source, "memory": memory << 20})
+        answer = policyworker.read_frame(process.stdout) or {"error": "its process ended"}
+        process.stdin.close()
+    if "error" in answer:
+        raise click.ClickException(f"the policy cannot be loaded: {answer['error']}")
+    if not answer["result"]:
+        raise click.ClickException(
+            "the file has no function with a decorator of steersman.policies: validate, mutate, controller, "
+            "node_filter or node_score"
+        )
+    found: list[Document] = answer["result"]
+    return found
+
+
+async def tried(copy: Simulation, document: Document) -> Counter[str]:
+    """Why present objects would be refused, were they created now, and how many. Raises click.ClickException: it fails."""
+    functions = [one for one in document["spec"]["functions"] if one["role"] in ("validate", "mutate")]
+    refused: Counter[str] = Counter()
+    for resource in sorted({resource for one in functions for resource in one.get("resources", ())}):
+        for item in (await copy.client.list(resource, limit=TRIED_MAX)).items:
+            try:
+                warnings = await _created(copy.client, item)
+            except ApiError as error:
+                if "policy '" in error.message:
+                    refused[error.message.partition("policy '")[2].partition(": ")[2]] += 1
+                continue
+            failed = next((text for text in warnings if "was not heeded" in text), "")
+            if failed:
+                raise click.ClickException(f"it was not applied, for it fails on {resource}: {failed}")
+    return refused
+
+
+async def _created(client: AsyncClient, item: dict[str, Any]) -> list[str]:
+    """Ask whether an object like this one could be made; return the warnings. Raises ApiError."""
+    metadata = {key: value for key, value in item["metadata"].items() if key not in (*OWN, "name")}
+    metadata["generateName"] = f"{item['metadata']['name'][:50]}-"
+    document = {**item, "metadata": metadata}
+    document.pop("status", None)
+    request = client.create_request(document, metadata.get("namespace", ""))
+    request.options.dry_run = True
+    request.options.field_validation = pb.WriteOptions.IGNORE
+    answer = await client.transport.unary("Objects", "Create", request)
+    return list(answer.warnings)

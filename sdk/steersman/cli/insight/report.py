@@ -1,0 +1,41 @@
+"""`report`: what happened lately, in one file for a bug report."""
+
+from __future__ import annotations
+
+import gzip
+from pathlib import Path
+
+import click
+
+from steersman.cli.common.output import format_option, print_json, print_line
+from steersman.cli.common.session import Session
+from steersman.client import AsyncClient
+from steersman.v1 import simulation_pb2 as pb
+
+
+@click.command()
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False), default="steersman-report.gz")
+@click.option("--since", default="", metavar="MOMENT", help="10m, a time or a revision.  [default: 10m]")
+@format_option
+@click.pass_obj
+def report(session: Session, file: Path, since: str, output: str) -> None:
+    """Write what happened in the cluster lately to FILE, for `steer replay`. Values of Secrets are taken out."""
+
+    async def work(client: AsyncClient) -> None:
+        part = file.with_name(f"{file.name}.part")
+        try:
+            with gzip.open(part, "wb", compresslevel=6) as stream:
+                async for one in client.transport.stream("Simulation", "Report", pb.ReportRequest(since=since)):
+                    stream.write(one.data)
+            part.replace(file)
+        finally:
+            part.unlink(missing_ok=True)
+
+    session.run(work)
+    size = file.stat().st_size
+    if output == "json":
+        print_json({"file": str(file), "bytes": size})
+        return
+    print_line(
+        f"{file}: {size} bytes. ConfigMaps and containers' environment are in it as they are: look before you send it"
+    )

@@ -1,0 +1,62 @@
+"""`undo`: take a change back, over all its objects."""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+import click
+
+from steersman.cli.common.output import format_option
+from steersman.cli.common.session import Session, label_of
+from steersman.cli.insight.changes import change_named
+from steersman.client import AsyncClient
+from steersman.undoing import Step, Undoing
+
+DONE: Final = {
+    "change": "changed back",
+    "create": "created again",
+    "delete": "deleted",
+    "none": "as it was before already",
+}
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
+@click.option("--dry-run", is_flag=True, help="Only say what would be done.")
+@format_option
+@click.pass_obj
+def undo(session: Session, what: tuple[str, ...], dry_run: bool, output: str) -> int:
+    """Take a change back: all that one command wrote, as `steer history` lists it; or the last change of an object.
+
+    Nothing is done where somebody has changed the same fields since. Undoing is a change, too, and can be undone.
+    """
+
+    async def work(client: AsyncClient) -> Undoing:
+        change = await change_named(session, client, what)
+        return await client.undo(change, dry_run=dry_run, timeout=session.timeout)
+
+    found = session.run(work)
+    conflicts = any(step.conflicts for step in found.steps)
+    if output == "json":
+        click.echo(json.dumps(found.to_dict(), indent=2))
+    else:
+        for step in found.steps:
+            _print(step, dry_run=dry_run, stopped=conflicts)
+        if conflicts:
+            click.echo(f"error: change {found.revision} was not undone: others have worked on it since", err=True)
+        elif found.undone_by:
+            click.echo(f"change {found.revision} is undone; to have it again: steer undo {found.undone_by}")
+    return 0 if found.done or (dry_run and not conflicts) else 1
+
+
+def _print(step: Step, *, dry_run: bool, stopped: bool) -> None:
+    about = step.object
+    name = label_of(about.api_version, about.kind, about.name)
+    for conflict in step.conflicts:
+        click.secho(f"{name}: {conflict}", fg="red")
+    if step.error:
+        click.secho(f"{name}: {step.error}", fg="red")
+    elif not step.conflicts and not stopped:
+        fields = f": {', '.join(step.fields)}" if step.fields else ""
+        click.echo(f"{name} {DONE[step.action]}{fields}{' (dry run)' if dry_run else ''}")

@@ -1,0 +1,214 @@
+"""`whatif`: a command on a copy of the cluster, and what would become of it.
+
+The command is the same code as without `whatif`: only its session is another one, whose client speaks to a simulation. What
+it prints is withheld, because nothing of it was done.
+"""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import redirect_stderr, redirect_stdout
+from typing import Any, Final, TypeVar
+
+import click
+from google.protobuf.json_format import MessageToDict
+
+from steersman.cli.common.groups import LazyGroup
+from steersman.cli.common.output import aligned, format_option, print_json, print_line
+from steersman.cli.common.session import Session, label_of
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.simulation import Simulation, simulate
+from steersman.v1 import simulation_pb2 as pb
+
+R = TypeVar("R")
+Thing = pb.Forecast.Thing
+COMMANDS: Final = {
+    "annotate": "objects.label",
+    "apply": "objects.apply",
+    "autoscale": "workloads.autoscale",
+    "cordon": "admin.drain",
+    "create": "objects.create",
+    "delete": "objects.delete",
+    "drain": "admin.drain",
+    "expose": "workloads.expose",
+    "kill-node": "insight.whatif",
+    "label": "objects.label",
+    "patch": "objects.patch",
+    "replace": "objects.apply",
+    "rollout": "workloads.rollout",
+    "scale": "workloads.scale",
+    "set": "objects.set",
+    "taint": "admin.taint",
+    "uncordon": "admin.drain",
+}
+VALUES_SHOWN: Final = 4  # changed fields of an object that are shown in one line
+LONGEST: Final = 60  # characters of a value
+
+
+class Trial(Session):
+    """A session on a copy of the cluster."""
+
+    forecast: pb.Forecast | None = None
+    copy: Simulation
+
+    def run(self, work: Callable[[AsyncClient], Awaitable[R]]) -> R:
+        async def tried(client: AsyncClient) -> R:
+            async with simulate(client) as self.copy:
+                try:
+                    return await work(self.copy.client)
+                finally:
+                    self.forecast = await self.copy.foretell()
+
+        return super().run(tried)
+
+
+class _Whatif(LazyGroup):
+    """Runs a command, then prints the forecast."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """`-o` may come after the command, too: what the command itself would print is withheld."""
+        first: list[str] = []
+        rest: list[str] = []
+        words = iter(args)
+        for word in words:
+            if word in ("-o", "--output"):
+                first += [word, next(words, "")]
+            elif word.startswith("--output="):
+                first.append(word)
+            elif word == "--":
+                rest += [word, *words]
+            else:
+                rest.append(word)
+        return super().parse_args(ctx, first + rest)
+
+    def invoke(self, ctx: click.Context) -> int:
+        output, problems = io.StringIO(), io.StringIO()
+        failure: Exception | None = None
+        code: Any = 0
+        with redirect_stdout(output), redirect_stderr(problems):
+            try:
+                code = super().invoke(ctx)
+            except (ApiError, click.ClickException) as error:
+                failure = error
+        trial: Trial = ctx.obj
+        forecast = trial.forecast
+        refused = forecast is not None and bool(forecast.refused)
+        for line in problems.getvalue().splitlines():
+            if not refused or line.startswith("Warning"):
+                click.echo(line, err=True)
+        if forecast is None or (failure is not None and not refused):
+            if failure is not None:
+                raise failure
+            print_line(output.getvalue().rstrip())  # it asked nothing of the cluster
+            return int(code or 0)
+        if ctx.params["output"] == "json":
+            print_json(MessageToDict(forecast, always_print_fields_with_no_presence=True))
+        else:
+            for line in lines_of(forecast, trial.namespace):
+                print_line(line)
+        return 1 if failure is not None else int(code or 0)
+
+
+@click.group(cls=_Whatif, modules=COMMANDS)
+@format_option
+@click.pass_context
+def whatif(ctx: click.Context, output: str) -> None:  # noqa: ARG001 - read by `_Whatif`
+    """Say what a command would lead to, and change nothing: `steer whatif drain node-1`.
+
+    The command runs on a copy of the cluster, with the real admission, controllers and scheduler, until nothing changes any
+    more. You see what you may read.
+    """
+    given: Session = ctx.obj
+    ctx.obj = Trial(given.cluster, given.namespace, given.config, given.timeout, given.acting)
+
+
+@click.command("kill-node")
+@click.argument("names", nargs=-1, required=True, metavar="NODE…")
+@click.pass_obj
+def kill_node(session: Trial, names: tuple[str, ...]) -> None:
+    """Simulate a power loss on nodes."""
+
+    async def work(_client: AsyncClient) -> None:
+        await session.copy.kill_nodes(*names)
+
+    session.run(work)
+
+
+def lines_of(forecast: pb.Forecast, namespace: str) -> Iterator[str]:
+    """A forecast for people; pods of one workload are shown together."""
+    rows = list(_rows(forecast, namespace))
+    yield from aligned(rows)
+    if not rows:
+        yield "Nothing would change."
+    if forecast.hidden:
+        yield f"Besides, {forecast.hidden} objects would change that you may not read."
+    for assumption in forecast.assumptions:
+        yield f"Assumed: {assumption}."
+    yield (
+        f"This is a forecast from revision {forecast.revision}, {forecast.seconds:.0f} s ahead. Nothing was changed."
+    )
+
+
+def _rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
+    def name(thing: Thing) -> str:
+        elsewhere = f" in {thing.namespace}" if thing.namespace and thing.namespace != namespace else ""
+        return f"{label_of(thing.api_version, thing.kind, thing.name)}{elsewhere}"
+
+    for thing in forecast.refused:
+        yield ["refused", name(thing), thing.reason]
+    for thing in forecast.changed:
+        yield ["changed", name(thing), "; ".join(filter(None, (_fields(thing), thing.reason)))]
+    for what, things in (("made", forecast.made), ("removed", forecast.removed)):
+        for thing in things:
+            if not thing.workload:
+                lost = "nothing takes its place" if what == "removed" and thing.kind == "Pod" else ""
+                yield [what, name(thing), "; ".join(filter(None, (_place("on", [thing]), thing.reason, lost)))]
+        for pods in _together(things):
+            yield [what, _pods(pods, namespace), _place("on", pods)]
+    moves = {(move.new.namespace, move.new.name): move.old for move in forecast.moved}
+    for pods in _together(move.new for move in forecast.moved):
+        old = [moves[pod.namespace, pod.name] for pod in pods]
+        yield ["replaced", _pods(pods, namespace), f"{_place('on', old)} by others {_place('on', pods)}"]
+    for what, things in (("pending", forecast.pending), ("not ready", forecast.unready)):
+        for thing in things:
+            if not thing.workload:
+                yield [what, name(thing), thing.reason]
+        for pods in _together(things):
+            for reason in dict.fromkeys(pod.reason for pod in pods):
+                yield [what, _pods([pod for pod in pods if pod.reason == reason], namespace), reason]
+
+
+def _together(things: Iterable[Thing]) -> Iterable[list[Thing]]:
+    """Pods by what made them."""
+    found: dict[tuple[str, str], list[Thing]] = {}
+    for thing in things:
+        if thing.workload:
+            found.setdefault((thing.namespace, thing.workload), []).append(thing)
+    return found.values()
+
+
+def _pods(pods: list[Thing], namespace: str) -> str:
+    elsewhere = f" in {pods[0].namespace}" if pods[0].namespace != namespace else ""
+    return f"{len(pods)} pod{'s' * (len(pods) > 1)} of {pods[0].workload}{elsewhere}"
+
+
+def _place(word: str, pods: list[Thing]) -> str:
+    """`on node-1 (2), node-2`."""
+    nodes: dict[str, int] = {}
+    for pod in pods:
+        if pod.node:
+            nodes[pod.node] = nodes.get(pod.node, 0) + 1
+    places = [f"{node} ({count})" if count > 1 else node for node, count in sorted(nodes.items())]
+    return f"{word} {', '.join(places)}" if places else ""
+
+
+def _fields(thing: Thing) -> str:
+    changes = [f"{one.path}: {_short(one.before)} → {_short(one.after)}" for one in thing.changes[:VALUES_SHOWN]]
+    left = len(thing.changes) - len(changes)
+    return ", ".join([*changes, *([f"and {left} more fields"] if left else [])])
+
+
+def _short(value: str) -> str:
+    return (value if len(value) <= LONGEST else f"{value[:LONGEST]}…") or "none"

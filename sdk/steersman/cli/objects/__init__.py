@@ -1,0 +1,1 @@
+"""Commands that read and write objects of any kind, such as get, apply and delete."""

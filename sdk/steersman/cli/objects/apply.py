@@ -1,0 +1,171 @@
+"""`apply`, `replace`: stored objects become what manifests say."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import click
+
+from steersman import selectors
+from steersman.cli.common.durations import DURATION
+from steersman.cli.common.groups import LazyGroup
+from steersman.cli.common.manifests import (
+    Manifest,
+    check_namespace,
+    files_option,
+    read_manifests,
+    recursive_option,
+    targets_of,
+)
+from steersman.cli.common.output import print_warnings
+from steersman.cli.common.session import FIELD_MANAGER, Session
+from steersman.cli.objects.delete import Deletion, cascade_option, grace_option
+from steersman.cli.objects.get import selector_option
+from steersman.cli.objects.writes import WriteOptions, each, writes, written
+from steersman.client import AsyncClient, encode
+from steersman.v1 import objects_pb2 as pb
+
+VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
+_DONE: Final = {"CREATED": "created", "CHANGED": "configured", "UNCHANGED": "unchanged"}
+validate_option = click.option(
+    "--validate", type=click.Choice(list(VALIDATIONS)), default="strict", help="What becomes of unknown fields."
+)
+
+
+LAST_APPLIED: Final = {
+    "edit-last-applied": "objects.lastapplied",
+    "set-last-applied": "objects.lastapplied",
+    "view-last-applied": "objects.lastapplied",
+}
+
+
+@click.group(cls=LazyGroup, modules=LAST_APPLIED, invoke_without_command=True)
+@files_option
+@recursive_option
+@selector_option
+@writes(FIELD_MANAGER)
+@validate_option
+@click.option("--server-side", is_flag=True, help="Merge by ownership of fields instead of what was applied last.")
+@click.option("--force-conflicts", is_flag=True, help="With --server-side: take over fields that others own.")
+@click.pass_context
+def apply(
+    context: click.Context,
+    files: tuple[str, ...],
+    recursive: bool,
+    selector: str,
+    how: WriteOptions,
+    validate: str,
+    server_side: bool,
+    force_conflicts: bool,
+) -> int:
+    """Make objects as manifests say, creating or changing what is needed."""
+    if context.invoked_subcommand:
+        return 0
+    if force_conflicts and not server_side:
+        raise click.ClickException("--force-conflicts only works with --server-side")
+    if server_side and how.dry_run == "client":
+        raise click.ClickException(
+            "--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)"
+        )
+    session: Session = context.obj
+    chosen = selectors.parse(selector)
+
+    async def one(client: AsyncClient, manifest: Manifest) -> None:
+        check_namespace(session, manifest.document)
+        (result,) = await client.apply(
+            [manifest.document],
+            namespace=session.namespace,
+            dry_run=how.dry_run != "none",  # the server alone knows what would be changed
+            validation=VALIDATIONS[validate],
+            server_side=server_side,
+            force=force_conflicts,
+            field_manager=how.field_manager,
+            timeout=session.timeout,
+        )
+        print_warnings(result.warnings)
+        if server_side and result.error is not None and result.error.reason == "Conflict":
+            raise click.ClickException(
+                f"{result.error.message}\nLeave these fields out of the manifest, give them the values that they have, "
+                "or take them over with --force-conflicts."
+            )
+        how.print_result(result.document, "serverside-applied" if server_side else _DONE[result.outcome])
+
+    async def work(client: AsyncClient) -> int:
+        found = read_manifests(files, recursive=recursive)
+        for manifest in found:
+            metadata = manifest.document.get("metadata") or {}
+            if not metadata.get("name") and metadata.get("generateName"):
+                raise click.ClickException(f"from {metadata['generateName']}: cannot use generate name with apply")
+        found = [
+            each_one
+            for each_one in found
+            if chosen.matches((each_one.document.get("metadata") or {}).get("labels") or {})
+        ]
+        if not found:
+            raise click.ClickException("no objects passed to apply")
+        return await each((f'error when applying "{manifest.source}"', one(client, manifest)) for manifest in found)
+
+    return session.run(work)
+
+
+@click.command()
+@files_option
+@recursive_option
+@writes("steer-replace", save_config=True)
+@validate_option
+@click.option("--force", is_flag=True, help="Delete the objects, then create them again.")
+@cascade_option
+@grace_option
+@click.option(
+    "--timeout", type=DURATION, default=0.0, help="With --force, how long to wait for the old ones to be gone."
+)
+@click.option("--subresource", type=click.Choice(["status", "scale"]), default=None, help="Replace only this.")
+@click.pass_obj
+def replace(
+    session: Session,
+    /,
+    files: tuple[str, ...],
+    recursive: bool,
+    how: WriteOptions,
+    validate: str,
+    force: bool,
+    subresource: str | None,
+    **deletion: Any,
+) -> int:
+    """Put whole objects in place of stored ones: `steer replace -f web.yaml`; with --force by deleting these first."""
+    if not force and (deletion["grace_period"] is not None or deletion["timeout"]):
+        raise click.ClickException("--grace-period and --timeout must have --force specified")
+
+    async def one(client: AsyncClient, manifest: Manifest) -> None:
+        document = manifest.document
+        if how.dry_run == "client":
+            how.print_result(how.prepared(document), "replaced")
+            return
+        ((_, namespace),) = await targets_of(session, client, [manifest])
+        if namespace:
+            document = {**document, "metadata": {**document["metadata"], "namespace": namespace}}
+        document = how.prepared(document)
+        request = pb.UpdateRequest(
+            object=pb.Object(json=encode(document)),
+            options=how.options(client, VALIDATIONS[validate]),
+            subresource=subresource or "",
+        )
+        how.print_result(await written(session, client, "Update", request), "replaced")
+
+    async def work(client: AsyncClient) -> int:
+        found = read_manifests(files, recursive=recursive)
+        for manifest in found:
+            check_namespace(session, manifest.document)
+        if force and how.dry_run == "none":
+            old = Deletion(
+                deletion["cascade"], deletion["grace_period"], timeout=deletion["timeout"], missing_is_fine=True
+            )
+            if failed := await old.run(session, client, await targets_of(session, client, found)):
+                return failed
+            return await each(
+                (f'error when creating "{one_of.source}"', how.create(session, client, one_of.document, "replaced"))
+                for one_of in found
+            )
+        return await each((f'error when replacing "{one_of.source}"', one(client, one_of)) for one_of in found)
+
+    return session.run(work)

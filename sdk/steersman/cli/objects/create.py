@@ -1,0 +1,79 @@
+"""`create`: objects from manifests, or by the generators of its subcommands."""
+
+from __future__ import annotations
+
+import click
+
+from steersman.cli.common.groups import LazyGroup
+from steersman.cli.common.manifests import check_namespace, files_option, parsed, read_manifests, recursive_option
+from steersman.cli.common.session import Session
+from steersman.cli.formats.documents import yaml_text
+from steersman.cli.objects.apply import VALIDATIONS, validate_option
+from steersman.cli.objects.edit import edited
+from steersman.cli.objects.writes import WriteOptions, each, writes
+from steersman.client import AsyncClient
+
+GENERATORS = {
+    "clusterrole": "objects.generators.access",
+    "clusterrolebinding": "objects.generators.access",
+    "configmap": "objects.generators.settings",
+    "cronjob": "objects.generators.workloads",
+    "deployment": "objects.generators.workloads",
+    "ingress": "objects.generators.services",
+    "job": "objects.generators.workloads",
+    "namespace": "objects.generators.policies",
+    "poddisruptionbudget": "objects.generators.policies",
+    "priorityclass": "objects.generators.policies",
+    "quota": "objects.generators.policies",
+    "role": "objects.generators.access",
+    "rolebinding": "objects.generators.access",
+    "secret": "objects.generators.settings",
+    "service": "objects.generators.services",
+    "serviceaccount": "objects.generators.access",
+    "token": "objects.generators.access",
+}
+ALIASES = {
+    "cj": "cronjob",
+    "cm": "configmap",
+    "deploy": "deployment",
+    "ing": "ingress",
+    "ns": "namespace",
+    "pc": "priorityclass",
+    "pdb": "poddisruptionbudget",
+    "resourcequota": "quota",
+    "sa": "serviceaccount",
+    "svc": "service",
+}
+
+
+@click.group(cls=LazyGroup, modules=GENERATORS, aliases=ALIASES, invoke_without_command=True)
+@files_option
+@recursive_option
+@writes("steer-create", save_config=True)
+@validate_option
+@click.option("--edit", is_flag=True, help="Open them in $EDITOR first.")
+@click.pass_context
+def create(
+    context: click.Context, files: tuple[str, ...], recursive: bool, how: WriteOptions, validate: str, edit: bool
+) -> int:
+    """Create objects from manifests with -f, or with a subcommand: `steer create deployment web --image …`."""
+    if context.invoked_subcommand:
+        return 0
+    session: Session = context.obj
+    found = read_manifests(files, recursive=recursive)
+    if edit:
+        text = edited("---\n".join(yaml_text(manifest.document) for manifest in found))
+        found = list(parsed("the edited file", text))
+
+    async def work(client: AsyncClient) -> int:
+        for manifest in found:
+            check_namespace(session, manifest.document)
+        return await each(
+            (
+                f'error when creating "{manifest.source}"',
+                how.create(session, client, manifest.document, validation=VALIDATIONS[validate]),
+            )
+            for manifest in found
+        )
+
+    return session.run(work)

@@ -1,0 +1,28 @@
+"""PersistentVolumeClaims, with who uses them and how full they are."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from steersman.cli.formats.fullness import sentence
+from steersman.cli.objects.descriptions.page import Page, condition_lines, header, label_lines
+from steersman.manifests import Document
+
+MODES: Final = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
+
+
+def describe_claim(page: Page, document: Document, usage: Document | None, pods: list[str]) -> None:
+    meta, spec, status = document["metadata"], document["spec"], document.get("status", {})
+    header(page, document)
+    page.put("StorageClass", spec.get("storageClassName", ""))
+    page.put("Status", "Terminating" if meta.get("deletionTimestamp") else status.get("phase", ""))
+    page.put("Volume", spec.get("volumeName", ""))
+    label_lines(page, document)
+    page.put("Finalizers", f"[{' '.join(meta.get('finalizers') or ())}]")
+    page.put("Capacity", status.get("capacity", {}).get("storage", ""))
+    if usage is not None:
+        page.put("Used", sentence(usage))
+    page.put("Access Modes", ",".join(MODES.get(mode, mode) for mode in status.get("accessModes") or ()))
+    page.put("VolumeMode", spec.get("volumeMode", "Filesystem"))
+    page.put("Used By", pods or ["<none>"])
+    condition_lines(page, document, ("type", "status", "message"))

@@ -1,0 +1,112 @@
+"""`apply view-last-applied`, `set-last-applied`, `edit-last-applied`: the annotation by which `apply` knows what a
+manifest no longer says.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+import click
+
+from steersman.changes import LAST_APPLIED
+from steersman.cli.common.manifests import files_option, parsed, read_manifests, recursive_option, targets_of
+from steersman.cli.common.output import print_line
+from steersman.cli.common.session import Session, Target, label_of, namespace_for, one
+from steersman.cli.formats.documents import print_documents, yaml_text
+from steersman.cli.objects.edit import CANCELLED, edited
+from steersman.cli.objects.writes import WriteOptions, each, noted, writes, written
+from steersman.client import AsyncClient
+from steersman.manifests import Document
+
+
+def _applied(document: Document) -> Document | None:
+    """What an object's annotation holds, if it has one."""
+    note = (document["metadata"].get("annotations") or {}).get(LAST_APPLIED)
+    return json.loads(note) if note else None
+
+
+async def _note(
+    session: Session, client: AsyncClient, how: WriteOptions, target: Target, namespace: str, manifest: Document
+) -> Document:
+    """Write the annotation; return the object."""
+    patch = {"metadata": {"annotations": {LAST_APPLIED: noted(manifest, namespace)}}}
+    request = client.patch_request(target.key, target.names[0], patch, namespace)
+    request.options.CopyFrom(how.options(client))
+    return await written(session, client, "Patch", request)
+
+
+def _missing(name: str) -> click.ClickException:
+    return click.ClickException(
+        f"no last-applied-configuration annotation found on resource: {name}, "
+        "to create the annotation, run the command with --create-annotation"
+    )
+
+
+@click.command()
+@click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
+@click.option("-o", "--output", type=click.Choice(["json", "yaml"]), default="yaml", help="Form of the answer.")
+@click.pass_obj
+def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> None:
+    """Show what was applied last."""
+
+    async def ask(client: AsyncClient) -> Document:
+        target, name = await one(session, client, what)
+        return await client.get(target.key, name, namespace_for(target.info, session), timeout=session.timeout)
+
+    applied = _applied(session.run(ask))
+    if applied is not None:
+        print_documents([applied], output, single=True)
+
+
+@click.command()
+@files_option
+@recursive_option
+@click.option("--create-annotation", is_flag=True, help="Also of objects that were never applied.")
+@writes("steer-apply", client=False)
+@click.pass_obj
+def set_last_applied(
+    session: Session, files: tuple[str, ...], recursive: bool, create_annotation: bool, how: WriteOptions
+) -> int:
+    """Note manifests as what was applied last, and change nothing else."""
+
+    async def change(client: AsyncClient, target: Target, namespace: str, manifest: Document) -> None:
+        document = await client.get(target.key, target.names[0], namespace, timeout=session.timeout)
+        if _applied(document) is None and not create_annotation:
+            raise _missing(target.names[0])
+        how.print_result(await _note(session, client, how, target, namespace, manifest), "configured")
+
+    async def work(client: AsyncClient) -> int:
+        found = read_manifests(files, recursive=recursive)
+        chosen = await targets_of(session, client, found)
+        return await each(
+            ("", change(client, *place, manifest.document)) for place, manifest in zip(chosen, found, strict=True)
+        )
+
+    return session.run(work)
+
+
+@click.command()
+@click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
+@writes("steer-apply", client=False)
+@click.pass_obj
+def edit_last_applied(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
+    """Open what was applied last in $EDITOR, and note what was changed."""
+
+    async def work(client: AsyncClient) -> None:
+        target, name = await one(session, client, what)
+        namespace = namespace_for(target.info, session)
+        document = await client.get(target.key, name, namespace, timeout=session.timeout)
+        applied = _applied(document)
+        if applied is None:
+            raise _missing(name)
+        text = yaml_text(applied)
+        changed = await asyncio.to_thread(edited, text)
+        if not changed.strip() or changed == text:
+            print_line(CANCELLED)
+            return
+        (manifest,) = parsed(label_of(document["apiVersion"], document["kind"], name), changed)
+        chosen = Target(target.info, (name,))
+        how.print_result(await _note(session, client, how, chosen, namespace, manifest.document), "edited")
+
+    session.run(work)

@@ -1,0 +1,88 @@
+"""`patch`: parts of stored objects."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import click
+
+from steersman import goyaml
+from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman.cli.common.output import print_warnings
+from steersman.cli.common.session import Session, Target, namespace_for, one
+from steersman.cli.objects.writes import WriteOptions, each, writes
+from steersman.client import AsyncClient
+from steersman.manifests import manifests
+from steersman.texts import SIZE_LIMIT, decoded
+from steersman.v1 import objects_pb2 as pb
+
+PATCH_TYPES: Final = ("json", "merge", "strategic")
+
+
+def _patch_of(text: str) -> Any:
+    """The patch as it is sent: JSON as it stands, which the server validates; YAML converted to JSON."""
+    if text.lstrip().startswith(("{", "[")):
+        return text.encode()
+    try:
+        return goyaml.load(text)
+    except ValueError as error:
+        raise click.ClickException(f'unable to parse "{text}": {error}') from error
+
+
+def _text_of(file: Any) -> str:
+    try:
+        return decoded(file.read(SIZE_LIMIT + 1))
+    except ValueError as error:
+        raise click.ClickException(f"unable to read {file.name}: {error}") from error
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="TYPE NAME | TYPE/NAME")
+@files_option
+@recursive_option
+@click.option("-p", "--patch", "text", default="", help="The patch, JSON or YAML.")
+@click.option("--patch-file", type=click.File("rb"), help="File with the patch.")
+@click.option(
+    "--type", "patch_type", default="strategic", show_default=True, metavar="|".join(PATCH_TYPES), help="Its form."
+)
+@click.option("--subresource", default="", help="status or scale.")
+@writes("steer-patch", client=False)
+@click.pass_obj
+def patch(
+    session: Session,
+    what: tuple[str, ...],
+    files: tuple[str, ...],
+    recursive: bool,
+    text: str,
+    patch_file: Any,
+    patch_type: Any,
+    subresource: str,
+    how: WriteOptions,
+) -> int:
+    """Change parts of an object: `steer patch deploy/web -p '{"spec":{"paused":true}}'`."""
+    if patch_type not in PATCH_TYPES:
+        raise click.ClickException(f'--type must be one of [{" ".join(PATCH_TYPES)}], not "{patch_type}"')
+    document = _patch_of(_text_of(patch_file) if patch_file else text)
+    if not document:
+        raise click.ClickException("must specify --patch or --patch-file containing the contents of the patch")
+
+    async def change(client: AsyncClient, target: Target, namespace: str) -> None:
+        request = client.patch_request(
+            target.key, target.names[0], document, namespace, format=patch_type, subresource=subresource
+        )
+        request.options.CopyFrom(how.options(client))
+        answer = await client.transport.unary("Objects", "Patch", request, timeout=session.timeout)
+        print_warnings(answer.warnings)
+        unchanged = answer.outcome == pb.WriteResponse.UNCHANGED
+        (stored,) = manifests(answer.object.json)
+        how.print_result(stored, "patched (no change)" if unchanged else "patched")
+
+    async def work(client: AsyncClient) -> int:
+        if files:
+            chosen = await targets_of(session, client, read_manifests(files, recursive=recursive))
+        else:
+            target, name = await one(session, client, what)
+            chosen = [(Target(target.info, (name,)), namespace_for(target.info, session))]
+        return await each(("", change(client, *each_one)) for each_one in chosen)
+
+    return session.run(work)

@@ -1,0 +1,45 @@
+"""`set quota`: how much there may be in a namespace."""
+
+from __future__ import annotations
+
+import click
+
+from steersman import quantity
+from steersman.cli.common.options import pairs
+from steersman.cli.common.session import Session
+from steersman.cli.objects.writes import WriteOptions, writes, written
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+
+
+@click.command()
+@click.argument("name")
+@click.option(
+    "--hard", required=True, metavar="RESOURCE=QUANTITY,…", help="As much as there may be: pods=10,requests.cpu=4."
+)
+@writes("steer-set", client=False)
+@click.pass_obj
+def quota(session: Session, name: str, hard: str, how: WriteOptions) -> None:
+    """Set what a ResourceQuota allows, and make it if there is none: `steer set quota few --hard pods=10`."""
+    try:
+        amounts = {resource: quantity.canonical(amount) for resource, amount in pairs(hard).items()}
+    except ValueError as error:
+        raise click.ClickException(str(error)) from error
+
+    async def work(client: AsyncClient) -> None:
+        request = client.patch_request("v1/ResourceQuota", name, {"spec": {"hard": amounts}}, session.namespace)
+        request.options.CopyFrom(how.options(client))
+        try:
+            how.print_result(await written(session, client, "Patch", request), "quota updated")
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+            document = {
+                "apiVersion": "v1",
+                "kind": "ResourceQuota",
+                "metadata": {"name": name},
+                "spec": {"hard": amounts},
+            }
+            await how.create(session, client, document)
+
+    session.run(work)

@@ -1,0 +1,57 @@
+"""Which objects a command means: by their names, by labels or fields, all of a type, or those of manifests."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
+from steersman.cli.common.options import F
+from steersman.cli.common.session import Session, Target, namespace_for, targets
+from steersman.cli.objects.get import everywhere_option, fields_option, selector_option
+from steersman.client import AsyncClient
+
+# What `choices` are handed on as.
+CHOICES = ("files", "recursive", "selector", "field_selector", "all_namespaces", "everything")
+Chosen = list[tuple[Target, str]]  # each with one name, and its namespace
+
+all_option = click.option("--all", "everything", is_flag=True, help="All objects of the type in the namespace.")
+
+
+def choices(function: F) -> F:
+    """The options by which objects are chosen; a command hands them to `chosen` as one mapping."""
+    for option in (all_option, everywhere_option, fields_option, selector_option, recursive_option, files_option):
+        function = option(function)
+    return function
+
+
+async def chosen(
+    session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any], *, unnamed: bool = False
+) -> Chosen:
+    """The objects that `what` and the options of `choices` mean; a type alone means all of it where `unnamed` are.
+
+    Raises:
+        click.ClickException: nothing chooses among them, or names and something else do.
+    """
+    if options["files"]:
+        return await targets_of(session, client, read_manifests(options["files"], recursive=options["recursive"]))
+    labels, fields, everywhere = options["selector"], options["field_selector"], options["all_namespaces"]
+    several = labels or fields or options["everything"]
+    found: Chosen = []
+    for target in await targets(session, client, what):
+        if target.names:
+            if several:
+                raise click.ClickException("name cannot be provided when a selector is specified")
+            place = namespace_for(target.info, session)
+            found += [(Target(target.info, (name,)), place) for name in target.names]
+            continue
+        if not several and not unnamed:
+            raise click.ClickException("resource(s) were provided, but no name was specified")
+        listed = await client.list(
+            target.key, namespace_for(target.info, session, everywhere=everywhere), labels=labels, fields=fields
+        )
+        for document in listed.items:
+            metadata = document["metadata"]
+            found.append((Target(target.info, (metadata["name"],)), metadata.get("namespace", "")))
+    return found

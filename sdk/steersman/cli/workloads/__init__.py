@@ -1,0 +1,1 @@
+"""Commands that roll out, scale and expose workloads."""

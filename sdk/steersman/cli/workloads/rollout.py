@@ -1,0 +1,192 @@
+"""`rollout`: the pod templates that a workload went through, and how far it is with the present one."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any, Final
+
+import click
+
+from steersman.cli.common.durations import DURATION
+from steersman.cli.common.groups import LazyGroup
+from steersman.cli.common.output import print_line, print_rows
+from steersman.cli.common.session import Session, Target
+from steersman.cli.objects.descriptions.workloads import template_text
+from steersman.cli.objects.selection import CHOICES, choices, chosen
+from steersman.cli.objects.writes import each
+from steersman.cli.workloads.rollout_history import revisions, roll_back
+from steersman.cli.workloads.rollout_status import Workload, rollout_state
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock, rfc3339
+from steersman.types import DaemonSet, Deployment, StatefulSet
+
+CHANGE_CAUSE: Final = "kubernetes.io/change-cause"
+KINDS: Final[dict[str, type[Workload]]] = {kind.KIND: kind for kind in (Deployment, StatefulSet, DaemonSet)}
+Step = Callable[[AsyncClient, Workload], Coroutine[Any, Any, None]]
+
+
+@click.group(cls=LazyGroup)
+def rollout() -> None:
+    """Follow and steer the rollout of Deployments, StatefulSets and DaemonSets."""
+
+
+def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., Step]], click.Command]:
+    """Make a command of a function that returns the action for each selected workload; `deploy` alone means
+    all.
+
+    `refusal` is the error for objects of other kinds, `{kind}` and `{name}` filled in.
+    """
+
+    def decorate(make: Callable[..., Step]) -> click.Command:
+        @click.argument("what", nargs=-1, metavar="TYPE [NAME…] | TYPE/NAME…")
+        @choices
+        @click.pass_obj
+        def run(session: Session, /, what: tuple[str, ...], **given: Any) -> int:
+            step = make(**{key: value for key, value in given.items() if key not in CHOICES})
+
+            async def one(client: AsyncClient, target: Target, namespace: str) -> None:
+                info, (called,) = target.info, target.names
+                if info.kind not in KINDS:
+                    named = f'{info.plural} "{called}"'
+                    raise click.ClickException(refusal.format(kind=info.kind, name=named))
+                await step(client, await client.get(KINDS[info.kind], called, namespace, timeout=session.timeout))
+
+            async def work(client: AsyncClient) -> int:
+                meant = await chosen(session, client, what, given, unnamed=True)
+                if not meant:
+                    raise click.ClickException("no resources found")
+                return await each(("", one(client, *single)) for single in meant)
+
+            return session.run(work)
+
+        for option in reversed(options):
+            run = option(run)
+        return rollout.command(name, help=make.__doc__)(run)
+
+    return decorate
+
+
+def _label(workload: Workload) -> str:
+    return f"{workload.KIND.lower()}.apps/{workload.name}"
+
+
+def _named(workload: Workload) -> str:
+    return f'{workload.PLURAL}.apps "{workload.name}"'
+
+
+@_command(
+    "status",
+    click.option("-w", "--watch/--no-watch", default=True, show_default=True, help="Wait until it is done."),
+    click.option(
+        "--timeout", type=DURATION, default=0.0, help="How long to wait, as 90s or 5m; 0: as long as it takes."
+    ),
+    refusal="no status viewer has been implemented for {kind}",
+)
+def status(watch: bool, timeout: float) -> Step:
+    """Show how far a rollout is, until it is done."""
+
+    async def follow(client: AsyncClient, workload: Workload) -> None:
+        message, done = rollout_state(workload)
+        click.echo(message)
+        if done or not watch:
+            return
+        fields = f"metadata.name={workload.name}"
+        async for event in client.watch(type(workload), workload.namespace, fields=fields):
+            if event.type == "DELETED":
+                raise click.ClickException(f'{workload.KIND.lower()} "{workload.name}" was deleted')
+            text, done = rollout_state(event.object)
+            if text != message:
+                click.echo(text)
+                message = text
+            if done:
+                return
+
+    async def limited(client: AsyncClient, workload: Workload) -> None:
+        try:
+            async with asyncio.timeout(timeout or None):
+                await follow(client, workload)
+        except TimeoutError:
+            raise click.ClickException("timed out waiting for the condition") from None
+
+    return limited
+
+
+@_command(
+    "history",
+    click.option("--revision", default=0, help="Show this revision's pod template."),
+    refusal='no history viewer has been implemented for "{kind}"',
+)
+def history(revision: int) -> Step:
+    """List the revisions that a rollout can go back to."""
+
+    async def show(client: AsyncClient, workload: Workload) -> None:
+        known = await revisions(client, workload)
+        causes = {number: one.annotations.get(CHANGE_CAUSE, "") for number, one in known.items()}
+        if not revision:
+            click.echo(_label(workload))
+            rows = [[str(number), cause or "<none>"] for number, cause in causes.items()]
+            print_rows([["REVISION", "CHANGE-CAUSE"], *rows])
+            click.echo()
+            return
+        if revision not in known:
+            raise click.ClickException("unable to find the specified revision")
+        click.echo(f"{_label(workload)} with revision #{revision}")
+        noted = {CHANGE_CAUSE: causes[revision]} if causes[revision] and isinstance(workload, Deployment) else {}
+        click.echo(template_text(known[revision].template, noted))
+
+    return show
+
+
+@_command(
+    "undo",
+    click.option("--to-revision", default=0, help="Which one; 0: the one before."),
+    refusal='no rollbacker has been implemented for "{kind}"',
+)
+def undo(to_revision: int) -> Step:
+    """Go back to an earlier pod template."""
+
+    async def back(client: AsyncClient, workload: Workload) -> None:
+        print_line(f"{_label(workload)} {await roll_back(client, workload, to_revision)}")
+
+    return back
+
+
+def _paused(*, wanted: bool) -> Step:
+    async def change(client: AsyncClient, workload: Workload) -> None:
+        if not isinstance(workload, Deployment):
+            raise click.ClickException(f"{_named(workload)} {'pausing' if wanted else 'resuming'} is not supported")
+        if workload.spec.paused == wanted:
+            raise click.ClickException(f"{_named(workload)} is {'already' if wanted else 'not'} paused")
+        patch = {"spec": {"paused": wanted or None}}
+        await client.patch(Deployment, workload.name, patch, workload.namespace)
+        print_line(f"{_label(workload)} {'paused' if wanted else 'resumed'}")
+
+    return change
+
+
+@_command("pause", refusal="{name} pausing is not supported")
+def pause() -> Step:
+    """Let template changes of a Deployment gather without rolling them out."""
+    return _paused(wanted=True)
+
+
+@_command("resume", refusal="{name} resuming is not supported")
+def resume() -> Step:
+    """Roll out what gathered while paused."""
+    return _paused(wanted=False)
+
+
+@_command("restart", refusal="{name} restarting is not supported")
+def restart() -> Step:
+    """Replace every pod, by the workload's own strategy."""
+
+    async def mark(client: AsyncClient, workload: Workload) -> None:
+        if isinstance(workload, Deployment) and workload.spec.paused:
+            raise click.ClickException(f"{_named(workload)} can't restart paused deployment (run rollout resume first)")
+        note = {"kubectl.kubernetes.io/restartedAt": rfc3339(SystemClock().now())}
+        patch = {"spec": {"template": {"metadata": {"annotations": note}}}}
+        await client.patch(type(workload), workload.name, patch, workload.namespace)
+        print_line(f"{_label(workload)} restarted")
+
+    return mark

@@ -1,0 +1,69 @@
+"""`scale`, and which pods are a workload's."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from steersman.cli.common.session import Session, Target
+from steersman.cli.objects.selection import choices, chosen
+from steersman.cli.objects.writes import WriteOptions, each, writes, written
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.types import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
+
+
+@click.command()
+@click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
+@choices
+@click.option("--replicas", type=int, required=True, help="How many there shall be.")
+@click.option("--current-replicas", type=int, default=-1, help="Only if there are this many now.")
+@writes("steer-scale", client=False)
+@click.pass_obj
+def scale(
+    session: Session, /, what: tuple[str, ...], replicas: int, current_replicas: int, how: WriteOptions, **options: Any
+) -> int:
+    """Set the number of replicas: `steer scale deploy/web --replicas 10`."""
+    if replicas < 0:
+        raise click.ClickException(
+            "The --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0"
+        )
+
+    async def one(client: AsyncClient, target: Target, namespace: str) -> None:
+        (name,) = target.names
+        patch: dict[str, Any] = {"spec": {"replicas": replicas}}
+        if current_replicas >= 0:
+            document = await client.get(target.key, name, namespace)
+            now = document["spec"].get("replicas", 1)
+            if now != current_replicas:
+                raise click.ClickException(f"Expected replicas to be {current_replicas}, was {now}")
+            patch["metadata"] = {"resourceVersion": document["metadata"]["resourceVersion"]}
+        request = client.patch_request(target.key, name, patch, namespace, subresource="scale")
+        request.options.CopyFrom(how.options(client))
+        await written(session, client, "Patch", request)
+        place = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
+        how.print_result(
+            place if how.output in (None, "name") else await client.get(target.key, name, namespace), "scaled"
+        )
+
+    async def work(client: AsyncClient) -> int:
+        meant = await chosen(session, client, what, options)
+        return await each(("", one(client, *single)) for single in meant)
+
+    return session.run(work)
+
+
+async def pod_template_owner(client: AsyncClient, kind: str, name: str, namespace: str) -> str:
+    """The label selector of a workload's pods. Raises ApiError, click.ClickException for kinds without pods."""
+    from steersman import selectors  # noqa: PLC0415
+
+    views: dict[str, Any] = {view.KIND: view for view in (Deployment, ReplicaSet, StatefulSet, DaemonSet, Job)}
+    if kind in views:
+        workload = await client.get(views[kind], name, namespace)
+        return str(selectors.from_label_selector(workload.spec.selector))
+    document = await client.get(kind, name, namespace)
+    selector = document.get("spec", {}).get("selector")
+    if not selector:
+        raise ApiError("BadRequest", f"{kind} {name!r} selects no pods: name a pod instead")
+    return ",".join(f"{key}={value}" for key, value in selector.items())

@@ -1,0 +1,181 @@
+"""Certificate requests: who is approved by rule, what is signed, what is forgotten."""
+
+from __future__ import annotations
+
+import base64
+import datetime as dt
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from control.ca.certificates import CertificateAuthority, CertificateError, RequestedSubject
+from control.controllers.auth.certificates import (
+    CLIENT,
+    KUBELET_CLIENT,
+    KUBELET_SERVING,
+    CertificateController,
+    CertificateSigningRequest,
+    Options,
+    View,
+    problem_of,
+    reconcile,
+)
+from control.controllers.framework.intents import Delete, Patch, UpdateStatus
+from steersman.clock import ManualClock, rfc3339
+
+NODE = RequestedSubject(("system:node:n",), ("system:nodes",))
+SIGNING = ("digital signature", "key encipherment")
+
+
+def request(*conditions: str, at: dt.datetime, **spec: Any) -> CertificateSigningRequest:
+    timestamp = rfc3339(at)
+    documents = [{"type": kind, "status": "True", "lastUpdateTime": timestamp} for kind in conditions]
+    return CertificateSigningRequest.from_dict(
+        {
+            "metadata": {"name": "r", "uid": "u", "creationTimestamp": timestamp},
+            "spec": spec,
+            "status": {"conditions": documents},
+        }
+    )
+
+
+@pytest.mark.parametrize(
+    ("signer", "subject", "usages", "words"),
+    [
+        (CLIENT, RequestedSubject(("jane",)), ("client auth",), ""),
+        (CLIENT, RequestedSubject(("jane",)), ("server auth",), "usages did not match"),
+        (KUBELET_CLIENT, NODE, (*SIGNING, "client auth"), ""),
+        (KUBELET_CLIENT, RequestedSubject(("jane",), ("system:nodes",)), (*SIGNING, "client auth"), "common name"),
+        (
+            KUBELET_CLIENT,
+            RequestedSubject(("system:node:n",), ("system:nodes", "dev")),
+            ("client auth",),
+            "organization",
+        ),
+        (
+            KUBELET_CLIENT,
+            RequestedSubject(NODE.common_names, NODE.organisations, ("a",)),
+            (*SIGNING, "client auth"),
+            "names a",
+        ),
+        (KUBELET_SERVING, NODE, (*SIGNING, "server auth"), "at least one DNS name"),
+        (
+            KUBELET_SERVING,
+            RequestedSubject(NODE.common_names, NODE.organisations, ("10.0.0.1",)),
+            (*SIGNING, "server auth"),
+            "",
+        ),
+        (
+            KUBELET_SERVING,
+            RequestedSubject(NODE.common_names, NODE.organisations, ("a",), ("a@b",)),
+            SIGNING,
+            "names a@b",
+        ),
+    ],
+)
+def test_each_signer_has_its_rules(signer: str, subject: RequestedSubject, usages: Any, words: str) -> None:
+    problem = problem_of(signer, subject, usages)
+    assert words in problem
+    assert bool(words) == bool(problem)
+
+
+def test_approval_signature_and_failure_are_written(now: Any) -> None:
+    pending, approved = request(at=now), request("Approved", at=now)
+    (patch,) = reconcile(View(pending, allowed="by rule"), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.subresource == "approval"
+    (signed,) = reconcile(View(approved, certificate=b"pem"), now).intents
+    assert isinstance(signed, UpdateStatus)
+    assert base64.b64decode(signed.status["certificate"]) == b"pem"
+    (failed,) = reconcile(View(approved, problem="no"), now).intents
+    assert [c["type"] for c in failed.status["conditions"]] == ["Approved", "Failed"]
+    assert reconcile(View(pending), now).intents == ()
+
+
+def test_requests_are_forgotten_an_hour_after_they_were_decided_or_a_day_after_they_came(now: Any) -> None:
+    for conditions, hours in (("Approved",), 1), (("Denied",), 1), ((), 24):
+        held = request(*conditions, at=now)
+        before = reconcile(View(held), now + dt.timedelta(hours=hours, seconds=-1))
+        assert before.intents == ()
+        assert before.requeue_after == pytest.approx(2.0)
+        (gone,) = reconcile(View(held), now + dt.timedelta(hours=hours)).intents
+        assert isinstance(gone, Delete)
+
+
+def csr(common_name: str, *organisations: str) -> bytes:
+    key = ec.generate_private_key(ec.SECP256R1())
+    subject = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, one) for one in organisations]
+    name = x509.Name([*subject, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
+    names = x509.SubjectAlternativeName([x509.DNSName("n.example.org")])
+    built = x509.CertificateSigningRequestBuilder().subject_name(name).add_extension(names, critical=False)
+    return built.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+
+
+def test_what_is_signed_has_what_was_asked_and_no_more() -> None:
+    clock = ManualClock()
+    authority, _ = CertificateAuthority.create(clock)
+    signed = x509.load_pem_x509_certificate(
+        authority.sign_request(csr("n", "o"), ["digital signature", "server auth"], dt.timedelta(hours=1))
+    )
+    assert signed.subject.rfc4514_string() == "CN=n,O=o"
+    assert signed.not_valid_after_utc == clock.now() + dt.timedelta(hours=1)
+    usage = signed.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
+    assert list(usage) == [ExtendedKeyUsageOID.SERVER_AUTH]
+    assert signed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value[0].value == "n.example.org"
+    assert not signed.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
+    with pytest.raises(CertificateError, match="unsupported usages: cert sign"):
+        authority.sign_request(csr("n"), ["cert sign"], dt.timedelta(hours=1))
+
+
+class Cache:
+    def __init__(self, held: CertificateSigningRequest) -> None:
+        self.held = held
+
+    def get(self, _namespace: str, _name: str) -> CertificateSigningRequest:
+        return self.held
+
+
+class Client:
+    """Answers access reviews; notes them."""
+
+    def __init__(self, *allowed: str) -> None:
+        self.allowed = allowed
+        self.reviews: list[str] = []
+
+    async def create(self, review: Any) -> Any:
+        subresource = review["spec"]["resourceAttributes"]["subresource"]
+        self.reviews.append(subresource)
+        return {"status": {"allowed": subresource in self.allowed}}
+
+
+@pytest.mark.parametrize(
+    ("user", "allowed", "reviews", "approved"),
+    [
+        ("system:bootstrap:abcdef", ("nodeclient",), ["nodeclient"], True),
+        ("system:node:n", ("selfnodeclient",), ["selfnodeclient"], True),
+        ("system:node:other", (), ["nodeclient"], False),
+    ],
+)
+async def test_a_nodes_request_is_approved_for_who_may_ask(
+    user: str, allowed: Any, reviews: Any, approved: bool, now: Any
+) -> None:
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = [
+        x509.NameAttribute(NameOID.ORGANIZATION_NAME, "system:nodes"),
+        x509.NameAttribute(NameOID.COMMON_NAME, "system:node:n"),
+    ]
+    built = x509.CertificateSigningRequestBuilder().subject_name(x509.Name(name)).sign(key, hashes.SHA256())
+    encoded = base64.b64encode(built.public_bytes(serialization.Encoding.PEM)).decode()
+    held = request(at=now, request=encoded, signerName=KUBELET_CLIENT, usages=[*SIGNING, "client auth"], username=user)
+    client = Client(*allowed)
+    context = Mock(client=client, cache=lambda _: Cache(held))
+    controller = CertificateController(context, Options(Mock()))
+    view = await controller.observe("r", None)
+    assert view is not None
+    assert bool(view.allowed) is approved
+    assert client.reviews == reviews

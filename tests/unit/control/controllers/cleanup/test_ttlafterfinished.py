@@ -1,0 +1,33 @@
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+import pytest
+
+from control.controllers.cleanup.ttlafterfinished import View, reconcile
+from control.views import Job
+
+
+@pytest.mark.parametrize(
+    ("ttl", "condition", "ended", "deleted", "again"),
+    [
+        (60, "Complete", "2026-01-01T11:59:00Z", True, None),
+        (60, "Failed", "2026-01-01T11:59:30Z", False, 30.0),
+        (0, "Complete", "2026-01-01T12:00:00Z", True, None),
+        (None, "Complete", "2026-01-01T11:00:00Z", False, None),
+        (0, "Suspended", "2026-01-01T11:00:00Z", False, None),
+    ],
+)
+def test_a_job_goes_so_long_after_its_end(
+    now: Any, ttl: int | None, condition: str, ended: str, deleted: bool, again: float | None
+) -> None:
+    conditions = [{"type": condition, "status": "True", "lastTransitionTime": ended}]
+    document = {
+        "metadata": {"name": "work", "namespace": "default", "uid": "u", "resourceVersion": "7"},
+        "spec": {"template": {}, **({} if ttl is None else {"ttlSecondsAfterFinished": ttl})},
+        "status": {"conditions": conditions},
+    }
+    result = reconcile(View(Job.decode(msgspec.json.encode(document))), now)
+    assert [(one.uid, one.propagation) for one in result.intents] == ([("u", "Foreground")] if deleted else [])
+    assert result.requeue_after == again

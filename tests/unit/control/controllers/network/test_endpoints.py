@@ -1,0 +1,96 @@
+"""Endpoints say what EndpointSlices say."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from control.controllers.framework.intents import Create, Delete, Patch
+from control.controllers.network.endpoints import MANAGED_BY, TRUNCATED, View, reconcile
+from control.views import Endpoints
+from steersman.types import EndpointSlice, Service
+
+SERVICE = Service.from_dict(
+    {"metadata": {"name": "web", "namespace": "ka", "labels": {"a": "b"}}, "spec": {"selector": {"x": "y"}}}
+)
+
+
+def one(name: str, *endpoints: dict[str, Any], port: int = 80) -> EndpointSlice:
+    return EndpointSlice.from_dict(
+        {
+            "metadata": {"name": name, "namespace": "ka"},
+            "addressType": "IPv4",
+            "endpoints": list(endpoints),
+            "ports": [{"name": "http", "port": port, "protocol": "TCP"}],
+        }
+    )
+
+
+def endpoint(ip: str, ready: bool = True) -> dict[str, Any]:
+    return {
+        "addresses": [ip],
+        "conditions": {"ready": ready},
+        "nodeName": "n",
+        "targetRef": {"kind": "Pod", "namespace": "ka", "name": f"p-{ip}", "uid": "u"},
+    }
+
+
+def address(ip: str) -> dict[str, Any]:
+    return {"ip": ip, "nodeName": "n", "targetRef": {"kind": "Pod", "namespace": "ka", "name": f"p-{ip}", "uid": "u"}}
+
+
+PORTS = [{"name": "http", "port": 80, "protocol": "TCP"}]
+
+
+def test_addresses_are_grouped_by_ports_and_readiness(now: Any) -> None:
+    slices = (
+        one("b", endpoint("10.0.0.10")),
+        one("a", endpoint("10.0.0.9"), endpoint("10.0.0.3", ready=False)),
+        one("c", endpoint("10.0.0.1"), port=81),
+    )
+    (create,) = reconcile(View(SERVICE, slices, None), now).intents
+    assert isinstance(create, Create)
+    assert create.document["metadata"]["labels"] == {"a": "b", MANAGED_BY: "endpoint-controller"}
+    assert create.document["subsets"] == [
+        {
+            "addresses": [address("10.0.0.9"), address("10.0.0.10")],
+            "notReadyAddresses": [address("10.0.0.3")],
+            "ports": PORTS,
+        },
+        {"addresses": [address("10.0.0.1")], "ports": [{"name": "http", "port": 81, "protocol": "TCP"}]},
+    ]
+
+
+def test_only_a_difference_is_written(now: Any) -> None:
+    slices = (one("a", endpoint("10.0.0.9")),)
+    present = Endpoints.from_dict(
+        {
+            "metadata": {"name": "web", "namespace": "ka", "labels": {"a": "b", MANAGED_BY: "endpoint-controller"}},
+            "subsets": [{"addresses": [address("10.0.0.9")], "ports": PORTS}],
+        }
+    )
+    assert reconcile(View(SERVICE, slices, present), now).intents == ()
+    (patch,) = reconcile(View(SERVICE, (), present), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch["subsets"] == []
+
+
+def test_they_go_with_their_service_unless_somebody_else_made_them(now: Any) -> None:
+    ours = Endpoints.from_dict({"metadata": {"name": "web", "namespace": "ka", "labels": {MANAGED_BY: "x"}}})
+    theirs = Endpoints.from_dict({"metadata": {"name": "web", "namespace": "ka"}})
+    (delete,) = reconcile(View(None, (), ours), now).intents
+    assert isinstance(delete, Delete)
+    assert reconcile(View(None, (), theirs), now).intents == ()
+
+
+def test_a_thousand_addresses_are_listed_and_the_excess_is_flagged(now: Any) -> None:
+    slices = tuple(one(f"s{n}", *(endpoint(f"10.{n}.0.{m}") for m in range(100))) for n in range(11))
+    (create,) = reconcile(View(SERVICE, slices, None), now).intents
+    assert isinstance(create, Create)
+    assert sum(len(subset["addresses"]) for subset in create.document["subsets"]) == 1000
+    assert create.document["metadata"]["annotations"] == {TRUNCATED: "truncated"}
+
+
+def test_addresses_that_endpoints_may_not_have_are_left_out(now: Any) -> None:
+    (create,) = reconcile(View(SERVICE, (one("a", endpoint("127.0.0.1"), endpoint("10.0.0.1")),), None), now).intents
+    assert isinstance(create, Create)
+    assert create.document["subsets"] == [{"addresses": [address("10.0.0.1")], "ports": PORTS}]

@@ -1,0 +1,106 @@
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from control.controllers.framework.intents import Patch, RecordEvent
+from control.controllers.network.addresspool import parse_pool
+from control.controllers.network.loadbalancer import View, reconcile
+from steersman._shared.annotations import ANNOUNCED_BY
+from steersman.types import Service
+
+POOL = parse_pool("192.0.2.1-192.0.2.2")
+
+
+def service(name: str, *ports: int, ingress: Any = (), annotations: Any = None, **spec: Any) -> Service:
+    return Service.from_dict(
+        {
+            "metadata": {"name": name, "namespace": "default", "uid": name, "annotations": annotations or {}},
+            "spec": {"type": "LoadBalancer", "ports": [{"port": port} for port in ports or (80,)], **spec},
+            "status": {"loadBalancer": {"ingress": list(ingress)}},
+        }
+    )
+
+
+def given(now: Any, *services: Service, pool: Any = POOL) -> tuple[dict[str, str], list[str]]:
+    """The addresses that are written, by Service, and the events."""
+    intents = reconcile(View(services, pool, frozenset(one.key for one in services)), now).intents
+    written = {}
+    for one in intents:
+        if isinstance(one, Patch) and "status" in one.patch:
+            ingress = one.patch["status"]["loadBalancer"]["ingress"]
+            written[one.name] = ingress[0]["ip"] if ingress else ""
+    return written, [one.message for one in intents if isinstance(one, RecordEvent)]
+
+
+def has(address: str) -> list[dict[str, str]]:
+    return [{"ip": address}]
+
+
+def test_each_gets_an_address_of_its_own_while_there_are_some_and_then_one_with_free_ports(now: Any) -> None:
+    services = (service("a", 80), service("b", 80), service("c", 443), service("d", 80))
+    written, events = given(now, *services)
+    assert written == {"a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.1"}
+    (complaint,) = events
+    assert complaint.startswith('Failed to allocate IP for "default/d": every address of --load-balancer-addresses ')
+
+
+def test_what_was_given_stays_also_when_the_pool_is_another(now: Any) -> None:
+    assert given(now, service("a", ingress=has("198.51.100.7"))) == ({}, [])
+
+
+def test_an_address_is_shared_on_request_where_ports_differ(now: Any) -> None:
+    first = service("a", 80, ingress=has("192.0.2.2"))
+    assert given(now, first, service("b", 443, loadBalancerIP="192.0.2.2")) == ({"b": "192.0.2.2"}, [])
+    assert given(now, first, service("c", 80, loadBalancerIP="192.0.2.2")) == (
+        {},
+        ['Failed to allocate IP for "default/c": default/a has port 80/TCP of 192.0.2.2'],
+    )
+
+
+def test_with_local_traffic_only_services_of_the_same_pods_share(now: Any) -> None:
+    local = {"externalTrafficPolicy": "Local", "loadBalancerIP": "192.0.2.1"}
+    first = service("a", 80, ingress=has("192.0.2.1"), selector={"app": "web"}, **local)
+    assert given(now, first, service("b", 443, selector={"app": "web"}, **local))[0] == {"b": "192.0.2.1"}
+    written, (event,) = given(now, first, service("c", 443, selector={"app": "db"}, **local))
+    assert not written
+    assert "only Services of the same pods share one" in event
+
+
+def test_an_address_that_the_pool_lacks_is_refused_by_name(now: Any) -> None:
+    written, (event,) = given(now, service("a", loadBalancerIP="203.0.113.1"))
+    assert not written
+    assert "spec.loadBalancerIP 203.0.113.1 is not in --load-balancer-addresses" in event
+
+
+def test_who_asks_for_another_address_gets_it(now: Any) -> None:
+    assert given(now, service("a", ingress=has("192.0.2.1"), loadBalancerIP="192.0.2.2"))[0] == {"a": "192.0.2.2"}
+
+
+@pytest.mark.parametrize(
+    ("name", "served"), [("steersman.io/load-balancer", True), ("example.com/other", False)], ids=["ours", "another's"]
+)
+def test_only_services_of_our_class_or_of_none_are_served(now: Any, name: str, served: bool) -> None:
+    assert bool(given(now, service("a", loadBalancerClass=name))[0]) is served
+
+
+def test_who_is_no_load_balancer_any_more_gives_its_address_back(now: Any) -> None:
+    former = service("a", ingress=has("192.0.2.1"), annotations={ANNOUNCED_BY: "node-1"}, type="ClusterIP")
+    status, annotation = reconcile(View((former,), POOL), now).intents
+    assert isinstance(status, Patch)
+    assert status.patch == {"status": {"loadBalancer": {"ingress": None}}}
+    assert isinstance(annotation, Patch)
+    assert annotation.patch == {"metadata": {"annotations": {ANNOUNCED_BY: None}}}
+
+
+def test_without_a_pool_an_event_says_what_to_do_and_others_are_left_alone(now: Any) -> None:
+    written, (event,) = given(now, service("a"), service("b", ingress=has("203.0.113.1")), pool=parse_pool(""))
+    assert not written
+    assert "--load-balancer-addresses" in event
+
+
+def test_a_loopback_address_is_a_proxys(now: Any) -> None:
+    (patch,) = reconcile(View((service("a"),), parse_pool("127.1.0.2")), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch["status"]["loadBalancer"]["ingress"] == [{"ip": "127.1.0.2", "ipMode": "Proxy"}]

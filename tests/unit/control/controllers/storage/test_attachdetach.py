@@ -1,0 +1,95 @@
+"""Where volumes of drivers are attached, and when they are detached."""
+
+from __future__ import annotations
+
+import datetime as dt
+from typing import Any
+
+import pytest
+
+from control.controllers.framework.intents import Create, Delete, RecordEvent
+from control.controllers.storage.attachdetach import FORCE_S, View, reconcile
+from control.views import CSIDriver, PersistentVolume, VolumeAttachment
+from steersman._shared.csivolumes import attachment_name, name_on_node
+from steersman.types import Node
+
+
+def volume(mode: str = "ReadWriteOnce") -> PersistentVolume:
+    source = {"driver": "disks", "volumeHandle": "7"}
+    return PersistentVolume.from_dict({"metadata": {"name": "v"}, "spec": {"accessModes": [mode], "csi": source}})
+
+
+def attachment(node: str, **more: Any) -> VolumeAttachment:
+    metadata = {"name": attachment_name("disks", "7", node), "uid": node, **more.pop("meta", {})}
+    spec = {"attacher": "disks", "nodeName": node, "source": {"persistentVolumeName": "v"}}
+    return VolumeAttachment.from_dict({"metadata": metadata, "spec": spec, **more})
+
+
+def machine(*, ready: str = "True", mounted: bool = True, taints: Any = ()) -> Node:
+    status = {
+        "volumesInUse": [name_on_node("disks", "7")] if mounted else [],
+        "conditions": [{"type": "Ready", "status": ready}],
+    }
+    return Node.from_dict({"metadata": {"name": "a"}, "spec": {"taints": list(taints)}, "status": status})
+
+
+def made(view: View, now: dt.datetime) -> list[str]:
+    return [one.document["spec"]["nodeName"] for one in reconcile(view, now).intents if isinstance(one, Create)]
+
+
+def test_a_volume_is_attached_where_a_pod_needs_it_unless_its_driver_attaches_nothing(now: Any, pod: Any) -> None:
+    pods = {"a": (pod("web", node="a"),)}
+    (one,) = reconcile(View(volume(), pods=pods), now).intents
+    assert isinstance(one, Create)
+    assert one.document["metadata"]["name"] == attachment_name("disks", "7", "a")
+    assert one.document["spec"] == {"attacher": "disks", "nodeName": "a", "source": {"persistentVolumeName": "v"}}
+    detached = CSIDriver.from_dict({"metadata": {"name": "disks"}, "spec": {"attachRequired": False}})
+    assert reconcile(View(volume(), detached, pods), now).intents == ()
+
+
+def test_a_volume_of_one_node_waits_until_the_last_one_has_let_it_go(now: Any, pod: Any) -> None:
+    pods = {"a": (pod("old", node="a"),), "b": (pod("new", node="b"),)}
+    there = {"a": attachment("a")}
+    (intent,) = reconcile(View(volume(), pods=pods, attachments=there), now).intents
+    assert isinstance(intent, RecordEvent)
+    assert intent.about.name == "new"
+    assert intent.message == 'Multi-Attach error for volume "v" Volume is already used by pod(s) old'
+    assert made(View(volume("ReadWriteMany"), pods=pods, attachments=there), now) == ["b"]
+    assert made(View(volume(), pods=pods), now) == ["a"], "two at once"
+
+
+OUT = [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]
+
+
+@pytest.mark.parametrize(
+    ("node", "idle_s", "goes"),
+    [
+        (machine(mounted=False), 0, True),
+        (machine(), 10 * FORCE_S, False),  # it will unmount it, however long that takes
+        (machine(ready="Unknown"), 0, False),
+        (machine(ready="Unknown"), FORCE_S, True),
+        (machine(ready="Unknown", taints=OUT), 0, True),
+        (None, 0, False),
+        (None, FORCE_S, True),
+    ],
+)
+def test_a_volume_is_detached_when_its_node_has_unmounted_it_or_cannot_any_more(
+    now: dt.datetime, node: Node | None, idle_s: float, goes: bool
+) -> None:
+    since = {"a": now - dt.timedelta(seconds=idle_s)}
+    nodes = {"a": node} if node is not None else {}
+    found = reconcile(View(volume(), attachments={"a": attachment("a")}, nodes=nodes, idle=since), now)
+    assert [type(one) for one in found.intents] == ([Delete] if goes else [])
+
+
+def test_pods_get_events_about_attaching_their_volume(now: Any, pod: Any) -> None:
+    pods = {"a": (pod("web", node="a"),)}
+    for status, reason, text in (
+        ({"attached": True}, "SuccessfulAttachVolume", "AttachVolume.Attach succeeded"),
+        ({"attachError": {"message": "no room"}}, "FailedAttachVolume", "no room"),
+    ):
+        view = View(volume(), pods=pods, attachments={"a": attachment("a", status=status)}, news=frozenset("a"))
+        (intent,) = reconcile(view, now).intents
+        assert isinstance(intent, RecordEvent)
+        assert intent.reason == reason
+        assert text in intent.message

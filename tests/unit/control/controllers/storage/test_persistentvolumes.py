@@ -1,0 +1,213 @@
+"""Claims get the volume that is theirs or fits best, and neither goes while it is in use."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from control.controllers.framework.intents import Create, Patch, RecordEvent, UpdateStatus
+from control.controllers.storage.persistentvolumes import CLAIM_FINALIZER, COMPLETED, OLD_CLASS, View, reconcile, unfit
+from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
+from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
+from steersman.types import Node
+
+GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
+
+
+def volume(name: str = "v", size: str = "1Gi", phase: str = "", meta: Any = None, **spec: Any) -> PersistentVolume:
+    return PersistentVolume.from_dict(
+        {
+            "metadata": {"name": name, "uid": f"uid-{name}", "resourceVersion": "5", **(meta or {})},
+            "spec": {"capacity": {"storage": size}, "accessModes": ["ReadWriteOnce"], **spec},
+            "status": {"phase": phase},
+        }
+    )
+
+
+def claim(
+    size: str = "1Gi", phase: str = "Pending", meta: Any = None, held: str = "", **spec: Any
+) -> PersistentVolumeClaim:
+    return PersistentVolumeClaim.from_dict(
+        {
+            "metadata": {"name": "c", "namespace": "ka", "uid": "uid-c", "resourceVersion": "6", **(meta or {})},
+            "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}, **spec},
+            "status": {"phase": phase, **({"capacity": {"storage": held}} if held else {})},
+        }
+    )
+
+
+REF = {"kind": "PersistentVolumeClaim", "namespace": "ka", "name": "c"}
+HELD = {**REF, "uid": "uid-c"}
+
+
+def test_the_smallest_volume_that_fits_is_taken_by_the_revision_that_was_seen(now: Any) -> None:
+    there = (
+        volume("big", "9Gi"),
+        volume("small", "512Mi"),
+        volume("fit", "2Gi"),
+        volume("taken", claimRef={**REF, "name": "d"}),
+    )
+    (take,) = reconcile(View(claim(), volumes=there), now).intents
+    assert isinstance(take, Patch)
+    assert (take.name, take.revision, take.patch["spec"]["claimRef"]["uid"]) == ("fit", "5", "uid-c")
+    assert "pv.kubernetes.io/bound-by-controller" in take.patch["metadata"]["annotations"]
+
+
+def test_the_volume_that_names_the_claim_goes_first_and_bears_no_mark_of_our_choice(now: Any) -> None:
+    there = (volume("exact"), volume("named", "5Gi", claimRef=REF))
+    (take,) = reconcile(View(claim(), volumes=there), now).intents
+    assert isinstance(take, Patch)
+    assert take.name == "named"
+    assert "metadata" not in take.patch
+
+
+def test_a_binding_is_finished_step_by_step(now: Any) -> None:
+    mine = volume(claimRef=HELD)
+    (names,) = reconcile(View(claim(), volumes=(mine,)), now).intents
+    assert isinstance(names, Patch)
+    assert names.patch == {"metadata": {"annotations": {COMPLETED: "yes"}}, "spec": {"volumeName": "v"}}
+    bound = claim(volumeName="v")
+    (status,) = reconcile(View(bound, mine), now).intents
+    assert isinstance(status, UpdateStatus)
+    assert status.status == {"phase": "Bound", "accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}}
+    (status,) = reconcile(View(bound, mine, of_claim=False), now).intents
+    assert isinstance(status, UpdateStatus)
+    assert (status.status["phase"], status.status["lastPhaseTransitionTime"]) == ("Bound", "2026-01-01T12:00:00Z")
+    assert reconcile(View(claim(volumeName="v", phase="Bound", held="1Gi"), mine), now).intents == ()
+
+
+@pytest.mark.parametrize(
+    ("there", "wanted", "why"),
+    [
+        (volume(size="1Gi"), claim("2Gi"), "holds 1Gi"),
+        (volume(storageClassName="a"), claim(), "class"),
+        (volume(volumeMode="Block"), claim(), "mode"),
+        (volume(), claim(accessModes=["ReadWriteMany"]), "mounted"),
+        (volume(), claim(selector={"matchLabels": {"a": "b"}}), "labels"),
+        (volume(meta=GONE), claim(), "deleted"),
+    ],
+)
+def test_a_volume_that_does_not_fit_says_why(there: Any, wanted: Any, why: str) -> None:
+    assert why in (unfit(there, wanted) or "")
+
+
+def test_a_claim_that_finds_nothing_says_so_and_one_that_waits_does_not_bind(now: Any) -> None:
+    (event,) = reconcile(View(claim()), now).intents
+    assert isinstance(event, RecordEvent)
+    assert event.reason == "FailedBinding"
+    (event,) = reconcile(View(claim(), volumes=(volume(),), waits=True), now).intents
+    assert isinstance(event, RecordEvent)
+    assert event.reason == "WaitForFirstConsumer"
+
+
+def test_a_claim_without_a_class_gets_the_default_one_that_came_later(now: Any) -> None:
+    (patch,) = reconcile(View(claim(), default_class="fast"), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch == {"spec": {"storageClassName": "fast"}}
+    for wants_none in (claim(storageClassName=""), claim(meta={"annotations": {OLD_CLASS: "slow"}})):
+        (event,) = reconcile(View(wants_none, default_class="fast"), now).intents
+        assert isinstance(event, RecordEvent)
+
+
+def test_a_pod_that_was_put_on_a_node_chooses_it_for_its_claims(now: Any) -> None:
+    (patch,) = reconcile(View(claim(), waits=True, placed="node-2"), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch == {"metadata": {"annotations": {SELECTED_NODE: "node-2"}}}
+
+
+# --- copies ---
+
+LOCAL = StorageClass.from_dict({"metadata": {"name": "local"}, "provisioner": PROVISIONER})
+SOURCE = {"apiGroup": None, "kind": "PersistentVolumeClaim", "name": "data"}  # as it is stored
+MADE = {"annotations": {PROVISIONED_BY: PROVISIONER, SELECTED_NODE: "node-2"}}
+
+
+def node(*volumes: str) -> Node:
+    status = {"volumesInUse": [name_on_node(name) for name in volumes]}
+    return Node.from_dict({"metadata": {"name": "node-2"}, "status": status})
+
+
+def test_a_copy_is_made_where_its_original_is_and_bound_when_it_is_whole(now: Any) -> None:
+    original = volume("pvc-1", meta=MADE, local={"path": "/volumes/pvc-1"})
+    wanted = claim("2Gi", dataSource=SOURCE, storageClassName="local")
+    view = View(wanted, storage_class=LOCAL, node=node("pvc-1"), original=original)
+    (made,) = reconcile(view, now).intents
+    assert isinstance(made, Create)
+    assert made.document["metadata"]["annotations"][COPY_OF] == "/volumes/pvc-1"
+
+    copy = PersistentVolume.from_dict(made.document)
+    assert reconcile(replace(view, volumes=(copy,)), now).intents == ()
+    (bound,) = reconcile(replace(view, volumes=(copy,), node=node("pvc-1", copy.name)), now).intents
+    assert isinstance(bound, Patch)
+    assert bound.patch["spec"] == {"volumeName": copy.name}
+
+
+@pytest.mark.parametrize(
+    ("original", "source", "why"),
+    [
+        (None, SOURCE, '"data", which it is to copy, is not bound'),
+        (volume(), SOURCE, "was not made by"),
+        (volume(size="3Gi", meta=MADE), SOURCE, "it is to copy 3Gi, and asks for 2Gi"),
+        (volume(volumeMode="Block", meta=MADE), SOURCE, "of mode Block"),
+        (None, {"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "s"}, "storage driver"),
+    ],
+)
+def test_what_cannot_be_copied_says_why_and_nobody_gets_an_empty_volume(
+    now: Any, original: Any, source: Any, why: str
+) -> None:
+    wanted = claim("2Gi", dataSource=source, storageClassName="local")
+    there = (volume("free", "2Gi", storageClassName="local"),)
+    view = View(wanted, volumes=there, storage_class=LOCAL, node=node(), original=original)
+    (event,) = reconcile(view, now).intents
+    assert isinstance(event, RecordEvent)
+    assert why in event.message
+
+
+@pytest.mark.parametrize(
+    ("there", "owner", "phase"),
+    [
+        (volume(), None, "Available"),
+        (volume(claimRef=REF), claim(), "Available"),
+        (volume(claimRef=HELD, phase="Bound"), None, "Released"),
+        (volume(claimRef={**REF, "uid": "other"}, phase="Bound"), claim(), "Released"),
+    ],
+)
+def test_a_volume_shows_whose_it_is(now: Any, there: Any, owner: Any, phase: str) -> None:
+    (status,) = reconcile(View(owner, there, of_claim=False), now).intents
+    assert isinstance(status, UpdateStatus)
+    assert (status.status["phase"], status.status["message"]) == (phase, None)
+
+
+def test_a_volume_that_nobody_can_delete_says_who_has_to(now: Any) -> None:
+    deletes = {"claimRef": HELD, "persistentVolumeReclaimPolicy": "Delete"}
+    by_hand, drivers = volume(**deletes), volume(**deletes, csi={"driver": "disks", "volumeHandle": "1"})
+    event, status = reconcile(View(None, by_hand, of_claim=False), now).intents
+    assert isinstance(event, RecordEvent)
+    assert isinstance(status, UpdateStatus)
+    assert (status.status["phase"], status.status["reason"]) == ("Failed", "VolumeFailedDelete")
+    assert event.message == status.status["message"]
+    (status,) = reconcile(View(None, drivers, of_claim=False), now).intents
+    assert isinstance(status, UpdateStatus)
+    assert status.status["phase"] == "Released"
+
+
+def test_a_claim_that_lost_its_volume_says_so(now: Any) -> None:
+    status, event = reconcile(View(claim(volumeName="v", phase="Bound"), None), now).intents
+    assert isinstance(status, UpdateStatus)
+    assert status.status == {"phase": "Lost"}
+    assert isinstance(event, RecordEvent)
+
+
+def test_what_is_in_use_is_held_until_it_is_not(now: Any) -> None:
+    leaving = claim(meta={**GONE, "finalizers": [CLAIM_FINALIZER, "example.com/x"]})
+    assert reconcile(View(leaving, used=True), now).intents == ()
+    (patch,) = reconcile(View(leaving), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch == {"metadata": {"finalizers": ["example.com/x"]}}
+    held = volume(meta={**GONE, "finalizers": ["kubernetes.io/pv-protection"]}, claimRef=HELD)
+    assert reconcile(View(claim(volumeName="v"), held, of_claim=False), now).intents == ()
+    (patch,) = reconcile(View(None, held, of_claim=False), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch == {"metadata": {"finalizers": []}}

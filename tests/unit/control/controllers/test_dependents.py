@@ -1,6 +1,0 @@
-from control.controllers.dependents import selector_of
-from control.views import CronJob
-
-
-def test_a_job_that_nobody_made_is_adopted_by_no_cron_job() -> None:
-    assert not selector_of(CronJob()).matches({"app": "web"})

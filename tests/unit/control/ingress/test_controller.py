@@ -1,0 +1,147 @@
+"""From an Ingress to what nodes are sent, over the real handlers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
+from typing import Any
+
+import pytest
+
+from control.ingress.controller import IngressController
+from control.sessions.feed import Feed
+from steersman.errors import ApiError
+from steersman.types.proxy import ProxyHost, ProxyPorts
+from tests.unit.control.sessions.plane import Plane
+
+PATHS = [{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}]
+
+
+class Node:
+    """What a node's agent would know."""
+
+    def __init__(self, plane: Plane) -> None:
+        self.feed: Feed = plane.feeds.open("node-1")
+        self.objects: dict[str, bytes] = {}
+        self.changed: list[str] = []
+
+    def listen(self) -> None:
+        while (message := self.feed.take()) is not None:
+            for event in message.changes.events:
+                key = f"{event.object.kind}/{event.object.namespace}/{event.object.name}"
+                self.changed.append(key)
+                if event.object.json:
+                    self.objects[key] = event.object.json
+                else:
+                    del self.objects[key]
+            if not self.feed.pending.is_set():
+                return
+
+    def has(self, key: str) -> bool:
+        self.listen()
+        return key in self.objects
+
+
+@pytest.fixture
+async def plane() -> AsyncIterator[Plane]:
+    plane = Plane()
+    await plane.start()
+    await plane.create("Node", "node-1", status={"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]})
+    plane.tasks.append(
+        asyncio.ensure_future(IngressController(plane.client, plane.feeds, plane.clock, plane._yield).run())
+    )
+    yield plane
+    for task in plane.tasks:
+        task.cancel()
+    await asyncio.gather(*plane.tasks, return_exceptions=True)
+
+
+async def comes(ask: Callable[[], Awaitable[Any]], expected: Any = None) -> None:
+    """Ask until the answer is as expected; None: until there is any."""
+    for _ in range(500):
+        with suppress(ApiError, KeyError):
+            answer = await ask()
+            if expected is None or answer == expected:
+                return
+        await asyncio.sleep(0.01)
+    raise AssertionError(f"it is never {expected}")
+
+
+async def reached_at(plane: Plane, name: str) -> Any:
+    return (await plane.client.get("ingresses", name, "default"))["status"]["loadBalancer"]["ingress"]
+
+
+async def services(plane: Plane) -> Any:
+    return [one["metadata"]["name"] for one in await plane.client.list("services", "kube-system")]
+
+
+async def make(plane: Plane, name: str, **annotations: str) -> None:
+    spec = {
+        "ingressClassName": "steersman",
+        "tls": [{"hosts": [f"{name}.example"], "secretName": "cert"}],
+        "rules": [{"host": f"{name}.example", "http": {"paths": PATHS}}],
+    }
+    metadata = {"name": name, "namespace": "default", "annotations": annotations}
+    await plane.client.create(
+        {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec}
+    )
+
+
+async def test_nodes_get_hosts_ports_and_certificates_and_an_ingress_gets_its_address(plane: Plane) -> None:
+    await plane.create("Secret", "cert", stringData={"tls.crt": "a"})
+    node = Node(plane)
+    await plane.until(lambda: node.has("ProxyPorts//ports"))
+    assert not ProxyPorts.decode(node.objects["ProxyPorts//ports"]).ports, "without an Ingress proxies have no port"
+    assert "Secret/default/cert" not in node.objects
+    await make(plane, "a")
+    await plane.until(lambda: node.has("ProxyHost/https-443/a.example") and node.has("Secret/default/cert"))
+    [route] = ProxyHost.decode(node.objects["ProxyHost/https-443/a.example"]).routes
+    assert route.backends[0].service == "default/web"
+    assert [port.number for port in ProxyPorts.decode(node.objects["ProxyPorts//ports"]).ports] == [80, 443]
+    await comes(lambda: reached_at(plane, "a"), [{"ip": "192.0.2.1"}])
+
+
+async def test_another_ingress_leaves_the_hosts_of_the_first_alone(plane: Plane) -> None:
+    node = Node(plane)
+    await make(plane, "a")
+    await plane.until(lambda: node.has("ProxyHost/http-80/a.example"))
+    node.changed.clear()
+    await make(plane, "b")
+    await plane.until(lambda: node.has("ProxyHost/http-80/b.example"))
+    assert not [key for key in node.changed if "a.example" in key]
+    await plane.client.delete("ingresses", "a", "default")
+    await plane.until(lambda: not node.has("ProxyHost/http-80/a.example"))
+
+
+async def test_an_address_of_all_proxies_takes_the_place_of_the_nodes(plane: Plane) -> None:
+    await plane.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system"}})
+    await make(plane, "a")
+    status = {"status": {"loadBalancer": {"ingress": [{"ip": "198.51.100.7"}]}}}
+    patch = plane.client.patch
+    await comes(lambda: patch("v1/Service", "ingress", status, "kube-system", subresource="status"))
+    await comes(lambda: reached_at(plane, "a"), [{"ip": "198.51.100.7"}])
+    [piece] = await plane.client.list("endpointslices", "kube-system")
+    assert [one["addresses"] for one in piece["endpoints"]] == [["192.0.2.1"]]
+    await plane.client.delete("ingresses", "a", "default")
+    await comes(lambda: services(plane), [])
+
+
+async def test_a_node_is_excluded_by_its_label(plane: Plane) -> None:
+    node = Node(plane)
+    await make(plane, "a")
+    await plane.until(lambda: node.has("ProxyHost/http-80/a.example"))
+    label = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
+    await plane.client.patch("v1/Node", "node-1", {"metadata": {"labels": label}})
+    await plane.until(
+        lambda: node.has("ProxyPorts//ports") and bool(ProxyPorts.decode(node.objects["ProxyPorts//ports"]).excluded)
+    )
+
+
+async def test_what_is_not_served_is_an_event(plane: Plane) -> None:
+    await make(plane, "a", **{"nginx.ingress.kubernetes.io/mirror-target": "https://b.example"})
+
+    async def has_arrived() -> bool:
+        return any(b"mirror-target is not served" in kv.value for kv in plane.store.present("/core/events/").kvs)
+
+    await comes(has_arrived, expected=True)

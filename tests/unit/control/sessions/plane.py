@@ -1,0 +1,109 @@
+"""The leader's feeds and status writer over the real handlers and a store in memory, for the gateway's tests."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from typing import Any
+
+import msgspec
+
+from control.api.context import ApiContext
+from control.api.handlers import Handlers
+from control.api.leadership import Leadership
+from control.api.local import LocalTransport
+from control.identity import member
+from control.sessions.feed import Feed, Feeds
+from control.sessions.heartbeats import Heartbeats
+from control.sessions.reports import StatusWriter
+from control.sessions.sessions import Sessions
+from control.sessions.settings import SessionSettings
+from control.store.local import LocalStore
+from steersman.client import AsyncClient
+from steersman.clock import Clock, ManualClock, SeededEntropy
+from steersman.types import Pod
+from steersman.v1 import node_pb2
+from steersman.v1 import objects_pb2 as pb
+from tests.patience import PATIENCE_S
+
+
+class Plane:
+    def __init__(self, clock: Clock | None = None) -> None:
+        clock = clock or ManualClock()
+        self.clock: Any = clock
+        self.store = LocalStore(clock)
+        context = ApiContext(self.store, Leadership("control-1", alone=True), clock, SeededEntropy(1))
+        self.client = AsyncClient(LocalTransport(Handlers(context), member("control-1")), actor="test")
+        self.feeds = Feeds(self.client, self.store, self._yield)
+        self.writer = StatusWriter(self.client, self.feeds, self._yield)
+        self.tasks: list[asyncio.Task[Any]] = []
+        self.members = ["a:7443"]
+
+    async def _yield(self, _seconds: float) -> None:
+        await asyncio.sleep(0)
+
+    async def start(self) -> None:
+        await self.create("Namespace", "default")
+        self.tasks = [asyncio.ensure_future(self.feeds.run()), asyncio.ensure_future(self.writer.run())]
+        await self.feeds.synced()
+
+    async def create(self, kind: str, name: str, **fields: Any) -> dict[str, Any]:
+        metadata = {"name": name, **({} if kind in ("Namespace", "Node") else {"namespace": "default"})}
+        stored = await self.client.create({"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields})
+        await self.caught_up()
+        return stored
+
+    async def pod(self, name: str, node: str = "node-1", **spec: Any) -> Pod:
+        spec = {"containers": [{"name": "c", "image": "i"}], "nodeName": node, **spec}
+        return Pod.from_dict(await self.create("Pod", name, spec=spec))
+
+    async def caught_up(self) -> None:
+        for _ in range(50):
+            await asyncio.sleep(0)
+
+    async def until(self, holds: Callable[[], bool]) -> None:
+        for _ in range(1_000):
+            if holds():
+                return
+            await asyncio.sleep(0)
+        raise AssertionError("it did not come to pass")
+
+    async def report(self, node: str, **report: Any) -> node_pb2.StatusAck:
+        answer: asyncio.Future[node_pb2.StatusAck] = asyncio.get_running_loop().create_future()
+        self.writer.submit(node, node_pb2.StatusReport(sequence=5, **report), answer.set_result)
+        ack = await asyncio.wait_for(answer, PATIENCE_S)
+        await self.caught_up()
+        return ack
+
+
+@asynccontextmanager
+async def running_plane() -> AsyncIterator[Plane]:
+    plane = Plane()
+    await plane.start()
+    yield plane
+    for task in plane.tasks:
+        task.cancel()
+    await asyncio.gather(*plane.tasks, return_exceptions=True)
+
+
+def drain(feed: Feed) -> list[tuple[str, str, str]]:
+    """Everything that the feed has to say: (ADDED …, kind, name)."""
+    events = []
+    while (message := feed.take()) is not None:
+        events += [(pb.WatchEvent.Kind.Name(e.kind), e.object.kind, e.object.name) for e in message.changes.events]
+        if not feed.pending.is_set():
+            break
+    return events
+
+
+def observed(pod: Pod, status: dict[str, Any], **fields: Any) -> node_pb2.PodStatus:
+    return node_pb2.PodStatus(
+        namespace=pod.namespace, name=pod.name, uid=pod.uid, status_json=msgspec.json.encode(status), **fields
+    )
+
+
+def sessions(plane: Plane) -> Sessions:
+    return Sessions(
+        plane.client, plane.feeds, plane.writer, Heartbeats(plane.clock), SessionSettings(), lambda: plane.members
+    )

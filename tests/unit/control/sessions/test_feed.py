@@ -1,0 +1,99 @@
+"""What a node is sent, and what it is not."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+
+import msgspec
+import pytest
+
+from control.store.encryption import DecryptionError
+from steersman.types import Pod
+from tests.patience import PATIENCE_S
+from tests.unit.control.sessions.plane import Plane, drain, observed, running_plane
+
+
+@pytest.fixture
+async def plane() -> AsyncIterator[Plane]:
+    async with running_plane() as plane:
+        yield plane
+
+
+async def test_a_node_is_sent_its_pods_what_they_name_and_what_all_share(plane: Plane) -> None:
+    await plane.create("ConfigMap", "mine", data={"a": "1"})
+    await plane.create("ConfigMap", "other", data={"a": "1"})
+    await plane.pod("here", volumes=[{"name": "v", "configMap": {"name": "mine"}}])
+    await plane.pod("there", node="node-2")
+    feed = plane.feeds.open("node-1")
+    names = [(kind, name) for _, kind, name in drain(feed)]
+    assert names == [("Namespace", "default"), ("ConfigMap", "mine"), ("Pod", "here")], (
+        "what pods need comes before them"
+    )
+
+
+async def test_a_change_that_the_store_could_not_deliver_is_found_all_the_same(plane: Plane) -> None:
+    def refuse(events: object) -> None:
+        plane.store._applied.hub.check = None
+        raise DecryptionError("no key opens it")
+
+    feed = plane.feeds.open("node-1")
+    await plane.create("Secret", "key", stringData={"k": "1"})
+    await plane.pod("web", containers=[{"name": "c", "image": "i", "envFrom": [{"secretRef": {"name": "key"}}]}])
+    drain(feed)
+    plane.store._applied.hub.check = refuse
+    await plane.client.patch("secrets", "key", {"stringData": {"k": "2"}}, "default")
+    await plane.caught_up()
+    assert drain(feed) == [("MODIFIED", "Secret", "key")]
+
+
+async def test_changes_are_coalesced_and_only_what_concerns_the_node(plane: Plane) -> None:
+    feed = plane.feeds.open("node-1")
+    drain(feed)
+    await plane.create("Secret", "key", stringData={"k": "1"})
+    assert drain(feed) == []
+    pod = await plane.pod("web", containers=[{"name": "c", "image": "i", "envFrom": [{"secretRef": {"name": "key"}}]}])
+    assert drain(feed) == [("ADDED", "Secret", "key"), ("ADDED", "Pod", "web")]
+    for value in ("2", "3"):
+        await plane.client.patch("secrets", "key", {"stringData": {"k": value}}, "default")
+    await plane.caught_up()
+    assert drain(feed) == [("MODIFIED", "Secret", "key")]
+    await plane.client.delete(Pod, pod.name, "default", grace=0)
+    await plane.caught_up()
+    assert sorted(drain(feed)) == [("DELETED", "Pod", "web"), ("DELETED", "Secret", "key")]
+
+
+async def test_a_node_that_gets_a_service_in_a_large_cluster_knows_the_nodes_that_joined_before(plane: Plane) -> None:
+    """Nodes may gather for longer than Services, whose endpoints may be on them."""
+    feeds = [plane.feeds.open(f"node-{number}") for number in range(100)]
+    for feed in feeds:
+        drain(feed)
+    for name in ("first", "second"):
+        await plane.create("Node", name)
+    await plane.create("Service", "web", spec={"ports": [{"port": 80}]})
+    names: list[str] = []
+    async with asyncio.timeout(PATIENCE_S):
+        while "web" not in names:
+            await feeds[-1].pending.wait()
+            names += [name for _, _, name in drain(feeds[-1])]
+    assert sorted(names) == ["first", "second", "web"]
+
+
+async def test_what_the_agent_itself_reported_is_not_sent_back(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    feed = plane.feeds.open("node-1")
+    drain(feed)
+    await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
+    assert (await plane.client.get(Pod, "web", "default")).status.phase == "Running"
+    assert drain(feed) == []
+    await plane.client.patch(Pod, "web", {"metadata": {"labels": {"a": "b"}}}, "default")
+    await plane.caught_up()
+    assert drain(feed) == [("MODIFIED", "Pod", "web")]
+
+
+async def test_a_node_is_not_sent_the_managed_fields_of_a_pod(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
+    stored = await plane.client.get("v1/Pod", "web", "default")
+    assert {entry["manager"] for entry in stored["metadata"].pop("managedFields")} == {"test", "kubelet"}
+    assert msgspec.json.decode(plane.feeds.get("Pod", "default/web").for_nodes) == stored

@@ -1,0 +1,39 @@
+"""When each node was last heard from."""
+
+from __future__ import annotations
+
+import asyncio
+
+from control.sessions.heartbeats import Heartbeats
+from steersman.clock import ManualClock
+
+
+def test_heartbeats_record_when_each_node_was_heard_from() -> None:
+    clock = ManualClock()
+    heartbeats = Heartbeats(clock)
+    clock.advance(3)
+    assert heartbeats.beat("node-1") == 0.0
+    assert heartbeats.last("node-1") == 3
+    assert heartbeats.last("node-2") is None
+    clock.advance(2)
+    assert heartbeats.beat("node-1") == 2.0
+
+
+async def test_a_member_that_could_not_hear_calls_nobody_silent() -> None:
+    """Its network was cut, or it did not get its turn: every node has a whole lease from when it hears again."""
+    clock = ManualClock()
+    heartbeats = Heartbeats(clock)
+    heartbeats.beat("node-1")
+    heartbeats.beat("node-2")
+    clock.advance(60)
+    assert heartbeats.deaf
+    heartbeats.beat("node-1")
+    assert not heartbeats.deaf
+    assert heartbeats.last("node-2") == clock.monotonic()
+    wake = asyncio.Event()
+    watching = asyncio.ensure_future(heartbeats.watch(lambda _: wake.wait()))
+    await asyncio.sleep(0)
+    clock.advance(13)
+    assert heartbeats.last("node-2") == clock.monotonic(), "it did not get its turn for 13 s"
+    assert heartbeats.beat("node-1") == 0.0
+    watching.cancel()

@@ -1,0 +1,228 @@
+"""What agents report becomes statuses and events in the store."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import Any
+
+import msgspec
+import pytest
+
+from steersman.errors import ApiError
+from steersman.types import Event, Node, Pod
+from steersman.v1 import node_pb2
+from tests.unit.control.sessions.plane import Plane, observed, running_plane
+
+
+@pytest.fixture
+async def plane() -> AsyncIterator[Plane]:
+    async with running_plane() as plane:
+        yield plane
+
+
+async def test_a_status_that_is_reported_again_is_not_even_planned(plane: Plane, monkeypatch: Any) -> None:
+    pod = await plane.pod("web")
+    running = observed(
+        pod, {"phase": "Running", "qosClass": "BestEffort", "conditions": [{"type": "Ready", "status": "True"}]}
+    )
+    await plane.report("node-1", pods=[running])
+    monkeypatch.setattr(plane.client, "batch", None)
+    assert not (await plane.report("node-1", pods=[running])).errors
+
+
+async def test_a_status_that_goes_back_to_the_one_before_is_written(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    ready, unready = (observed(pod, {"conditions": [{"type": "Ready", "status": one}]}) for one in ("True", "False"))
+    await plane.report("node-1", pods=[ready])
+    await plane.report("node-1", pods=[unready, ready])
+    assert (await plane.client.get(Pod, "web", "default")).ready
+
+
+async def test_a_status_keeps_labels_and_the_conditions_of_others(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    await plane.client.patch(Pod, "web", {"metadata": {"labels": {"a": "b"}}}, "default")
+    body = msgspec.json.decode((await plane.client.get(Pod, "web", "default")).encode())
+    body.setdefault("status", {})["conditions"] = [{"type": "DisruptionTarget", "status": "True"}]
+    await plane.client.update(body, subresource="status")
+    mine = [{"type": "Ready", "status": "True"}, {"type": "DisruptionTarget", "status": "False"}]
+    ack = await plane.report("node-1", pods=[observed(pod, {"phase": "Running", "conditions": mine})])
+    assert ack.sequence == 5
+    assert not ack.errors
+    assert ack.revision > 0
+    found = await plane.client.get(Pod, "web", "default")
+    assert {c.type: c.status for c in found.status.conditions} == {"Ready": "True", "DisruptionTarget": "True"}
+    assert found.metadata.labels == {"a": "b"}
+
+
+async def test_a_status_is_written_however_far_the_caches_are_behind(
+    plane: Plane, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pod = await plane.pod("web")
+    stale, known, looks = plane.feeds.pods.get("default", "web"), plane.feeds.pods.get, iter(range(20))
+    await plane.client.patch(Pod, "web", {"metadata": {"labels": {"a": "b"}}}, "default")
+    monkeypatch.setattr(plane.feeds.pods, "get", lambda *key: known(*key) if next(looks, None) is None else stale)
+    ack = await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
+    assert not ack.errors
+    written = await plane.client.get(Pod, "web", "default")
+    assert (written.status.phase, written.metadata.labels) == ("Running", {"a": "b"})
+
+
+async def test_reports_about_others_pods_are_refused_and_forgotten(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    foreign = await plane.report("node-2", pods=[observed(pod, {"phase": "Failed"})])
+    assert [e.reason for e in foreign.errors] == ["Conflict"]
+    assert "not to" in foreign.errors[0].message
+    stale = observed(pod, {"phase": "Failed"})
+    stale.uid = "another"
+    ack = await plane.report("node-1", pods=[stale, observed(pod, {"phase": "Running"})])
+    assert [e.reason for e in ack.errors] == ["Conflict"]
+    assert (await plane.client.get(Pod, "web", "default")).status.phase == "Running"
+    garbage = node_pb2.PodStatus(namespace="default", name="web", uid=pod.uid, status_json=b"{")
+    assert [e.reason for e in (await plane.report("node-1", pods=[garbage])).errors] == ["BadRequest"]
+
+
+async def test_a_terminated_pod_leaves_the_store_its_namesake_does_not(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    await plane.client.delete(Pod, "web", "default", grace=30)
+    await plane.caught_up()
+    await plane.report("node-1", pods=[observed(pod, {}, terminated=True)])
+    with pytest.raises(ApiError, match="not found"):
+        await plane.client.get(Pod, "web", "default")
+    again = await plane.pod("web")
+    await plane.report("node-1", pods=[observed(pod, {}, terminated=True)])
+    assert (await plane.client.get(Pod, "web", "default")).uid == again.uid
+
+
+async def test_an_event_seen_again_raises_its_count(plane: Plane) -> None:
+    def event(count: int) -> bytes:
+        return msgspec.json.encode(
+            {
+                "apiVersion": "v1",
+                "kind": "Event",
+                "metadata": {"name": "web.1", "namespace": "default"},
+                "involvedObject": {"kind": "Pod", "name": "web", "namespace": "default"},
+                "reason": "BackOff",
+                "message": "m",
+                "type": "Warning",
+                "count": count,
+            }
+        )
+
+    for count in (1, 2, 1):  # the last one from an agent that was restarted and counts from the start
+        ack = await plane.report("node-1", events_json=[event(count)])
+        assert not ack.errors
+        assert (await plane.client.get(Event, "web.1", "default")).count == count
+
+
+async def test_many_reports_of_a_moment_are_one_commit(plane: Plane) -> None:
+    pods = [await plane.pod(f"p{n}") for n in range(20)]
+    before = plane.store.revision
+    batches: list[int] = []
+    batch = plane.client.batch
+
+    async def counting(writes: Any, **options: Any) -> Any:
+        batches.append(len(writes))
+        return await batch(writes, **options)
+
+    plane.client.batch = counting  # type: ignore[method-assign]
+    await asyncio.gather(*(plane.report("node-1", pods=[observed(p, {"phase": "Running"})]) for p in pods))
+    assert batches == [20]
+    assert plane.store.revision == before + 20
+
+
+async def test_a_node_status_is_written_only_when_it_says_something_new(plane: Plane) -> None:
+    await plane.create("Node", "node-1")
+
+    def status(beat: str, ready: str) -> bytes:
+        condition = {"type": "Ready", "status": ready, "reason": "r", "message": "m"}
+        times = {"lastHeartbeatTime": beat, "lastTransitionTime": "2026-01-01T00:00:00Z"}
+        return msgspec.json.encode({"conditions": [condition | times]})
+
+    await plane.report("node-1", node_status_json=status("2026-01-01T00:00:01Z", "True"))
+    assert (await plane.client.get(Node, "node-1")).ready
+    before = plane.store.revision
+    await plane.report("node-1", node_status_json=status("2026-01-01T00:00:09Z", "True"))
+    assert plane.store.revision == before
+
+
+async def test_a_node_status_keeps_what_others_advertise(plane: Plane) -> None:
+    await plane.create("Node", "node-1")
+    advertised = {"status": {"capacity": {"cpu": "1", "example.com/dongle": "4"}}}
+    await plane.client.patch(Node, "node-1", advertised, subresource="status")
+    await plane.report("node-1", node_status_json=b'{"capacity": {"cpu": "2"}, "allocatable": {"cpu": "2"}}')
+    found = await plane.client.get(Node, "node-1")
+    assert found.status.capacity == found.status.allocatable == {"cpu": "2", "example.com/dongle": "4"}
+
+
+@pytest.mark.parametrize(
+    "document",
+    [
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "namespace": "default"}},
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "mine"}},
+        {"metadata": {"name": "x"}},
+        [],
+    ],
+)
+@pytest.mark.parametrize("count", [1, 2])
+async def test_an_agent_cannot_write_other_things_as_events(plane: Plane, document: Any, count: int) -> None:
+    if isinstance(document, dict):
+        document = {**document, "count": count}
+    before = plane.store.revision
+    ack = await plane.report("node-1", events_json=[msgspec.json.encode(document)])
+    assert [e.reason in ("Forbidden", "BadRequest") for e in ack.errors] == [True]
+    assert plane.store.revision == before
+
+
+@pytest.mark.parametrize(
+    "status",
+    [
+        b"[]",
+        b"7",
+        b'{"conditions": 7}',
+        b'{"capacity": 7}',
+        b'{"conditions": [7]}',
+        b'{"conditions": [{}]}',
+        b'{"conditions": [{"type": {}}]}',
+        b'{"a":' * 100_000,
+        b'{"phase": [1]}',
+    ],
+)
+async def test_no_report_stops_the_writer(plane: Plane, status: bytes) -> None:
+    await plane.create("Node", "node-1")
+    pod = await plane.pod("web")
+    bad = node_pb2.PodStatus(namespace="default", name="web", uid=pod.uid, status_json=status)
+    await plane.report("node-1", pods=[bad], node_status_json=status)
+    ack = await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
+    assert not ack.errors
+    assert (await plane.client.get(Pod, "web", "default")).status.phase == "Running"
+
+
+async def test_a_log_that_cannot_take_a_status_now_is_asked_again(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    batch, failures = plane.client.batch, ["ServiceUnavailable", "Timeout"]
+
+    async def failing(writes: Any, **options: Any) -> Any:
+        if failures:
+            raise ApiError(failures.pop(), "not now")
+        return await batch(writes, **options)
+
+    plane.client.batch = failing  # type: ignore[method-assign]
+    ack = await plane.report("node-1", pods=[observed(pod, {"phase": "Running"})])
+    assert not ack.errors
+    assert (await plane.client.get(Pod, "web", "default")).status.phase == "Running"
+
+
+async def test_a_status_that_fails_its_whole_batch_costs_the_others_nothing(plane: Plane, monkeypatch: Any) -> None:
+    good, bad = await plane.pod("good"), await plane.pod("bad")
+    batch = plane.client.batch
+
+    async def fails(writes: Any, **options: Any) -> Any:
+        if any(b'"name":"bad"' in write.object.json for write in writes):
+            raise ApiError("RequestEntityTooLarge", "the request is too large")
+        return await batch(writes, **options)
+
+    monkeypatch.setattr(plane.client, "batch", fails)
+    ack = await plane.report("node-1", pods=[observed(pod, {"phase": "Running"}) for pod in (good, bad)])
+    assert [error.reason for error in ack.errors] == ["RequestEntityTooLarge"]
+    assert (await plane.client.get(Pod, "good", "default")).status.phase == "Running"

@@ -1,0 +1,85 @@
+"""The gateway as a whole: clients' streams, and what outlives a failure."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from unittest.mock import Mock
+
+import pytest
+
+from control.sessions.heartbeats import Heartbeats
+from control.sessions.service import SessionService
+from control.sessions.sessions import Session
+from control.sessions.streams import Bridges, Frame
+from steersman.clock import SeededEntropy
+from steersman.errors import ApiError
+from steersman.types import Node
+from steersman.v1 import streams_pb2
+from tests.unit.control.sessions.plane import Plane, running_plane, sessions
+
+
+@pytest.fixture
+async def plane() -> AsyncIterator[Plane]:
+    async with running_plane() as plane:
+        yield plane
+
+
+def gateway_of(plane: Plane, heartbeats: Heartbeats) -> SessionService:
+    """The gateway of a member that knows of no other leader."""
+    cluster = Mock(leader_channel=lambda: None)
+    served = plane.client, plane.store, heartbeats
+    return SessionService(*served, Mock(), Mock(), cluster, Mock(), plane.clock, SeededEntropy(1))
+
+
+async def test_clients_streams_wait_for_a_member_that_was_just_elected(plane: Plane) -> None:
+    gateway = gateway_of(plane, Heartbeats(plane.clock))
+    waiting = asyncio.ensure_future(gateway.led())
+    await plane.caught_up()
+    assert not waiting.done()
+    leading = asyncio.ensure_future(gateway.lead())
+    await waiting
+    assert gateway.leading
+    leading.cancel()
+    await asyncio.gather(leading, return_exceptions=True)
+
+
+async def test_heartbeats_outlive_a_gateway_that_failed(plane: Plane) -> None:
+    """Else the nodes' silence would count from the start of the term, and nodes with a good lease be called lost."""
+    heartbeats = Heartbeats(plane.clock)
+    gateway = gateway_of(plane, heartbeats)
+    for _ in range(2):
+        leading = asyncio.ensure_future(gateway.lead())
+        await plane.until(lambda: gateway.leading)
+        if heartbeats.last("node-1") is None:
+            plane.clock.advance(3)
+            heartbeats.beat("node-1")
+        assert heartbeats.last("node-1") == 3
+        leading.cancel()
+        await asyncio.gather(leading, return_exceptions=True)
+        assert heartbeats.last("node-1") == 3
+
+
+async def test_a_stream_waits_for_the_session_of_a_node_unless_that_is_lost(plane: Plane) -> None:
+    """After an election, or a restart of its agent, a node has none for a moment."""
+    await plane.create("Node", "node-1")
+    await plane.pod("web")
+    held, log = sessions(plane), Frame(logs=streams_pb2.LogsRequest(pod="web"))
+
+    async def comes_back(_seconds: float) -> None:
+        held._sessions["node-1"] = Session("node-1", plane.feeds.open("node-1"), 0)
+
+    bridges = Bridges(plane.feeds, held, SeededEntropy(2), comes_back)
+    connecting = asyncio.ensure_future(bridges.connect(log))
+    await plane.until(lambda: bool(bridges._bridges))
+    (bridge,) = bridges._bridges.values()
+    bridge.opened.set()
+    await connecting
+
+    del held._sessions["node-1"]
+    unknown = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
+    await plane.client.patch(Node, "node-1", unknown, subresource="status", format="strategic")
+    await plane.caught_up()
+    with pytest.raises(ApiError, match='node "node-1" of pod "web" has no session'):
+        await bridges.connect(log)
+    assert held.get("node-1") is None, "nobody waited"

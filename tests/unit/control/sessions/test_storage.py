@@ -1,0 +1,110 @@
+"""What nodes are sent about drivers' volumes, and what becomes of their reports."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+
+from steersman.types import Node
+from steersman.v1 import node_pb2
+from tests.unit.control.sessions.plane import Plane, drain
+
+STORAGE = "storage.k8s.io/v1"
+
+
+@pytest.fixture
+async def plane() -> AsyncIterator[Plane]:
+    plane = Plane()
+    await plane.start()
+    plane.tasks.append(asyncio.ensure_future(plane.writer.drivers.run()))
+    yield plane
+    for task in plane.tasks:
+        task.cancel()
+    await asyncio.gather(*plane.tasks, return_exceptions=True)
+
+
+async def create(plane: Plane, kind: str, name: str, **fields: Any) -> dict[str, Any]:
+    body = {"apiVersion": STORAGE if kind[0] in "CV" else "v1", "kind": kind, "metadata": {"name": name}, **fields}
+    stored = await plane.client.create(body)
+    await plane.caught_up()
+    return stored
+
+
+async def test_a_node_gets_the_secrets_and_attachments_of_the_volumes_that_it_has(plane: Plane) -> None:
+    await plane.create("Secret", "key", stringData={"k": "1"})
+    requests = {"requests": {"storage": "1Gi"}}
+    claim = await plane.create(
+        "PersistentVolumeClaim",
+        "data",
+        spec={"accessModes": ["ReadWriteOnce"], "resources": requests, "volumeName": "v"},
+    )
+    reference = {"name": "key", "namespace": "default"}
+    held = {"namespace": "default", "name": "data", "uid": claim["metadata"]["uid"]}
+    source = {"driver": "disks", "volumeHandle": "7", "nodeStageSecretRef": reference}
+    spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "claimRef": held, "csi": source}
+    await create(plane, "PersistentVolume", "v", spec=spec)
+    await create(plane, "CSIDriver", "disks", spec={})
+    for node in ("node-1", "node-2"):
+        there = {"attacher": "disks", "nodeName": node, "source": {"persistentVolumeName": "v"}}
+        await create(plane, "VolumeAttachment", f"at-{node}", spec=there)
+    feed = plane.feeds.open("node-1")
+    assert drain(feed) == [
+        ("ADDED", "Namespace", "default"),
+        ("ADDED", "CSIDriver", "disks"),
+        ("ADDED", "VolumeAttachment", "at-node-1"),
+    ]
+    await plane.pod("web", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
+    assert {kind for _, kind, _ in drain(feed)} == {"Secret", "PersistentVolume", "PersistentVolumeClaim", "Pod"}
+    await plane.client.patch("secrets", "key", {"stringData": {"k": "2"}}, "default")
+    await plane.caught_up()
+    assert drain(feed) == [("MODIFIED", "Secret", "key")]
+
+
+def registered(*drivers: node_pb2.CSIDriver) -> node_pb2.CSIDrivers:
+    return node_pb2.CSIDrivers(drivers=drivers)
+
+
+async def test_the_drivers_of_a_node_are_its_csinode_and_its_labels(plane: Plane) -> None:
+    node = await plane.create("Node", "node-1")
+
+    async def drivers() -> Any:
+        return (await plane.client.get(f"{STORAGE}/CSINode", "node-1"))["spec"]["drivers"]
+
+    one = node_pb2.CSIDriver(name="disks", node_id="n1", topology={"example.com/zone": "a"}, max_volumes=3)
+    await plane.report("node-1", csi_drivers=registered(one))
+    (driver,) = await drivers()
+    assert driver == {
+        "name": "disks",
+        "nodeID": "n1",
+        "topologyKeys": ["example.com/zone"],
+        "allocatable": {"count": 3},
+    }
+    found = await plane.client.get(Node, "node-1")
+    assert found.metadata.labels["example.com/zone"] == "a"
+    assert found.metadata.annotations["csi.volume.kubernetes.io/nodeid"] == '{"disks":"n1"}'
+    document = await plane.client.get(f"{STORAGE}/CSINode", "node-1")
+    assert document["metadata"]["ownerReferences"][0]["uid"] == node["metadata"]["uid"]
+    other = node_pb2.CSIDriver(name="disks", node_id="n2")
+    await plane.report("node-1", csi_drivers=registered(other))  # an entry can't change: it goes and comes
+    assert [driver["nodeID"] for driver in await drivers()] == ["n2"]
+    await plane.report("node-1", csi_drivers=registered())
+    assert await drivers() == []
+
+
+async def test_a_claim_has_its_new_size_when_its_node_says_so_and_no_other_one(plane: Plane) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim = await plane.create("PersistentVolumeClaim", "data", spec=spec)
+    pending = [{"type": "FileSystemResizePending", "status": "True"}, {"type": "Other", "status": "True"}]
+    status = {"phase": "Bound", "capacity": {"storage": "1Gi"}, "conditions": pending}
+    await plane.client.update({**claim, "status": status}, subresource="status")
+    await plane.pod("web", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
+    grown = node_pb2.GrownClaim(namespace="default", name="data", uid=claim["metadata"]["uid"], capacity="2Gi")
+    ack = await plane.report("node-2", grown_claims=[grown])
+    assert ack.errors[0].reason == "Forbidden"
+    assert not (await plane.report("node-1", grown_claims=[grown])).errors
+    found = await plane.client.get("v1/PersistentVolumeClaim", "data", "default")
+    assert found["status"]["capacity"] == {"storage": "2Gi"}
+    assert [one["type"] for one in found["status"]["conditions"]] == ["Other"]

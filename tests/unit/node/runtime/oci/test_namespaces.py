@@ -1,0 +1,15 @@
+from node.runtime.oci.namespaces import Namespaces
+
+
+def test_each_pod_has_users_of_its_own_for_as_long_as_it_is_there(tmp_path, fake_mounts):
+    namespaces, homes = Namespaces(tmp_path), [tmp_path / uid for uid in ("a", "b", "c")]
+    for home in homes:
+        home.mkdir()
+    first, second = (namespaces._host_id(home) for home in homes[:2])
+    assert second == first + 65536
+    assert namespaces._host_id(homes[0]) == first
+    (homes[0] / "of-an-older-agent").touch()
+    for _ in range(2):
+        namespaces.remove("a")
+    assert namespaces.list() == ["b", "c"]
+    assert namespaces._host_id(homes[2]) == first
