@@ -16,7 +16,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from lab import balancer, cgroups, contexts, hosts, invoker, network, pki
 from lab.output import Progress
@@ -36,6 +36,9 @@ from steersman import config as configuration
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport
+
+# On a slow machine, the starting servers share the CPU and a TLS handshake takes seconds. Repeating it adds to the load.
+CONNECT_TIMEOUT_S: Final = 20.0
 
 
 def check_root() -> None:
@@ -157,7 +160,7 @@ def access(topology: Topology) -> configuration.ClusterConfig:
 
 def connect(topology: Topology) -> AsyncClient:
     """A client of the lab's administrator, whatever the configuration of `steer` says."""
-    return AsyncClient(GrpcTransport.from_config(access(topology)))
+    return AsyncClient(GrpcTransport.from_config(access(topology), connect_timeout_s=CONNECT_TIMEOUT_S))
 
 
 def volumes(name: str) -> list[str]:

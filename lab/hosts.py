@@ -14,6 +14,7 @@ import shutil
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -267,6 +268,19 @@ def first_process(topology: Topology, host: Host) -> int:
         if len(inner) == 2 and inner[1] == "1":
             return pid
     return 0
+
+
+def listens(topology: Topology, host: Host, port: int) -> bool:
+    """Whether a program on the host listens on this TCP port."""
+    pid = first_process(topology, host)
+    for table in ("tcp6", "tcp") if pid else ():
+        with suppress(OSError):  # the host has just stopped, or the kernel has no IPv6
+            sockets = (line.split() for line in Path(f"/proc/{pid}/net/{table}").read_text().splitlines())
+            if any(
+                local.endswith(f":{port:04X}") and state == "0A" for _, local, _, state, *_ in sockets
+            ):  # 0A: LISTEN
+                return True
+    return False
 
 
 def state(topology: Topology, host: Host) -> str:

@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from lab import cgroups, hosts
+from lab.cluster import CONNECT_TIMEOUT_S
 from lab.host_init import EXIT_MARK
 from lab.output import Progress
-from lab.topology import LOCALHOST, LabError, Topology
+from lab.topology import GRPC_PORT, LOCALHOST, LabError, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
@@ -77,11 +78,22 @@ def _failure(what: str, log: Path, output: str) -> LabError:
     return LabError("\n  ".join([f"the lab did not start: {what}. The end of {log}:", *lines]))
 
 
-async def leader(client: AsyncClient) -> cluster_pb2.ClusterStatus:
+async def _member_listening(topology: Topology) -> None:
+    """Wait until a member listens on its gRPC port. This costs far less CPU time than connections that fail."""
+    loop = asyncio.get_running_loop()
+    while True:
+        began = loop.time()
+        if any(hosts.listens(topology, host, GRPC_PORT) for host in topology.controls):
+            return
+        await asyncio.sleep(max(POLL_S, min(IDLE_FACTOR * (loop.time() - began), LONGEST_WATCH_S)))
+
+
+async def leader(topology: Topology, client: AsyncClient) -> cluster_pb2.ClusterStatus:
     """Wait for the first answer of a cluster that has a leader."""
+    await _member_listening(topology)
     while True:
         try:
-            status = await client.cluster_status(timeout=2.0)
+            status = await client.cluster_status()
             if status.leader:
                 return status
         except ApiError as error:
@@ -110,7 +122,7 @@ async def agents_connected(topology: Topology) -> None:
     tls.load_cert_chain(pki / "admin.crt", pki / "admin.key")
 
     def answers(node: str) -> bool:
-        connection = HTTPSConnection(LOCALHOST, topology.rest_port, timeout=5.0, context=tls)
+        connection = HTTPSConnection(LOCALHOST, topology.rest_port, timeout=CONNECT_TIMEOUT_S, context=tls)
         with closing(connection), suppress(OSError, HTTPException):
             connection.request("GET", f"/api/v1/nodes/{node}/proxy/healthz")
             return connection.getresponse().status == 200

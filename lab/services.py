@@ -215,7 +215,8 @@ async def serve(name: str) -> None:
     machine.submit(int).result()  # the thread starts here, and stays in this namespace
     enter_network(topology.switch)
     members = tuple(f"{control.address}:{GRPC_PORT}" for control in topology.controls)
-    transport = GrpcTransport.from_config(replace(cluster.access(topology), members=members))
+    config = replace(cluster.access(topology), members=members)
+    transport = GrpcTransport.from_config(config, connect_timeout_s=cluster.CONNECT_TIMEOUT_S)
     async with AsyncClient(transport) as client, asyncio.TaskGroup() as group:
         recorder = EventRecorder(client, "lab", SystemClock())
         services, slices, nodes = Cache(client, Service), Cache(client, EndpointSlice), Cache(client, Node)

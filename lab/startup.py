@@ -228,7 +228,7 @@ async def _unless_exited(work: Coroutine[Any, Any, None], watch: readiness.ExitW
 
 async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progress, *, resumed: bool) -> None:
     build_images = asyncio.to_thread(registry_images.by_name if topology.images else dict)
-    status, images = await asyncio.gather(readiness.leader(client), build_images)
+    status, images = await asyncio.gather(readiness.leader(topology, client), build_images)
     members = len(status.members)
     progress(f"{status.leader} leads {members} member{'s' * (members != 1)}, term {status.term}")
     if added := await asyncio.to_thread(registry_images.stock, cluster.access(topology), images):

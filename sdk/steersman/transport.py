@@ -36,6 +36,7 @@ from steersman.v1 import (
 DEFAULT_TIMEOUT_S = 30.0
 FIRST_BACKOFF_S = 0.02  # a leader change takes about a second: the first tries may be quick
 MAX_BACKOFF_S = 1.0
+CONNECT_TIMEOUT_S = 3.0  # a frozen host accepts connections and stays silent
 MAX_RETIRED = 4  # connections given up that may still carry streams; beyond, the oldest is closed under them
 
 CHANNEL_OPTIONS = (
@@ -48,7 +49,7 @@ CHANNEL_OPTIONS = (
     ("grpc.http2.max_pings_without_data", 0),
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1_000),
-    ("grpc.min_reconnect_backoff_ms", 3_000),  # a connection must stand by then: a frozen host accepts and is silent
+    ("grpc.min_reconnect_backoff_ms", round(CONNECT_TIMEOUT_S * 1000)),  # gRPC uses it as the connection timeout
     ("grpc.use_local_subchannel_pool", 1),
 )
 
@@ -124,6 +125,7 @@ class GrpcTransport:
     Args:
         members: gRPC addresses, host:port.
         credentials: see `credentials`.
+        connect_timeout_s: how long a connection may take, with its TLS handshake, before another one is tried.
     """
 
     def __init__(
@@ -136,6 +138,7 @@ class GrpcTransport:
         entropy: Entropy | None = None,
         limit_s: float = math.inf,
         patience_s: float = math.inf,
+        connect_timeout_s: float = CONNECT_TIMEOUT_S,
     ) -> None:
         if not members:
             raise ValueError("at least one member address is needed")
@@ -146,6 +149,9 @@ class GrpcTransport:
         self._entropy = entropy or SystemEntropy()
         self._limit_s = limit_s
         self._patience_s = patience_s
+        self._options = tuple(
+            {**dict(CHANNEL_OPTIONS), "grpc.min_reconnect_backoff_ms": round(connect_timeout_s * 1000)}.items()
+        )
         self._channels: dict[str, grpc.aio.Channel] = {}
         self._retired: list[grpc.aio.Channel] = []
         self._stubs: dict[tuple[str, str], Any] = {}
@@ -159,6 +165,7 @@ class GrpcTransport:
         metadata: Sequence[tuple[str, str]] = (),
         limit_s: float = math.inf,
         patience_s: float = math.inf,
+        connect_timeout_s: float = CONNECT_TIMEOUT_S,
     ) -> GrpcTransport:
         """Connect as the configuration says. `metadata` goes with every call.
 
@@ -175,6 +182,7 @@ class GrpcTransport:
             metadata=metadata,
             limit_s=limit_s,
             patience_s=patience_s,
+            connect_timeout_s=connect_timeout_s,
         )
 
     @property
@@ -199,7 +207,7 @@ class GrpcTransport:
         if stub is None:
             channel = self._channels.get(member)
             if channel is None:
-                options = (*CHANNEL_OPTIONS, *(_NO_PROXY if member.startswith(_LOOPBACK_PREFIXES) else ()))
+                options = (*self._options, *(_NO_PROXY if member.startswith(_LOOPBACK_PREFIXES) else ()))
                 channel = grpc.aio.secure_channel(member, self._credentials, options=options)
                 self._channels[member] = channel
             stub = self._stubs[member, service] = _STUBS[service](channel)
@@ -208,12 +216,16 @@ class GrpcTransport:
     async def _next_member(self, failed: str, channel: grpc.aio.Channel | None) -> None:
         """Turn to another member, unless another call has done so already.
 
-        A single address may be a balancer's: then only a new connection reaches another member.
+        A single address may be a balancer's: then only a new connection reaches another member. A channel that has no
+        connection is kept, because it reconnects by itself. Each replacement would add TLS handshakes, and a slow
+        member would never catch up with them.
         """
         if self.member != failed:
             return
         self._at += 1
         if self.member != failed or channel is None or self._channels.get(failed) is not channel:
+            return
+        if channel.get_state() in (grpc.ChannelConnectivity.CONNECTING, grpc.ChannelConnectivity.TRANSIENT_FAILURE):
             return
         del self._channels[failed]
         self._stubs = {key: stub for key, stub in self._stubs.items() if key[0] != failed}

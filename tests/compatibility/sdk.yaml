@@ -649,6 +649,7 @@ steersman.traces.View: steersman.types.meta.View
 steersman.transport: module
 steersman.transport.ApiError: steersman.errors.ApiError
 steersman.transport.CHANNEL_OPTIONS: value
+steersman.transport.CONNECT_TIMEOUT_S: value
 steersman.transport.Clock: steersman.clock.Clock
 steersman.transport.ClusterConfig: steersman.config.ClusterConfig
 steersman.transport.ConfigError: steersman.config.ConfigError
@@ -665,10 +666,10 @@ steersman.transport.GrpcDuplex: class (call)
 steersman.transport.GrpcDuplex.cancel: ()
 steersman.transport.GrpcDuplex.receive: async ()
 steersman.transport.GrpcDuplex.send: async (frame)
-steersman.transport.GrpcTransport: 'class (members, credentials, *, metadata=(), clock=None, entropy=None, limit_s=..., patience_s=...)'
+steersman.transport.GrpcTransport: 'class (members, credentials, *, metadata=(), clock=None, entropy=None, limit_s=..., patience_s=..., connect_timeout_s=3.0)'
 steersman.transport.GrpcTransport.close: async ()
 steersman.transport.GrpcTransport.duplex: '(service, method)'
-steersman.transport.GrpcTransport.from_config: '(config, *, metadata=(), limit_s=..., patience_s=...)'
+steersman.transport.GrpcTransport.from_config: '(config, *, metadata=(), limit_s=..., patience_s=..., connect_timeout_s=3.0)'
 steersman.transport.GrpcTransport.member: property
 steersman.transport.GrpcTransport.stream: '(service, method, request)'
 steersman.transport.GrpcTransport.unary: 'async (service, method, request, *, timeout=30.0, idempotent=True)'

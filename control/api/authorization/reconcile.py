@@ -75,7 +75,8 @@ async def ensure(client: AsyncClient) -> None:
     missing_ones = [one for one in documents() if _identity(one["kind"], one) not in present]
     made = 0
     if missing_ones:
-        results = await client.batch([client.create_request(one) for one in missing_ones])
+        # A batch that times out is planned again from the start, so a slow machine needs more than the default.
+        results = await client.batch([client.create_request(one) for one in missing_ones], timeout=600.0)
         for document, result in zip(missing_ones, results, strict=True):
             if result.error is None:
                 made += 1

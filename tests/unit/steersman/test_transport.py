@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import select
+import socket
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
@@ -79,3 +81,16 @@ async def test_a_member_that_was_silent_for_most_of_the_time_is_said_to_be(scrip
 async def test_a_write_that_may_have_been_applied_is_never_called_refused(script: Callable[[float], Script]) -> None:
     transport = script(0.0)
     assert (await refusal(transport, idempotent=False)).reason == "Timeout"
+
+
+async def test_calls_that_time_out_during_the_handshake_open_no_further_connections() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as slow_member:
+        address = f"127.0.0.1:{slow_member.getsockname()[1]}"
+        transport = GrpcTransport([address], grpc.ssl_channel_credentials(), connect_timeout_s=600)
+        for _ in range(6):
+            with pytest.raises(ApiError, match="did not answer"):
+                await transport.unary("Objects", "Get", pb.GetRequest(), timeout=0.05)
+        slow_member.settimeout(60)
+        with slow_member.accept()[0]:
+            assert select.select([slow_member], [], [], 0)[0] == []
+            await transport.close()
