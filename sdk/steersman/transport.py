@@ -223,7 +223,7 @@ class GrpcTransport:
         if self.member != failed:
             return
         self._at += 1
-        if self.member != failed or channel is None or self._channels.get(failed) is not channel:
+        if self.member != failed or self._channels.get(failed) is not channel or channel is None:
             return
         if channel.get_state() in (grpc.ChannelConnectivity.CONNECTING, grpc.ChannelConnectivity.TRANSIENT_FAILURE):
             return
