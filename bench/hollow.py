@@ -24,7 +24,7 @@ import msgspec
 from control.ca.certificates import CertificateAuthority
 from control.ca.files import PkiFolder
 from node.controlplane.credentials import new_key
-from node.controlplane.session import ControlPlane, Lease
+from node.controlplane.session import ControlPlane, Handler, Lease
 from node.host.isolation import keep_running
 from steersman._shared.eventloop import EventLoop
 from steersman._shared.limits import allow_all_open_files
@@ -78,7 +78,7 @@ class _Session(ControlPlane):
         self._dials = False
         self.dialling.release()
 
-    def unpack(self, packed: bytes) -> None:
+    def unpack(self, packed: bytes, handler: Handler) -> None:
         """Messages for all nodes are received but not decoded: real nodes do that on processors of their own."""
 
 
@@ -104,7 +104,6 @@ class HollowNode:
         self.control = _Session(
             members,
             lambda address: grpc.aio.secure_channel(address, trust, options=PATIENT_OPTIONS),
-            self,
             Lease(0.0, -1e9),
             metrics,
             clock,
@@ -115,7 +114,7 @@ class HollowNode:
         self._sequence = 0
 
     async def run(self) -> None:
-        await keep_running(self.name, self.control.run)
+        await keep_running(self.name, lambda: self.control.run(self))
 
     # --- what the session asks of an agent ---
 

@@ -27,8 +27,8 @@ from bench.harness import CLOCK, Figure, at_most, cpu_s
 from control.ingress import ingresses, rules
 from control.ingress.views import Ingress
 from node.envoy.configuration import FORWARDED
+from node.envoy.manager import EnvoyManager
 from node.envoy.process import find
-from node.envoy.proxy import Proxy
 from node.state.assignments import Assignments
 from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
@@ -130,7 +130,7 @@ class Node:
         objects["Service"]["default/web"] = Service.from_dict({"metadata": metadata, "spec": {"ports": [{"port": 80}]}})
         endpoints = {"metadata": metadata, "ports": [{"port": BACKEND}], "endpoints": [{"addresses": ["127.0.0.1"]}]}
         objects["EndpointSlice"]["default/web"] = EndpointSlice.from_dict(endpoints)
-        self.proxy = Proxy(folder, "bench", self.assignments, CLOCK, lambda _reason, message: print(message))
+        self.proxy = EnvoyManager(folder, "bench", self.assignments, CLOCK, lambda _reason, message: print(message))
 
     def serve(self, served: Sequence[ingresses.Served]) -> None:
         """Join all, and send the differences."""

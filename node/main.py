@@ -21,9 +21,10 @@ from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
 from net.network import PodNetwork
 from net.services.modes import MODES, usable
 from net.view import HostNetwork
-from node import csi, pulloptions
-from node.agent import LOGS, Agent, AgentConfig
+from node import pulloptions
+from node.agent import Agent
 from node.checks.monitor import HostMonitor
+from node.config import AgentConfig
 from node.controlplane import credentials
 from node.controlplane.credentials import IdentityFile, JoinError
 from node.controlplane.enrolment import Enrolment
@@ -38,6 +39,7 @@ from node.runtime.images.clusterimages import member_addresses
 from node.runtime.images.sources import PullSettings
 from node.runtime.runtime import ContainerdRuntime
 from node.runtime.stdio import standby
+from node.volumes.csi import manager as csi
 from steersman._shared import logs
 from steersman.clock import SystemClock, SystemEntropy
 
@@ -203,7 +205,7 @@ def run(
             raise click.ClickException(f"another agent runs with --data-dir {data_dir}") from None
         standby.start(data_dir)
         _share(kubelet_dir)
-        podlogs.show(data_dir / LOGS)
+        podlogs.show(config.logs_dir)
         from steersman._shared.eventloop import EventLoop  # noqa: PLC0415
 
         with asyncio.Runner(loop_factory=EventLoop) as runner:
@@ -288,19 +290,20 @@ async def _run(
         clock,
         entropy,
     )
-    agent.control.on_members = enrolment.learned
+    parts = agent.parts
+    parts.control.on_members = enrolment.learned
     runtime.use_cluster_images(
-        lambda: member_addresses(agent.assignments.objects["EndpointSlice"].values()), enrolment.tls
+        lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
     )
-    server = MetricsServer(agent.pages.public)
+    server = MetricsServer(parts.pages.public)
     await server.start(metrics_listen)
     gc.freeze()  # what is loaded by now stays: keep the collector from walking it again and again
     loop = asyncio.get_running_loop()
     work = asyncio.ensure_future(agent.run())
     renewal = asyncio.ensure_future(
-        keep_running("certificate renewal", lambda: enrolment.keep(agent.control, agent.metrics))
+        keep_running("certificate renewal", lambda: enrolment.keep(parts.control, parts.metrics))
     )
-    monitor = HostMonitor(data_dir, lambda: agent.network.facts, agent.events, clock)
+    monitor = HostMonitor(data_dir, lambda: parts.data_plane.network.facts, parts.events, clock)
     checks = asyncio.ensure_future(keep_running("host checks", monitor.run))
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, work.cancel)

@@ -1,4 +1,4 @@
-"""The DNS server of a host, as its agent sees it: a process that answers also while no agent runs (`dns_process`).
+"""The DNS server of a host, as its agent sees it: a process that answers also while no agent runs (`net.dns.process`).
 
 `start` finds the process that a previous agent started. Where there is none, or one of another version or with other
 settings, one is started, and the old one ends when the new one has received all names. Agent and process hold the same

@@ -1,6 +1,6 @@
 """The cluster's DNS server on one host: UDP and TCP on the cluster's DNS address, answers out of a `Zone`.
 
-It runs in a process of its own (`dns_process`), and answers a question that it has answered before, about a zone that has not
+It runs in a process of its own (`net.dns.process`), and answers a question that it has answered before, about a zone that has not
 changed since, by copying bytes. Names outside the zone go to the host's nameservers; without any they are refused,
 which fails at once, where silence would cost the client its timeout. An ExternalName outside the
 zone is asked for there as well.

@@ -34,17 +34,18 @@ class Observation:
     observed_revision: int
 
 
+Observe = Callable[[str], Observation | None]  # by pod uid; None for a pod that is gone
+
+
 class Reporter:
-    """`observe(uid)` gives a pod's observation, None for one that is gone; `send` sends, False without a session."""
+    """Sends statuses and events through `send`, which returns False while there is no session."""
 
     def __init__(
         self,
-        observe: Callable[[str], Observation | None],
         send: Callable[[node_pb2.AgentMessage], bool],
         metrics: NodeMetrics,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        self._observe = observe
         self._send = send
         self._metrics = metrics
         self._sleep = sleep
@@ -134,7 +135,7 @@ class Reporter:
 
     # --- the tasks ---
 
-    async def run(self) -> None:
+    async def run(self, observe: Observe) -> None:
         """Report statuses until cancelled."""
         while True:
             await self._any.wait()
@@ -142,7 +143,7 @@ class Reporter:
             await self._gather()
             self._any.clear()
             self._urgent.clear()
-            report = self._report()
+            report = self._report(observe)
             if report is None:
                 continue
             self._free.clear()
@@ -162,12 +163,12 @@ class Reporter:
                 return
         await self._sleep(URGENT_WINDOW_S)
 
-    def _report(self) -> node_pb2.StatusReport | None:
+    def _report(self, observe: Observe) -> node_pb2.StatusReport | None:
         dirty, self._dirty = self._dirty, {}
         node, self._node_status = self._node_status, None
         report = node_pb2.StatusReport(node_status_json=node or b"")
         for uid in dirty:
-            seen = self._observe(uid)
+            seen = observe(uid)
             if seen is None or self._acknowledged.get(uid) == (seen.status, seen.terminated):
                 continue
             self._flight[uid] = (seen.status, seen.terminated)

@@ -115,7 +115,6 @@ class ControlPlane:
     Args:
         members: gRPC addresses to begin with.
         connect: makes a channel to an address with the node's current certificate.
-        handler: see `Handler`; called from this task only.
 
     Attributes:
         on_members: called with the current members' addresses, to save them.
@@ -125,7 +124,6 @@ class ControlPlane:
         self,
         members: Sequence[str],
         connect: Connect,
-        handler: Handler,
         lease: Lease,
         metrics: NodeMetrics,
         clock: Clock,
@@ -141,7 +139,6 @@ class ControlPlane:
         self._search = Search(connect, clock, entropy, sleep)
         self._entropy = entropy
         self._spread_s = 0.0  # of the agents of this cluster, when all lose their sessions at once
-        self._handler = handler
         self._metrics = metrics
         self._clock = clock
         self._sleep = sleep
@@ -167,13 +164,13 @@ class ControlPlane:
         """Use new channels for the next session: a channel keeps the certificate that it was made with."""
         self._search.redial = True
 
-    async def run(self) -> None:
-        """Hold sessions until cancelled."""
+    async def run(self, handler: Handler) -> None:
+        """Keep a session open and pass its messages to `handler`, until cancelled."""
         reasons: dict[str, str] = {}  # in this search, of each member: why there is no session with it
         try:
             while True:
                 target, channel = await self.dial()
-                welcomed, leader, problem, retry_after = await self._session(target, channel)
+                welcomed, leader, problem, retry_after = await self._session(target, channel, handler)
                 if is_cancelled():  # which gRPC may report as a failed call
                     raise asyncio.CancelledError
                 if reasons.get(target) != problem:
@@ -192,7 +189,7 @@ class ControlPlane:
         """The member to ask next, and its channel."""
         return await self._search.next(self.members, self._spread_s / 10)
 
-    async def _session(self, target: str, channel: grpc.aio.Channel) -> tuple[bool, str, str, float]:
+    async def _session(self, target: str, channel: grpc.aio.Channel, handler: Handler) -> tuple[bool, str, str, float]:
         """One session. Returns whether it was ever up, the leader to ask instead ("": unknown), why it ended, and how
         many seconds to wait.
         """
@@ -200,7 +197,7 @@ class ControlPlane:
         self.channel = channel
         call = node_pb2_grpc.NodeGatewayStub(channel).Session()
         outbox = self._outbox = Outbox()
-        hello = self._handler.hello()
+        hello = handler.hello()
         hello.takes_packed_changes = True
         outbox.put(node_pb2.AgentMessage(hello=hello))
         tasks: list[asyncio.Task[Any]] = []
@@ -217,14 +214,14 @@ class ControlPlane:
             self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
             self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
             self.learn(welcome.members)
-            await self._handler.welcomed(welcome)
+            await handler.welcomed(welcome)
             welcomed = self.connected = True
             await self._search.found(target)
             self._metrics.session.set(1)
             self._metrics.sessions.inc()
             log.info("session with %s is up", target)
             tasks.append(asyncio.create_task(self._heartbeats(outbox)))
-            tasks.append(asyncio.create_task(self._read(call)))
+            tasks.append(asyncio.create_task(self._read(call, handler)))
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
                 task.result()
@@ -249,7 +246,7 @@ class ControlPlane:
             call.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             if welcomed:
-                self._handler.disconnected()
+                handler.disconnected()
 
     async def _heartbeats(self, outbox: Outbox) -> None:
         """Send heartbeats; TimeoutError when the leader says nothing for too long."""
@@ -270,11 +267,11 @@ class ControlPlane:
             wakes = min(due, given_up)
             await self._sleep(wakes - now)
 
-    def unpack(self, packed: bytes) -> None:
-        """Unpack the part that is the same for all nodes."""
-        self._handler.changes(node_pb2.Changes.FromString(zlib.decompress(packed)))
+    def unpack(self, packed: bytes, handler: Handler) -> None:
+        """Deliver changes that the leader compressed once for all nodes."""
+        handler.changes(node_pb2.Changes.FromString(zlib.decompress(packed)))
 
-    async def _read(self, call: Any) -> None:
+    async def _read(self, call: Any, handler: Handler) -> None:
         while (message := await call.read()) is not grpc.aio.EOF:
             self._last_message = self._clock.monotonic()
             match message.WhichOneof("message"):
@@ -285,18 +282,18 @@ class ControlPlane:
                     sent = self.lease.confirm(message.heartbeat_ack.sequence)
                     if sent is not None:
                         self._metrics.heartbeat.observe(self._clock.monotonic() - sent)
-                        self._handler.heartbeat_acked()
+                        handler.heartbeat_acked()
                 case "changes":
-                    self._handler.changes(message.changes)
+                    handler.changes(message.changes)
                 case "packed_changes":
-                    self.unpack(message.packed_changes)
+                    self.unpack(message.packed_changes, handler)
                 case "status_ack":
-                    self._handler.status_ack(message.status_ack)
+                    handler.status_ack(message.status_ack)
                 case "close_stream":
-                    self._handler.close_stream(message.close_stream.stream_id)
+                    handler.close_stream(message.close_stream.stream_id)
                 case "open_stream":
                     if self.channel is not None:
-                        self._handler.open_stream(message.open_stream, self.channel)
+                        handler.open_stream(message.open_stream, self.channel)
 
 
 async def _write(call: Any, outbox: Outbox) -> None:

@@ -4,5 +4,5 @@ resources       messages as Envoy's resources; `listeners`, `routes`, `clusters`
 configuration   all of them, rebuilt where something changed
 discovery       the stream in which Envoy learns of changes, in an order that loses no request
 process         Envoy itself, which outlives the agent
-proxy           the agent's part that joins these
+manager         the agent's part that joins these
 """

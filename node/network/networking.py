@@ -61,13 +61,11 @@ class Networking:
         checkpoint: Checkpoint,
         changed: Callable[[], None],
         sleep: Sleep,
-        mesh: Callable[[], Mapping[str, str]] = dict,
         namespaces: NamespaceLinks | None = None,
         proxy_ports: Callable[[], frozenset[OpenPort]] = frozenset,
     ) -> None:
         self._proxy_ports = proxy_ports
         self.health = NetworkHealth(self._self_test, changed, sleep)
-        self._mesh = mesh  # the Services whose clients the proxy takes, and how
         self._namespaces = namespaces
         self.facts: NetworkRecord | None = None
         self.problem = "the pod network is not set up yet"
@@ -116,7 +114,7 @@ class Networking:
             self._cluster.dns_ip, self._cluster.cluster_domain = facts.dns_ip, facts.cluster_domain
         self._changed()
 
-    async def mend(self) -> None:
+    async def retry_setup(self) -> None:
         """Retry setting up the network whenever that failed."""
         while True:
             await self._broken.wait()
@@ -180,7 +178,7 @@ class Networking:
             self._done = changes
             self._turn.notify_all()
 
-    def _view(self) -> NetworkView:
+    def _view(self, mesh_modes: Mapping[str, str]) -> NetworkView:
         objects = self._assignments.objects
         return NetworkView(
             nodes=dict(objects["Node"]),
@@ -188,7 +186,7 @@ class Networking:
             endpoint_slices=dict(objects["EndpointSlice"]),
             namespaces=list(objects["Namespace"]),
             policies=self._policies(),
-            mesh=self._mesh(),
+            mesh=mesh_modes,
             proxy_ports=self._proxy_ports(),
         )
 
@@ -202,15 +200,18 @@ class Networking:
             number=next(self._looks),
         )
 
-    async def run(self) -> None:
-        """Bring routes and Service rules in line after every change; changes meanwhile make one more round."""
+    async def run(self, mesh_modes: Callable[[], Mapping[str, str]] = dict) -> None:
+        """Update routes and Service rules after every change. Changes that arrive meanwhile cause one more round.
+
+        `mesh_modes` returns the Services whose clients are redirected to Envoy, with the mode of each.
+        """
         while True:
             await self._outdated.wait()
             self._outdated.clear()
             changes = self._changes
             try:
                 if self._network is not None:
-                    await self._network.sync(self._view())
+                    await self._network.sync(self._view(mesh_modes()))
                     await self._followed(changes)
                     continue
             except Exception:

@@ -128,6 +128,11 @@ class PodWorkers(Mapping[str, PodWorker]):
             if worker is not None:
                 worker.surroundings_changed()
 
+    def refresh_volumes(self, uid: str) -> None:
+        """Bring one pod's volumes up to date, if the pod is still here."""
+        if uid in self._workers:
+            self._workers[uid].surroundings_changed()
+
     def restart_users(self, volume: PersistentVolume) -> None:
         """Restart the containers that mount a volume, whatever their pods' restart policy."""
         claim = volume.spec.get("claimRef") or {}

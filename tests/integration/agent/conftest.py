@@ -22,7 +22,8 @@ from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
 from control.sessions.settings import SessionSettings
 from control.store.local import LocalStore
-from node.agent import Agent, AgentConfig
+from node.agent import Agent
+from node.config import AgentConfig
 from node.controlplane.credentials import IdentityFile
 from node.controlplane.enrolment import Enrolment
 from node.host import mounts

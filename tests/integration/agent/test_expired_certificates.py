@@ -61,10 +61,10 @@ async def test_a_running_agent_renews_once_the_control_plane_is_back(
     IdentityFile(stopped.data).save(expired(plane, stopped.identity))
     await plane.resign()
     await stopped.start(token="")
-    await until(lambda: stopped.agent.control.channel)
+    await until(lambda: stopped.agent.parts.control.channel)
     plane.lead()
     await until(lambda: plane.gateway.leading)
-    await stopped.enrolment.renew_if_due(stopped.agent.control)
+    await stopped.enrolment.renew_if_due(stopped.agent.parts.control)
     await until(lambda: plane.gateway.nodes)
 
 
@@ -77,9 +77,9 @@ async def test_a_deleted_node_is_refused_and_told_how_to_join(plane: Any, stoppe
 
 
 async def test_only_the_newest_key_counts_even_if_the_answer_was_lost(plane: Any, host: Any, until: Any) -> None:
-    await until(lambda: host.agent.control.connected)
+    await until(lambda: host.agent.parts.control.connected)
     pending = replace(host.identity, next_key=credentials.new_key(NAME)[0])
-    await credentials.renew(pending, host.agent.control.channel, NAME)
+    await credentials.renew(pending, host.agent.parts.control.channel, NAME)
     with pytest.raises(JoinError, match="replaced by a newer one"):
         await credentials.renew_expired(expired(plane, host.identity), plane.address, NAME)
     assert (await credentials.renew_expired(expired(plane, pending), plane.address, NAME)).key == pending.next_key

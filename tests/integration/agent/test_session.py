@@ -96,7 +96,7 @@ async def test_a_graceful_deletion_ends_when_the_agent_has_nothing_left(plane: A
     assert await host.runtime.containers() == []
     assert host.network.attached == {}
     assert host.runtime.stops[0][1] > 3
-    await until(lambda: not host.agent.workers)
+    await until(lambda: not host.agent.parts.workers)
     assert not any((host.data / "pods").iterdir())
 
 
@@ -115,7 +115,7 @@ async def test_a_config_map_reaches_the_pod_that_names_it_and_follows_changes(
     volumes = [{"name": "conf", "configMap": {"name": "conf"}}]
     container = {"name": "main", "image": "busybox", "volumeMounts": [{"name": "conf", "mountPath": "/conf"}]}
     pod = await plane.run_pod("web", volumes=volumes, containers=[container])
-    await until(lambda: pod.uid in host.agent.workers, "the agent waits for the ConfigMap")
+    await until(lambda: pod.uid in host.agent.parts.workers, "the agent waits for the ConfigMap")
     await plane.client.create(ConfigMap(metadata=ObjectMeta(name="conf", namespace="default"), data={"a": "1"}))
     await until(lambda: plane.ready("web"), "web Ready once its ConfigMap is there")
     file = host.data / "pods" / pod.uid / "volumes" / "conf" / "a"
@@ -165,7 +165,7 @@ async def test_pods_run_on_without_a_leader_but_for_those_that_ask_to_be_fenced(
     await until(lambda: plane.ready("stays"))
     await plane.resign()
     await until(lambda: len([c for c in host.runtime._containers.values() if c.running]) == 1, "one is fenced")
-    assert plane.clock.monotonic() - host.agent._lease.acknowledged >= plane.lease_s
+    assert plane.clock.monotonic() - host.agent.parts.control.lease.acknowledged >= plane.lease_s
     (left,) = await host.running()
     assert left.key.pod == "stays"
     plane.lead()
@@ -314,7 +314,7 @@ async def test_an_identity_of_another_cluster_is_not_used(plane: Any, host: Any,
 
 async def test_a_certificate_is_renewed_with_the_old_one(plane: Any, host: Any, until: Any) -> None:
     await until(lambda: plane.gateway.nodes)
-    renewed = await credentials.renew(host.identity, host.agent.control.channel, "node-1")
+    renewed = await credentials.renew(host.identity, host.agent.parts.control.channel, "node-1")
     assert renewed.certificate != host.identity.certificate
     assert renewed.key != host.identity.key
     assert credentials.is_of_cluster(renewed, plane.authority.hash)

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from control.ingress import ingresses, rules
 from control.ingress.views import Ingress
-from node.envoy.proxy import Proxy
+from node.envoy.manager import EnvoyManager
 from node.envoy.secrets import Pair
 from node.state.assignments import Assignments
 from steersman.clock import SystemClock
@@ -47,7 +47,7 @@ class Node:
     def start(self) -> None:
         """Begin as a new agent does, which knows what the one before received."""
         tell = lambda reason, message: self.events.append((reason, message))  # noqa: E731
-        self.proxy = Proxy(self._folder, "node-1", self.assignments, SystemClock(), tell)
+        self.proxy = EnvoyManager(self._folder, "node-1", self.assignments, SystemClock(), tell)
         self._task = asyncio.create_task(self.proxy.run())
 
     async def stop(self) -> None:

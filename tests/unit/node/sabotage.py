@@ -16,7 +16,8 @@ import grpc
 import msgspec
 
 from net.view import NetworkView, PolicyView
-from node.agent import Agent, AgentConfig
+from node.agent import Agent
+from node.config import AgentConfig
 from node.podspec.environment import Surroundings
 from node.runtime.fake import FakeRuntime
 from node.runtime.interface import RuntimeFailure
@@ -170,11 +171,11 @@ class Node:
             SeededEntropy(1),
             sleep=fast_sleep,
         )
-        host = self.agent._host
+        host = self.agent.parts.pod_host
         host.volumes = Trapped(host.volumes, "volumes", trap, self._about_victim)  # type: ignore[assignment]
         host.checkpoint = Trapped(host.checkpoint, "checkpoint", trap, self._about_victim)  # type: ignore[assignment]
         self.recorded: list[tuple[str, str]] = []  # pod and reason
-        record = self.agent.reporter.event
+        record = self.agent.parts.reporter.event
 
         def event(document: bytes) -> None:
             event = msgspec.json.decode(document)
@@ -192,7 +193,7 @@ class Node:
 
     async def start(self) -> None:
         self.task = asyncio.ensure_future(self.agent.run())
-        await self.until(lambda: self.agent._status is not None)
+        await self.until(lambda: self.agent.parts.status.started)
         await self.agent.welcomed(node_pb2.Welcome(pod_cidr="10.244.1.0/24", cluster_domain="cluster.local"))
         self.assign(synced=True)
 
@@ -232,11 +233,11 @@ class Node:
         return [c.id for c in self.runtime._containers.values() if c.running and c.key.pod == pod]
 
     def ready(self, pod: str) -> bool:
-        found = self.agent.workers.find("default", pod)
+        found = self.agent.parts.workers.find("default", pod)
         return found is not None and all(c.ready for c in found[1].containers.values()) and bool(self.running(pod))
 
     def file(self, pod: str) -> str:
-        path = self.agent.config.data_dir / "pods" / f"uid-{pod}" / "volumes" / "conf" / "key"
+        path = self.agent.parts.config.data_dir / "pods" / f"uid-{pod}" / "volumes" / "conf" / "key"
         return path.read_text() if path.exists() else ""
 
 

@@ -30,8 +30,11 @@ class Desk:
         self.time = time
         self.link = Link()
         self.states: dict[str, bytes] = {}
-        self.reporter = Reporter(self.observe, self.link.send, NodeMetrics(), time.sleep)
-        self.tasks = [asyncio.ensure_future(self.reporter.run()), asyncio.ensure_future(self.reporter.run_events())]
+        self.reporter = Reporter(self.link.send, NodeMetrics(), time.sleep)
+        self.tasks = [
+            asyncio.ensure_future(self.reporter.run(self.observe)),
+            asyncio.ensure_future(self.reporter.run_events()),
+        ]
 
     def observe(self, uid: str) -> Observation | None:
         state = self.states.get(uid)

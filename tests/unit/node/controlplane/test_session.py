@@ -62,8 +62,8 @@ async def test_a_session_that_ends_between_two_writes_is_followed_by_another() -
     channel.stream_stream = lambda *_, **__: lambda: next(calls)
     handler = Mock(hello=node_pb2.Hello, welcomed=AsyncMock())
     lease, clock, entropy = Lease(0.0, 0.0), SystemClock(), SeededEntropy(1)
-    agent = ControlPlane(["member:1"], lambda _: channel, handler, lease, NodeMetrics(), clock, entropy)
-    running = asyncio.create_task(agent.run())
+    agent = ControlPlane(["member:1"], lambda _: channel, lease, NodeMetrics(), clock, entropy)
+    running = asyncio.create_task(agent.run(handler))
     async with asyncio.timeout(PATIENCE_S):
         while handler.welcomed.await_count < 2 and not running.done():
             await asyncio.sleep(0.001)
@@ -78,7 +78,7 @@ def test_the_members_received_are_dialled_first_and_kept_for_the_next_start(tmp_
     clock, entropy, nobody = ManualClock(), SeededEntropy(1), Any
     enrolment = Enrolment(IdentityFile(tmp_path), clock, entropy)
     enrolment.identity = Identity(b"c", b"k", b"a", ("old:1",))
-    plane = ControlPlane(["old:1", "given:1"], nobody, nobody, Lease(1.0, 0.0), NodeMetrics(), clock, entropy)
+    plane = ControlPlane(["old:1", "given:1"], nobody, Lease(1.0, 0.0), NodeMetrics(), clock, entropy)
     plane.on_members = enrolment.learned
     plane.learn(["new:1", "newer:1"])
     assert plane.members == ["new:1", "newer:1", "old:1", "given:1"]

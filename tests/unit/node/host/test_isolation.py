@@ -53,13 +53,15 @@ async def live(root: Path, make: Any, trap: Trap) -> Node:
         await node.until(lambda: node.ready("leaves"), "a neighbour restarted")
         node.assign(deleted(pods["leaves"]), deleted(pods[VICTIM]), document(make, "late"))
         await node.until(lambda: node.ready("late"), "a new neighbour started")
-        await node.until(lambda: node.agent.workers["uid-leaves"].terminated, "a neighbour ended")
+        await node.until(lambda: node.agent.parts.workers["uid-leaves"].terminated, "a neighbour ended")
         assert node.running("stays") == [before], "a neighbour was restarted"
         if trap.operation != "checkpoint.remove":  # which comes last
             trap.heal()
-        await node.until(lambda: node.agent.workers[f"uid-{VICTIM}"].terminated, "the victim ended once all was well")
+        await node.until(
+            lambda: node.agent.parts.workers[f"uid-{VICTIM}"].terminated, "the victim ended once all was well"
+        )
         node.assign(pods["leaves"], pods[VICTIM], gone=True)
-        await node.until(lambda: len(node.agent.workers) == 2, "nothing is left of it")
+        await node.until(lambda: len(node.agent.parts.workers) == 2, "nothing is left of it")
         assert not trap.blocked_the_loop, f"{trap.operation} waits for a disk and holds everybody up"
     finally:
         await node.stop()

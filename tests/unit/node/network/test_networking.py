@@ -26,13 +26,13 @@ async def test_a_network_that_could_not_be_set_up_is_tried_again(tmp_path: Path)
     time, network = ManualTime(), AsyncMock()
     network.start.side_effect = [OSError("the address is taken"), OSError("the address is taken"), None]
     here = networking(tmp_path, network, time)
-    mending = asyncio.create_task(here.mend())
+    retrying = asyncio.create_task(here.retry_setup())
     await here.set_ranges(FACTS)
     assert here.problem == "the address is taken"
     await time.advance(3)
     await settle()
     assert (here.problem, network.start.await_count) == ("", 3)
-    mending.cancel()
+    retrying.cancel()
 
 
 async def test_a_caller_waits_until_earlier_changes_are_applied(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The agent's part for Ingresses, Gateways and the mesh: Envoy runs while there are any.
+"""Runs Envoy on this node while an Ingress, a Gateway or a Service in the mesh exists.
 
 Its configuration comes from the control plane.
 
@@ -41,7 +41,7 @@ def nobody() -> None:
     """The default when there is no mesh."""
 
 
-class Proxy:
+class EnvoyManager:
     """Follows the control plane's configuration; `run` until cancelled.
 
     Attributes:

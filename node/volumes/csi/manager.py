@@ -40,13 +40,16 @@ RECOUNT_S: Final = 10.0  # the shortest period that a driver may ask for
 REPUBLISH_S: Final = 60.0  # between calls for volumes whose drivers require republishing, as in the kubelet
 
 
-class CSI:
-    """Args:
-    kubelet: the folder that drivers know as /var/lib/kubelet.
-    csi_drivers: the CSIDrivers, by name.
-    look: sends the node's status if it changed.
-    refresh: brings the volumes of the pod with this uid up to date.
-    retry: retries the pods whose volumes may be available now.
+class CSIManager:
+    """Registers this node's CSI drivers, and connects their volumes to the control plane.
+
+    Args:
+        kubelet: the directory that drivers know as /var/lib/kubelet.
+        csi_drivers: the CSIDriver objects, by name.
+        status_changed: reports the node's status if it has changed.
+
+    Attributes:
+        on_drivers_changed: called when a driver appears or disappears, so that waiting pods can retry.
     """
 
     def __init__(
@@ -57,18 +60,16 @@ class CSI:
         boot: str,
         reporter: Reporter,
         csi_drivers: Mapping[str, CSIDriver],
-        look: Callable[[], None],
-        refresh: Callable[[str], None],
-        retry: Callable[[], None],
+        account_tokens: tokens.ServiceAccountTokens,
+        status_changed: Callable[[], None],
         in_thread: InThread,
         sleep: Sleep,
     ) -> None:
         self._reporter = reporter
         self._csi_drivers = csi_drivers
-        self._look = look
+        self._tokens = account_tokens
+        self._report_status = status_changed
         self._in_thread = in_thread
-        self._refresh = refresh
-        self._retry = retry
         self._sleep = sleep
         self._drivers = Drivers()
         self._records = Records(data_dir / "csi", boot)
@@ -78,7 +79,7 @@ class CSI:
         self._acknowledged = set(self._records.in_use())
         self._status_changed = threading.Condition()
         self._loop: asyncio.AbstractEventLoop | None = None
-        self.tokens: tokens.ServiceAccountTokens | None = None
+        self.on_drivers_changed: Callable[[], None] = lambda: None
         self.plugin = CSIPlugin(
             kubelet, self._drivers, self._records, AgentAccess(node, self._token, self._announce, self._grown)
         )
@@ -109,12 +110,12 @@ class CSI:
                 except DriverError as error:
                     log.warning("driver %s does not say how many volumes it can attach: %s", driver.name, error)
 
-    async def republish(self) -> None:
-        """Refresh volumes periodically, until cancelled."""
+    async def republish(self, refresh: Callable[[str], None]) -> None:
+        """Periodically call `refresh` with the uid of each pod that has CSI volumes, until cancelled."""
         while True:
             await self._sleep(REPUBLISH_S)
             for uid in self._records.pods():
-                self._refresh(uid)
+                refresh(uid)
 
     def in_use(self) -> list[str]:
         """For the node's `status.volumesInUse`."""
@@ -127,7 +128,7 @@ class CSI:
 
     def _drivers_changed(self) -> None:
         self.report()
-        self._retry()
+        self.on_drivers_changed()
 
     def report(self) -> None:
         """Report the drivers, when it is known which there are."""
@@ -152,7 +153,7 @@ class CSI:
         with self._status_changed:
             if name in self._acknowledged:
                 return
-            self._soon(self._look)
+            self._soon(self._report_status)
             if not self._status_changed.wait_for(lambda: name in self._acknowledged, ASK_S):
                 raise NotReadyYetError("the control plane does not know yet that the volume is in use here")
 
@@ -168,10 +169,8 @@ class CSI:
 
     def _token(self, pod: Pod, audience: str, seconds: int) -> tuple[str, str]:
         """In a thread: a pod's token, and when it expires. Raises ConfigError."""
-        if self.tokens is None:
-            raise ConfigError("there are no tokens on this node")
         try:
-            token = self._wait(self.tokens.get(pod, (audience, seconds)))
+            token = self._wait(self._tokens.get(pod, (audience, seconds)))
         except (tokens.TokenError, TimeoutError) as error:
             raise ConfigError(f"failed to fetch token: {error or 'no answer'}") from error
         ends = dt.datetime.fromtimestamp(tokens.times(token)[1], dt.UTC)

@@ -1,0 +1,73 @@
+"""The agent's settings, and the directories that follow from them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from node.cleanup.image_gc import ENOUGH, FULL
+from node.metrics.sampler import INTERVAL_S
+from node.nodestatus import MAX_PODS
+from node.pods.checkpoint import NetworkRecord
+from node.pods.credentialproviders import CredentialProvider
+from node.pods.host import ClusterFacts
+from node.pressure.settings import PressureSettings
+from steersman import quantity
+
+
+@dataclass(frozen=True, slots=True)
+class AgentConfig:
+    """The settings that `steer-node run` takes from its flags."""
+
+    name: str
+    address: str
+    data_dir: Path
+    resolv_conf: str = ""  # the path of the host's resolver configuration
+    cgroup_parent: str = "steersman"
+    node_cgroup: str = "/"  # the cgroup that counts as the node; "/" is the whole machine
+    metrics_interval_s: float = INTERVAL_S
+    kubelet_dir: Path | None = None  # None: a directory below `data_dir`
+    max_pods: int = MAX_PODS
+    credential_providers: tuple[CredentialProvider, ...] = ()
+    pressure: PressureSettings = field(default_factory=PressureSettings)
+
+    @property
+    def logs_dir(self) -> Path:
+        return self.data_dir / "logs"
+
+    @property
+    def pods_dir(self) -> Path:
+        return self.data_dir / "pods"
+
+    @property
+    def envoy_dir(self) -> Path:
+        return self.data_dir / "envoy"
+
+    @property
+    def kubelet_root(self) -> Path:
+        """The directory that CSI drivers know as /var/lib/kubelet."""
+        return self.kubelet_dir or self.data_dir / "kubelet"
+
+
+def kubelet_configuration(config: AgentConfig, cluster: ClusterFacts, ranges: NetworkRecord | None) -> dict[str, Any]:
+    """The settings as a KubeletConfiguration, for the `configz` endpoint."""
+    pressure = config.pressure
+    return {
+        "kind": "KubeletConfiguration",
+        "apiVersion": "kubelet.config.k8s.io/v1beta1",
+        "maxPods": config.max_pods,
+        "cgroupRoot": f"/{config.cgroup_parent.strip('/')}",
+        "cgroupDriver": "cgroupfs",
+        "clusterDNS": [cluster.dns_ip] if cluster.dns_ip else [],
+        "resolvConf": config.resolv_conf,
+        "clusterDomain": cluster.cluster_domain,
+        "podCIDR": ranges.pod_cidr if ranges is not None else "",
+        "systemReserved": {name: quantity.render(name, amount) for name, amount in pressure.reserved.items()},
+        "evictionHard": {signal: threshold.text for signal, threshold in pressure.hard.items()},
+        "evictionSoft": {signal: threshold.text for signal, threshold in pressure.soft.items()},
+        "podPidsLimit": pressure.pod_max_pids,
+        "imageGCHighThresholdPercent": round(FULL * 100),
+        "imageGCLowThresholdPercent": round(ENOUGH * 100),
+        "enableServer": False,
+    }

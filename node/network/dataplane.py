@@ -1,0 +1,112 @@
+"""The node's data plane: the pod network, the Envoy proxy and the mesh, and how each reacts to the others.
+
+The pod network opens the host's firewall for Envoy's ports, and redirects the mesh's clients to Envoy. Envoy takes its
+mesh configuration from `Mesh`. None of the three needs the container runtime.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+
+from node.config import AgentConfig
+from node.controlplane.leadercalls import LeaderCalls
+from node.envoy.manager import EnvoyManager
+from node.events import EventRecorder
+from node.host.isolation import Sleep
+from node.network.addresses import AddressBook
+from node.network.mesh import Mesh, NamespaceLinks
+from node.network.networking import MakeNetwork, Networking
+from node.pods.checkpoint import Checkpoint
+from node.pods.host import ClusterFacts
+from node.state.assignments import Assignments, Difference
+from steersman.clock import Clock
+
+
+class DataPlane:
+    """Keeps the pod network, Envoy and the mesh up to date with the assignments and with each other."""
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        make_network: MakeNetwork,
+        assignments: Assignments,
+        checkpoint: Checkpoint,
+        leader: LeaderCalls,
+        events: EventRecorder,
+        status_changed: Callable[[], None],
+        clock: Clock,
+        sleep: Sleep,
+    ) -> None:
+        self._assignments = assignments
+        self._status_changed = status_changed
+        self._knows_cluster = False  # whether all nodes and Services are known, even if out of date
+        self._mesh_toggled = asyncio.Event()
+        self.cluster = ClusterFacts()
+        self.addresses = AddressBook()
+        self.envoy = EnvoyManager(
+            config.envoy_dir, config.name, assignments, clock, partial(events.node, warning=True), sleep
+        )
+        self.network = Networking(
+            make_network,
+            self.cluster,
+            self.addresses,
+            assignments,
+            checkpoint,
+            status_changed,
+            sleep,
+            NamespaceLinks(config.envoy_dir / "namespaces"),
+            proxy_ports=lambda: self.envoy.open_ports,
+        )
+        self.mesh = Mesh(
+            config.envoy_dir,
+            (config.name, config.address),
+            assignments,
+            self.addresses,
+            facts=lambda: self.network.facts,
+            listens=lambda: self.envoy.serves_mesh,
+            ask=leader.mesh_certificate,
+            clock=clock,
+            changed=self.envoy.outdated,
+        )
+        self.envoy.member = self.mesh.member
+        self.envoy.on_mesh = self._envoy_toggled_mesh
+        self.envoy.on_ports = self._sync_rules
+
+    async def restore(self, *, knows_cluster: bool) -> None:
+        """Set the network up as the previous agent had it. `knows_cluster`: nodes and Services were found on disk."""
+        self._knows_cluster = knows_cluster
+        await self.network.restore()
+        self._sync_rules()
+
+    def changed(self, difference: Difference, *, synced: bool) -> None:
+        """React to new assignments. `synced`: they complete the session's initial state."""
+        self._knows_cluster |= synced
+        affects_policies = difference.pods and self._assignments.objects["NetworkPolicy"]
+        if synced or difference.network or affects_policies:
+            self._sync_rules()
+        self.envoy.changed(difference)
+        if difference.pods or difference.network:
+            self.mesh.look()
+
+    async def run_network(self) -> None:
+        """Keep routes and Service rules up to date, until cancelled."""
+        await self.network.run(self.mesh.served)
+
+    async def report_mesh(self) -> None:
+        """Tell the other nodes whether Envoy serves the mesh, but only once the redirects here match."""
+        while True:
+            await self._mesh_toggled.wait()
+            self._mesh_toggled.clear()
+            await self.network.in_line()
+            self._status_changed()
+
+    def _sync_rules(self) -> None:
+        if self._knows_cluster:  # rules made from a partial list would cut off the missing nodes and Services
+            self.network.outdated()
+
+    def _envoy_toggled_mesh(self) -> None:
+        self.network.outdated()
+        self.envoy.outdated()
+        self._mesh_toggled.set()

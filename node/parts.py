@@ -1,0 +1,251 @@
+"""Builds the agent's parts, each one after the parts that it uses. Nothing here starts anything: `node.agent` does.
+
+Where an earlier part must call a later one, there is no forward reference. Either the earlier part's loop takes the later
+part as an argument, or the earlier part has a callback that is set once the later part exists.
+"""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import replace
+from functools import partial
+
+from net.dns.resolvconf import ResolvConf
+from node.cleanup.housekeeping import Housekeeping
+from node.cleanup.image_gc import ImageCollector
+from node.config import AgentConfig, kubelet_configuration
+from node.controlplane.leadercalls import LeaderCalls
+from node.controlplane.reporter import Reporter
+from node.controlplane.session import ControlPlane
+from node.events import EventRecorder
+from node.host.isolation import Sleep, Slots, in_thread
+from node.host.notifier import Notifier
+from node.metrics import NodeMetrics
+from node.metrics.claims import ClaimUsage
+from node.metrics.host import Host
+from node.metrics.pages import Pages, PageSources
+from node.metrics.sampler import Sampler
+from node.metrics.usage import Reader, Size
+from node.network.dataplane import DataPlane
+from node.network.networking import MakeNetwork
+from node.nodestatus import Observer, allocatable
+from node.pods.checkpoint import Checkpoint
+from node.pods.credentials import docker_configs
+from node.pods.exits import ExitWatch
+from node.pods.fencer import Fencer
+from node.pods.host import NodeFacts, PodHost
+from node.pods.podworkers import PodWorkers
+from node.pressure.eviction import EvictionManager
+from node.pressure.signals import Signals
+from node.pressure.usage import PodUsage
+from node.runtime.interface import Runtime
+from node.state.assignments import Assignments, Difference
+from node.state.objectfiles import ObjectFiles
+from node.state.persistentvolumes import PersistentVolume
+from node.state.tokens import ServiceAccountTokens
+from node.statusupdater import StatusUpdater
+from node.streams import StreamServer
+from node.volumes.csi.manager import CSIManager
+from node.volumes.health import VolumeMonitor
+from node.volumes.inventory import volumes_on_disk
+from node.volumes.provisioned import ProvisionedVolumes
+from node.volumes.volumes import Volumes
+from steersman.clock import Clock
+
+SPARE_STARTS = 2  # pods that start at once beyond one per core: they use the CPU while the others wait
+CONCURRENT_PULLS = 32  # most pulls only wait for a registry and must not block the others; the runtime limits downloads
+
+
+class Parts:
+    """All parts of one agent, connected but not running."""
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        runtime: Runtime,
+        make_network: MakeNetwork,
+        control: ControlPlane,
+        metrics: NodeMetrics,
+        clock: Clock,
+        sleep: Sleep,
+    ) -> None:
+        self.config = config
+        self.runtime = runtime
+        self.control = control
+        self.metrics = metrics
+        self.clock = clock
+        self.sleep = sleep
+        self.status_changed = Notifier()  # any part calls this when the Node's status may have changed
+        self._build_state()
+        self._build_reporting()
+        self._build_network(make_network)
+        self._build_volumes()
+        self._build_pods()
+        self._build_reclaiming()
+        self._build_status()
+        self._build_endpoints()
+
+    def _build_state(self) -> None:
+        """The host's properties, the desired state, and the files from which the next agent resumes."""
+        config = self.config
+        self.facts = replace(Observer(config.data_dir).facts(), max_pods=config.max_pods)
+        self.host_stats = Host(config.node_cgroup, data_dir=config.data_dir)
+        self.checkpoint = Checkpoint(config.data_dir)
+        self.object_files = ObjectFiles(config.data_dir, self.sleep)
+        self.assignments = Assignments()
+        self.assignments.keep = self.object_files.changed
+
+    def _build_reporting(self) -> None:
+        """Everything that sends to the control plane: statuses, events, and requests for tokens."""
+        self.reporter = Reporter(self.control.send, self.metrics, self.sleep)
+        self.events = EventRecorder(self.config.name, self.clock, self.reporter.event)
+        self.leader = LeaderCalls(self.control)
+        self.tokens = ServiceAccountTokens(self.leader.account_token, self.config.pods_dir, self.clock)
+
+    def _build_network(self, make_network: MakeNetwork) -> None:
+        """The pod network, Envoy and the mesh."""
+        self.data_plane = DataPlane(
+            self.config,
+            make_network,
+            self.assignments,
+            self.checkpoint,
+            self.leader,
+            self.events,
+            self.status_changed,
+            self.clock,
+            self.sleep,
+        )
+
+    def _build_volumes(self) -> None:
+        """CSI drivers, the pods' volumes, local PersistentVolumes and their usage."""
+        config, assignments = self.config, self.assignments
+
+        def copy_failed(volume: PersistentVolume, message: str) -> None:
+            self.events.claim(volume.spec["claimRef"], "CopyFailed", message, warning=True)
+
+        self.csi = CSIManager(
+            config.name,
+            config.kubelet_root,
+            config.data_dir,
+            self.facts.boot_id,
+            self.reporter,
+            assignments.objects["CSIDriver"],
+            self.tokens,
+            self.status_changed,
+            in_thread,
+            self.sleep,
+        )
+        self.volumes = Volumes(config.pods_dir, [self.csi.plugin])
+        self.local_volumes = ProvisionedVolumes(
+            assignments.volumes, self.volumes.made, self.status_changed, in_thread, self.sleep, copy_failed
+        )
+        self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
+
+    def _build_pods(self) -> None:
+        """The pod workers, and the parts that stop or restart pods through them."""
+        config, facts = self.config, self.facts
+        self.exits = ExitWatch(self.runtime)
+        self.pod_host = PodHost(
+            node=NodeFacts(
+                config.name,
+                config.address,
+                facts.memory,
+                allocatable(facts, config.pressure),
+                config.logs_dir,
+                ResolvConf(config.resolv_conf),
+                docker_configs=docker_configs(config.kubelet_root),
+                credential_providers=config.credential_providers,
+            ),
+            cluster=self.data_plane.cluster,
+            runtime=self.runtime,
+            network=self.data_plane.network,
+            addresses=self.data_plane.addresses,
+            volumes=self.volumes,
+            checkpoint=self.checkpoint,
+            assignments=self.assignments,
+            exits=self.exits,
+            events=self.events,
+            metrics=self.metrics,
+            clock=self.clock,
+            report=self.reporter.changed,
+            starts=Slots(facts.cpus + SPARE_STARTS),
+            set_ups=Slots(facts.cpus + SPARE_STARTS),
+            pulls=Slots(CONCURRENT_PULLS),
+            sleep=self.sleep,
+            tokens=self.tokens,
+        )
+        self.workers = workers = PodWorkers(self.pod_host, self.reporter)
+        self.csi.on_drivers_changed = partial(workers.surroundings_changed, Difference(volumes=True))
+        self.fencer = Fencer(self.control.lease, workers, self.checkpoint, facts.boot_id, self.clock, self.sleep)
+        self.volume_monitor = VolumeMonitor(
+            self.assignments.volumes, self.volumes.made, self.control.send, workers.restart_users, in_thread, self.sleep
+        )
+
+    def _build_reclaiming(self) -> None:
+        """The parts that free resources: cleanup of leftovers, image garbage collection and eviction."""
+        config = self.config
+        signals = Signals(config.pressure, self.host_stats, config.cgroup_parent, config.data_dir)
+        self.housekeeping = Housekeeping(self.pod_host, self.workers, self.data_plane.network)
+        self.images = ImageCollector(
+            self.runtime,
+            self.assignments,
+            free=lambda: shutil.disk_usage(signals.image_dir).free,
+            disk=shutil.disk_usage(signals.image_dir).total,
+            events=self.events,
+            clock=self.clock,
+        )
+        self.evictions = EvictionManager(
+            config.pressure,
+            self.pod_host,
+            self.workers,
+            signals,
+            PodUsage(self.pod_host, self.host_stats, signals),
+            self.images.remove_unused,
+            self.status_changed,
+        )
+
+    def _build_status(self) -> None:
+        """The reports about the node itself: its status and its resource usage."""
+
+        def volumes_in_use() -> list[str]:
+            return [*self.local_volumes.names(), *self.csi.in_use()]
+
+        self.status = StatusUpdater(self.pod_host, self.data_plane, self.images, volumes_in_use, self.reporter)
+        self.status_changed.subscribe(self.status.update)
+        self.sampler = Sampler(
+            self.runtime,
+            self.host_stats,
+            self.config.cgroup_parent,
+            self.clock,
+            self.control.send,
+            self.config.metrics_interval_s,
+            self.sleep,
+            self.claim_usage.samples,
+        )
+
+    def _build_endpoints(self) -> None:
+        """The kubelet's endpoints (metrics, stats, configz), and the streams for logs, exec and port-forward."""
+        config, facts, data_plane = self.config, self.facts, self.data_plane
+        size = Size(facts.cpus, facts.memory)
+        reader = Reader(
+            self.runtime, self.host_stats, config.cgroup_parent, config.logs_dir, config.pods_dir, size, self.clock
+        )
+        sources = PageSources(
+            node=config.name,
+            problem=self.status.problem,
+            pods=lambda: list(self.assignments.documents.values()),
+            configuration=lambda: kubelet_configuration(config, data_plane.cluster, data_plane.network.facts),
+            identity={
+                "boot_id": facts.boot_id,
+                "machine_id": facts.machine_id,
+                "system_uuid": facts.system_uuid,
+                "kernel": facts.kernel,
+                "os": facts.os_image,
+            },
+            claims=self.claim_usage.render,
+            volumes=self.claim_usage.of_pod,
+            proxy=data_plane.envoy.metrics,
+            stored=partial(volumes_on_disk, self.volumes.made),
+        )
+        self.pages = Pages(self.metrics, reader, sources)
+        self.streams = StreamServer(self.runtime, self.workers.find, config.logs_dir, self.clock, self.pages)

@@ -1,0 +1,145 @@
+"""Keeps the Node's status current: collects it from the agent's parts, reports changes and records their events.
+
+`node.nodestatus` builds the document. This module decides when to build it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+from node.cleanup.image_gc import ImageCollector
+from node.controlplane.reporter import Reporter
+from node.network.dataplane import DataPlane
+from node.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
+from node.pods.host import PodHost
+from steersman.clock import rfc3339
+
+log = logging.getLogger(__name__)
+
+PERIOD_S = 10.0  # how often the status is checked; it is sent only when it has changed
+RUNTIME_GRACE_S = 5.0  # a shorter outage of the runtime, such as a restart, does not make the node NotReady
+
+
+class StatusUpdater:
+    """Reports the Node's status, from `start` on."""
+
+    def __init__(
+        self,
+        host: PodHost,
+        data_plane: DataPlane,
+        images: ImageCollector,
+        volumes_in_use: Callable[[], list[str]],
+        reporter: Reporter,
+    ) -> None:
+        self._host = host
+        self._data_plane = data_plane
+        self._images = images
+        self._volumes_in_use = volumes_in_use
+        self._reporter = reporter
+        self._status: NodeStatus | None = None
+        self._recorded_reasons: dict[str, str] = {}  # by condition type: the reason in the latest event
+        self._runtime_lost_at = -math.inf
+        self._runtime_lost = asyncio.Event()
+        host.exits.on_connection = self._runtime_connection_changed
+
+    @property
+    def started(self) -> bool:
+        return self._status is not None
+
+    def start(self, status: NodeStatus) -> None:
+        """Begin reporting. The status contains the runtime's version, so it cannot exist before the runtime responds."""
+        self._status = status
+        self._host.events.node("Starting", "Starting kubelet.")
+        self.update()
+
+    def problem(self) -> str:
+        """Why the node cannot run pods, or "" if it can."""
+        if not self._host.exits.connected and self._runtime_grace_left_s() <= 0:
+            return "container runtime is down"
+        if network_problem := self._data_plane.network.problem:
+            return f"container runtime network not ready: {network_problem}"
+        return ""
+
+    def node_document(self) -> dict[str, Any]:
+        """The whole Node, with which the agent registers."""
+        assert self._status is not None
+        document, _ = self._collect(self._status)
+        return self._status.node(document)
+
+    def update(self) -> None:
+        """Report the status if it has changed. Does nothing before `start`."""
+        if self._status is None:
+            return
+        document, changed = self._collect(self._status)
+        if changed:
+            self._reporter.node_changed(msgspec.json.encode(document))
+        for condition in document["conditions"]:
+            if condition["type"] != POD_NETWORK_PROBLEM:
+                self._record_condition(condition["type"], condition["reason"])
+        self._record_network_problem()
+
+    async def run(self) -> None:
+        """List the images and update the status periodically, until cancelled."""
+        while True:
+            try:
+                await self._images.look()
+            except Exception as error:
+                log.debug("image garbage collection failed: %s", error)
+            self.update()
+            self._host.checkpoint.retry()
+            await self._host.sleep(PERIOD_S)
+
+    async def report_runtime_outages(self) -> None:
+        """Update the status as soon as an outage of the runtime outlasts the grace period, until cancelled."""
+        while True:
+            await self._runtime_lost.wait()
+            self._runtime_lost.clear()
+            while (left_s := self._runtime_grace_left_s()) > 0:
+                await self._host.sleep(left_s)
+            self.update()
+
+    def _runtime_connection_changed(self, connected: bool) -> None:
+        if connected:
+            self.update()
+        else:
+            self._runtime_lost_at = self._host.clock.monotonic()
+            self._runtime_lost.set()
+
+    def _runtime_grace_left_s(self) -> float:
+        return self._runtime_lost_at + RUNTIME_GRACE_S - self._host.clock.monotonic()
+
+    def _collect(self, status: NodeStatus) -> tuple[dict[str, Any], bool]:
+        return status.document(
+            self._host.pressure,
+            self._images.images,
+            problem=self.problem(),
+            now=rfc3339(self._host.clock.now()),
+            volumes=self._volumes_in_use(),
+            meshed=self._data_plane.envoy.serves_mesh,
+            network_problem=self._data_plane.network.health.problem,
+        )
+
+    def _record_condition(self, condition_type: str, reason: str) -> None:
+        """Record an event when a condition's reason changes, except for a node that is not ready yet."""
+        if self._recorded_reasons.get(condition_type, "KubeletNotReady") != reason:
+            event_reason = f"Node{reason.removeprefix('Kubelet')}"
+            self._host.events.node(event_reason, f"Node {self._host.node.name} status is now: {event_reason}")
+        self._recorded_reasons[condition_type] = reason
+
+    def _record_network_problem(self) -> None:
+        """Record an event when the pod network breaks, and when it works again."""
+        problem = self._data_plane.network.health.problem
+        reason = problem.reason if problem else ""
+        if self._recorded_reasons.get(POD_NETWORK_PROBLEM, "") == reason:
+            return
+        self._recorded_reasons[POD_NETWORK_PROBLEM] = reason
+        if problem:
+            self._host.events.node(POD_NETWORK_PROBLEM, problem.message, warning=True)
+        else:
+            self._host.events.node("PodNetworkRecovered", "The pod network works again")
