@@ -15,6 +15,7 @@ from steersman.selectors import Selector, parse_fields
 # Fields whose value is not simply the value at their path.
 _ELSEWHERE: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("Event", "source"): ("source", "component"),
+    ("Job", "status.successful"): ("status", "succeeded"),
 }
 _INSTEAD: Final[Mapping[tuple[str, str], str]] = {  # of an empty value
     ("Event", "source"): "reportingComponent",

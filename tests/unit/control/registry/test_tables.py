@@ -294,6 +294,14 @@ def test_fields_can_be_selected_by_what_stands_there_or_its_default(client: Any,
     assert not fields.parse(resource, "status.phase!=Pending").matches(found)
 
 
+@pytest.mark.parametrize(("status", "expected"), [({}, "0"), ({"succeeded": 1}, "1")])
+def test_a_jobs_selector_status_successful_reads_status_succeeded(
+    client: Any, status: dict[str, int], expected: str
+) -> None:
+    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "report"}, "status": status}
+    assert fields.extract(client.resource(job), job)["status.successful"] == expected
+
+
 @pytest.mark.parametrize("text", ["spec.foo=1", "nonsense"])
 def test_other_fields_cannot_be_selected_by(client: Any, pod: Any, text: str) -> None:
     with pytest.raises(ApiError) as refused:
