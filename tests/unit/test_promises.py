@@ -1,48 +1,148 @@
-"""The pages lead to tests, files and other pages that there are."""
+"""Every link, source path, test and page that the documentation or the source refers to exists."""
 
 from __future__ import annotations
 
 import re
+from collections import Counter
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
 import pytest
 
+from control.registry import unsupported
+
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = {page for place in ("*.md", "[!.]*/*.md", "docs/**/*.md", "examples/*/*.md") for page in ROOT.glob(place)}
+PAGES = sorted(
+    {
+        page
+        for pattern in ("*.md", "[!.]*/*.md", "docs/**/*.md", "examples/**/*.md")
+        for page in ROOT.glob(pattern)
+        if page.relative_to(ROOT).parts[0] != "build"
+    }
+)
+SOURCE_DIRECTORIES = ("ansible", "bench", "control", "examples", "lab", "monitoring", "net", "node", "proto", "scripts")
+SOURCE_SUFFIXES = ("", ".j2", ".js", ".proto", ".py", ".sh", ".toml", ".yaml", ".yml")
+TOP_LEVEL = "|".join((*SOURCE_DIRECTORIES, "docs", "sdk", "tests"))
+
+CODE_BLOCK = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
+LINK = re.compile(r"\]\((?!\w+:)([^)\s]+)\)")
+# A whole code span. Placeholders (`node/NAME`) and objects (`node/node-1`) are not paths.
+PATH_IN_PAGE = re.compile(rf"`((?!node/node-|lab/lab`)(?:{TOP_LEVEL})/[a-z0-9_./-]*)`")
+# In prose, a path is recognizable only by its suffix.
+PATH_IN_SOURCE = re.compile(rf"(?<![\w./-])((?:{TOP_LEVEL})/[\w/-]+\.(?:md|py)(?:#[\w-]+)?)(?![\w/])")
+
+
+def anchors(markdown: str) -> set[str]:
+    """The anchors that GitHub generates for a page's headings."""
+    seen: Counter[str] = Counter()
+    result = set()
+    for heading in re.findall(r"^#+ +(.+)$", CODE_BLOCK.sub("", markdown), re.MULTILINE):
+        text = re.sub(r"\]\([^)]*\)", "", heading.strip().lower())
+        slug = re.sub(r"[^\w\- ]", "", text).replace(" ", "-")
+        result.add(f"{slug}-{seen[slug]}" if seen[slug] else slug)
+        seen[slug] += 1
+    return result
 
 
 @cache
-def names() -> frozenset[str]:
-    """Every test function there is."""
-    found = (re.findall(r"def (test_\w+)", path.read_text()) for path in (ROOT / "tests").rglob("*.py"))
-    return frozenset(name for each in found for name in each)
+def anchors_of(page: Path) -> set[str]:
+    return anchors(page.read_text())
 
 
-@pytest.mark.parametrize(
-    "page", ["internals/store.md", "internals/raft.md", "operating/security.md", "internals/architecture.md"]
-)
-def test_every_test_that_a_page_names_exists(page: str) -> None:
-    text = (ROOT / "docs" / page).read_text()
-    gone = [path for path in re.findall(r"`(tests/[\w/.]+)`", text) if not (ROOT / path).exists()]
-    for name, cut in re.findall(r"`(test_\w+)([…*]?)`", text):
-        there = any(test.startswith(name) for test in names()) if cut else name in names()
-        if not there:
-            gone.append(name)
-    assert gone == [], "the page names tests that are not there"
+def exists(target: Path, anchor: str) -> bool:
+    return target.exists() and (not anchor or target.suffix != ".md" or anchor in anchors_of(target.resolve()))
 
 
-@pytest.mark.parametrize("page", ["internals/store.md", "internals/raft.md"])
-def test_every_promise_has_a_test(page: str) -> None:
-    rows = [
-        line for line in (ROOT / "docs" / page).read_text().splitlines() if line.startswith("| ") and "test" in line
+def broken_links(page: Path) -> list[str]:
+    broken = []
+    for link in LINK.findall(CODE_BLOCK.sub("", page.read_text())):
+        path, _, anchor = link.partition("#")
+        if not exists(page.parent / path if path else page, anchor):
+            broken.append(link)
+    return broken
+
+
+def missing_paths(text: str, pattern: re.Pattern[str]) -> list[str]:
+    """The paths in a text that do not exist below the project's root."""
+    return [name for name in pattern.findall(text) if not exists(ROOT / name.partition("#")[0], name.partition("#")[2])]
+
+
+def source_files() -> Iterator[Path]:
+    """Everything but tests, which make up paths for their fixtures."""
+    yield from (ROOT / name for name in ("Vagrantfile", "pyproject.toml", "quickstart", "steersman_servers.py"))
+    for directory in (*SOURCE_DIRECTORIES, "sdk/steersman"):
+        for path in (ROOT / directory).rglob("*"):
+            if path.suffix in SOURCE_SUFFIXES and path.is_file() and "_pb2" not in path.name:
+                yield path
+
+
+@cache
+def defined_tests() -> frozenset[str]:
+    sources = (path.read_text() for path in (ROOT / "tests").rglob("*.py"))
+    return frozenset(name for source in sources for name in re.findall(r"def (test_\w+)", source))
+
+
+def relative(page: Path) -> str:
+    return str(page.relative_to(ROOT))
+
+
+@pytest.mark.parametrize("page", PAGES, ids=relative)
+def test_links_and_their_anchors_exist(page: Path) -> None:
+    assert broken_links(page) == []
+
+
+@pytest.mark.parametrize("page", PAGES, ids=relative)
+def test_paths_and_tests_named_in_a_page_exist(page: Path) -> None:
+    text = page.read_text()
+    missing = missing_paths(text, PATH_IN_PAGE) + missing_paths(LINK.sub("]", text), PATH_IN_SOURCE)
+    for name, wildcard in re.findall(r"`(test_\w+)(\*?)`", text):
+        if not (any(test.startswith(name) for test in defined_tests()) if wildcard else name in defined_tests()):
+            missing.append(name)
+    assert missing == []
+
+
+def test_pages_and_paths_named_in_the_source_exist() -> None:
+    missing = [
+        f"{relative(path)} names {name}"
+        for path in source_files()
+        for name in missing_paths(path.read_text(errors="replace"), PATH_IN_SOURCE)
     ]
-    promises = [row for row in rows if not row.startswith(("| promise", "| what"))]
-    assert len(promises) >= 9
-    assert [row for row in promises if not re.search(r"`(test_|tests/)", row)] == []
+    assert not missing, "\n".join(missing)
 
 
-@pytest.mark.parametrize("page", sorted(PAGES), ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_link_leads_somewhere(page: Path) -> None:
-    links = re.findall(r"\]\((?!https?:)([^)#\s]+)", page.read_text())
-    assert [link for link in links if not (page.parent / link).exists()] == []
+def test_broken_references_are_detected(tmp_path: Path) -> None:
+    page = tmp_path / "page.md"
+    page.write_text(
+        "# A lab's `--offline` flag\n## Limits\n## Limits\n```\n# comment\n```\n"
+        "[a](#a-labs---offline-flag) [b](page.md#limits-1) [c](https://example.com/#x)\n"
+        "[d](#comment) [e](page.md#limits-2) [f](other.md)\n"
+    )
+    assert broken_links(page) == ["#comment", "page.md#limits-2", "other.md"]
+    assert missing_paths("`control/raft/` `control/gone/` `node/NAME`", PATH_IN_PAGE) == ["control/gone/"]
+    text = "see docs/internals/raft.md#gone, docs/internals/raft.md#simulation and net/gone.py."
+    assert missing_paths(text, PATH_IN_SOURCE) == ["docs/internals/raft.md#gone", "net/gone.py"]
+
+
+@pytest.mark.parametrize("page", ["store.md", "raft.md"])
+def test_every_guarantee_names_a_test(page: str) -> None:
+    text = (ROOT / "docs" / "internals" / page).read_text()
+    tables = re.findall(r"^\| Guarantee \|.*\n.*\n((?:\|.*\n)+)", text, re.MULTILINE)
+    rows = [row for table in tables for row in table.splitlines()]
+    assert rows
+    assert [row for row in rows if not re.search(r"`(test_|tests/)", row)] == []
+
+
+def test_limitations_lists_every_kind_and_field_without_effect() -> None:
+    text = (ROOT / "docs" / "reference" / "limitations.md").read_text()
+    kinds = {kind for _, kind in unsupported.WITHOUT_CONTROLLER}
+    fields = {re.split(r"[.=]", path)[-1] for paths in unsupported.NOT_ACTED_ON.values() for path in paths}
+    assert sorted(name for name in kinds | fields if f"`{name}`" not in text) == []
+
+
+def test_annotations_page_lists_every_name_in_the_source() -> None:
+    text = (ROOT / "docs" / "reference" / "annotations.md").read_text()
+    sources = (path.read_text() for path in source_files() if path.suffix == ".py")
+    names = {name for source in sources for name in re.findall(r'"((?:\w+\.)?steersman\.io/(?!v\d)[\w-]+)"', source)}
+    assert names
+    assert sorted(name for name in names if not re.search(rf"`{re.escape(name)}[A-Z]*`", text)) == []

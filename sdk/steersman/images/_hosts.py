@@ -1,6 +1,6 @@
 """Where a registry is reached: its mirrors, its own address, and the certificates for each.
 
-The configuration is containerd's (docs/hosts.md there): a directory for each registry, named after its host.
+The configuration is containerd's (see its hosts.md): a directory for each registry, named after its host.
 
     DIRECTORY/registry.example.org/ca.crt       a CA to trust; NAME.cert and NAME.key are a client certificate
     DIRECTORY/docker.io/hosts.toml              mirrors, tried in order before the registry itself
