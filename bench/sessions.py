@@ -41,10 +41,10 @@ class _Agent:
     async def write(self, message: node_pb2.GatewayMessage) -> None:
         self.received += message.ByteSize()
 
-    async def run(self, gateway: SessionService) -> None:
+    async def run(self, service: SessionService) -> None:
         while True:
             try:
-                await gateway.term().sessions.serve(self._name, self._hello, self)
+                await service.term().sessions.serve(self._name, self._hello, self)
             except ApiError as refused:
                 await asyncio.sleep(refused.retry_after * ENTROPY.jitter())
 
@@ -54,15 +54,15 @@ async def _begun(count: int) -> tuple[float, float]:
     async with control_plane() as plane:
         cluster = Mock(leader_channel=lambda: None, member_addresses=lambda: ["control-1:7443"])
         heartbeats = Heartbeats(CLOCK)
-        gateway = SessionService(plane.client, plane.store, heartbeats, Mock(), Mock(), cluster, Mock(), CLOCK, ENTROPY)
+        service = SessionService(plane.client, plane.store, heartbeats, Mock(), Mock(), cluster, Mock(), CLOCK, ENTROPY)
         agents = [_Agent(f"node-{number}") for number in range(count)]
-        tasks = [asyncio.create_task(gateway.lead())]
-        while not gateway.leading:
+        tasks = [asyncio.create_task(service.lead())]
+        while not service.leading:
             await asyncio.sleep(0.01)
         begin = time.process_time()
-        tasks += [asyncio.create_task(agent.run(gateway)) for agent in agents]
+        tasks += [asyncio.create_task(agent.run(service)) for agent in agents]
         revision = -1
-        while len(gateway.nodes) < count or revision != plane.store.revision:
+        while len(service.nodes) < count or revision != plane.store.revision:
             revision = plane.store.revision
             await asyncio.sleep(QUIET_S)
         spent = time.process_time() - begin

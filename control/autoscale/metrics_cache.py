@@ -1,6 +1,6 @@
 """What pods, nodes and volumes use: the last samples of every agent, in the memory of the member that leads.
 
-Agents measure and send (`node.metrics`); the gateway hands each message to `MetricsCache.update`, where it replaces
+Agents measure and send (`node.metrics`); their sessions hand each message to `MetricsCache.update`, where it replaces
 what that node said before, so a pod that is gone vanishes with the next message. Nothing is stored: each sample carries
 the span that its CPU time was used in, and an agent repeats its last one when a session begins, so a new leader knows
 everything as soon as the agents have found it. Times are counted back from this member's clock; an agent's is not used.
@@ -116,7 +116,7 @@ class MetricsCache:
         self._nodes: dict[str, _NodeReport] = {}
         self.history = UsageHistory()
 
-    # --- for the gateway ---
+    # --- for node sessions ---
 
     def update(self, node: str, samples: node_pb2.ResourceSamples) -> None:
         """What an agent measured."""

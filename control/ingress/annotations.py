@@ -1,7 +1,7 @@
-"""The annotations of ingress-nginx, as settings of an Ingress' routes.
+"""Translates ingress-nginx annotations into settings for the routes of an Ingress.
 
 What they mean, their defaults and their units are ingress-nginx's. An unsupported one is reported to the Ingress'
-author as a problem; when it was to protect something (`PROTECTING`), or has a value that makes no sense, requests are
+author as a problem; when it was to protect something (`ACCESS_CONTROLS`), or has a value that makes no sense, requests are
 refused: to serve them would open what was meant to be closed. Snippets are configuration of nginx itself, which nothing
 else can run: an Ingress with one is refused when it is written (`control.admission.ingressannotations`).
 """
@@ -39,7 +39,7 @@ REFUSED: Final = 503  # the status of routes whose protection cannot be provided
 SNIPPETS: Final = frozenset(
     ("auth-snippet", "configuration-snippet", "modsecurity-snippet", "server-snippet", "stream-snippet")
 )
-PROTECTING: Final = frozenset(
+ACCESS_CONTROLS: Final = frozenset(
     (
         "auth-tls-error-page",
         "auth-tls-match-cn",
@@ -53,7 +53,7 @@ PROTECTING: Final = frozenset(
     )
 )
 # These tune nginx's buffers and the like, or ask for what is done anyway.
-NEEDLESS: Final = frozenset(
+NO_EFFECT: Final = frozenset(
     (
         "auth-always-set-cookie",
         "auth-keepalive",
@@ -92,7 +92,7 @@ CORS_MAX_AGE_S: Final = 1_728_000
 BURST: Final = 5  # times the limit
 IDLE_S: Final = 300.0  # without an annotation; nginx ends a request after 60 s of silence, and open WebSockets with it
 SERVICE_HOST: Final = re.compile(r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.cluster\.local)?\.?")
-HASHED: Final = {
+HASH_VARIABLES: Final = {
     "$binary_remote_addr": HashBy(kind="address"),
     "$remote_addr": HashBy(kind="address"),
     "$request_uri": HashBy(kind="header", name=":path"),
@@ -153,7 +153,7 @@ class Annotations:
     def flag(self, name: str, *, default: bool = False) -> bool:
         text = self.text(name)
         if text.lower() not in ("", "true", "false"):
-            self.wrong(name, "neither true nor false")
+            self.invalid(name, "neither true nor false")
             return default
         return text.lower() == "true" if text else default
 
@@ -161,7 +161,7 @@ class Annotations:
         text = self.text(name)
         if not re.fullmatch(r"[0-9]{1,18}", text):
             if text:
-                self.wrong(name, "not a whole number")
+                self.invalid(name, "not a whole number")
             return default
         return int(text)
 
@@ -172,37 +172,41 @@ class Annotations:
             return None
         found = re.fullmatch(r"([0-9]{1,18})(ms|s|m|h)?", text)
         if found is None:
-            self.wrong(name, "not a time, as 60 or 60s")
+            self.invalid(name, "not a duration such as 60 or 60s")
             return None
         return int(found[1]) * {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}[found[2] or "s"]
 
     def words(self, name: str) -> tuple[str, ...]:
         return tuple(word.strip() for word in self.text(name).split(",") if word.strip())
 
-    def wrong(self, name: str, why: str, *, refuse: bool = False) -> None:
-        """A value that makes no sense; `refuse` where it was to protect something."""
-        then = "requests are refused until it is mended" if refuse else "it is left out"
+    def invalid(self, name: str, why: str, *, refuse: bool = False) -> None:
+        """Report an invalid value. With `refuse`, for annotations that restrict access, requests are rejected."""
+        then = "requests are rejected until it is fixed" if refuse else "the value is ignored"
         self.problems.append(f"annotation {PREFIX}{name}: {self._values.get(name)!r} is {why}; {then}")
         self.refused = self.refused or refuse
 
     def finish(self) -> None:
         """Report the annotations that were never read."""
-        for name in sorted(self._values.keys() - self._consulted - NEEDLESS):
+        for name in sorted(self._values.keys() - self._consulted - NO_EFFECT):
             if name in SNIPPETS:
                 self.problems.append(snippet_problem(name))
                 self.refused = True
-            elif name in PROTECTING:
+            elif name in ACCESS_CONTROLS:
                 self.problems.append(
-                    f"annotation {PREFIX}{name} is not served; requests are refused, for it protects them"
+                    f"annotation {PREFIX}{name} is not supported; requests are rejected, because the annotation "
+                    "restricts access"
                 )
                 self.refused = True
             else:
-                self.problems.append(f"annotation {PREFIX}{name} is not served")
+                self.problems.append(f"annotation {PREFIX}{name} is not supported")
 
 
 def snippet_problem(name: str) -> str:
     """Why a snippet is refused."""
-    return f"annotation {PREFIX}{name} is refused: a snippet is nginx's own configuration, and would run with the proxy's rights"
+    return (
+        f"annotation {PREFIX}{name} is not allowed: snippets are raw nginx configuration, and would run with the "
+        "proxy's privileges"
+    )
 
 
 def settings_of(ingress: Ingress) -> Settings:
@@ -275,7 +279,7 @@ def _redirect(read: Annotations) -> Redirect | None:
             continue
         parts = _split_url(target)
         if parts is None or "$" in target or (parts.scheme and not parts.hostname):
-            read.wrong(f"{kind}-redirect", "not a plain URL")
+            read.invalid(f"{kind}-redirect", "not a valid URL without nginx variables")
             continue
         path = parts.path + (f"?{parts.query}" if parts.query else "")
         return Redirect(
@@ -301,7 +305,7 @@ def _retries(read: Annotations) -> Retries | None:
 def _backend(read: Annotations, namespace: str) -> Backend:
     protocol = read.text("backend-protocol", "HTTP").upper()
     if protocol not in ("HTTP", "HTTPS", "GRPC", "GRPCS", "AUTO_HTTP"):
-        read.wrong("backend-protocol", "not served: HTTP, HTTPS, GRPC and GRPCS are")
+        read.invalid("backend-protocol", "not supported: use HTTP, HTTPS, GRPC or GRPCS")
         protocol = "HTTP"
     secret = _secret(read, "proxy-ssl-secret", namespace)
     verified = read.text("proxy-ssl-verify") == "on"
@@ -319,7 +323,7 @@ def _secret(read: Annotations, name: str, namespace: str) -> str:
     text = read.text(name)
     owner, slash, _ = text.rpartition("/")
     if slash and owner != namespace:
-        read.wrong(name, "of another namespace", refuse=True)
+        read.invalid(name, "in another namespace", refuse=True)
         return ""
     return text if slash or not text else f"{namespace}/{text}"
 
@@ -350,13 +354,13 @@ def _hashed(read: Annotations, text: str) -> list[HashBy]:
     for word in re.findall(r"\$\{?\w+\}?", text):
         variable = "$" + word.strip("${}")
         kind, _, name = variable[1:].partition("_")
-        if variable in HASHED:
-            found.append(HASHED[variable])
+        if variable in HASH_VARIABLES:
+            found.append(HASH_VARIABLES[variable])
         elif kind in ("http", "cookie", "arg") and name:
             kinds = {"http": "header", "cookie": "cookie", "arg": "query"}
             found.append(HashBy(kind=kinds[kind], name=name.replace("_", "-") if kind == "http" else name))
         else:
-            read.wrong("upstream-hash-by", f"served without {variable}")
+            read.invalid("upstream-hash-by", f"using the unsupported variable {variable}")
     return found
 
 
@@ -387,7 +391,7 @@ def _blocks(read: Annotations, name: str) -> tuple[str, ...]:
         try:
             ipaddress.ip_network(block, strict=False)
         except ValueError:
-            read.wrong(name, f"not a list of address blocks: {block!r} is none", refuse=True)
+            read.invalid(name, f"not a list of CIDRs: {block!r} is invalid", refuse=True)
     return blocks
 
 
@@ -397,7 +401,7 @@ def _size(read: Annotations, name: str) -> int:
     found = re.fullmatch(r"([0-9]{1,18})([kKmMgG]?)", text)
     if not text or found is None:
         if text:
-            read.wrong(name, "not a size, as 8m")
+            read.invalid(name, "not a size such as 8m")
         return 0
     return int(quantity.parse(found[1] + {"k": "Ki", "m": "Mi", "g": "Gi", "": ""}[found[2].lower()]))
 
@@ -412,7 +416,7 @@ def _external_auth(read: Annotations) -> ExternalAuth | None:
     parts = _split_url(url.replace("$host", "127.0.0.1")) or urlsplit("")
     path = parts.path + (f"?{parts.query}" if parts.query else "")
     if parts.scheme not in ("http", "https") or not parts.hostname or "$" in path:
-        read.wrong("auth-url", "not a URL that can be asked", refuse=True)
+        read.invalid("auth-url", "not an http or https URL without nginx variables", refuse=True)
         return None
     port = parts.port or (443 if parts.scheme == "https" else 80)
     tls = BackendTLS(hostname="" if own else parts.hostname) if parts.scheme == "https" else None
@@ -439,10 +443,10 @@ def _basic_auth(read: Annotations, namespace: str) -> BasicAuth | None:
     if not kind:
         return None
     if kind != "basic":
-        read.wrong("auth-type", "not served: basic is", refuse=True)
+        read.invalid("auth-type", "not supported: use basic", refuse=True)
         return None
     if not secret:
-        read.wrong("auth-type", "without a Secret: name one in auth-secret", refuse=True)
+        read.invalid("auth-type", "missing its Secret: set the annotation auth-secret", refuse=True)
         return None
     return BasicAuth(secret=secret, realm=realm, by_user=by_user)
 

@@ -1,5 +1,5 @@
-"""The leader's part for Ingresses and Gateways: it follows them, sends the nodes their proxies' configuration, and
-writes the objects' status.
+"""The controller for Ingresses and Gateways. It runs in the leader, watches those objects, sends the proxy
+configuration to the nodes, and writes the objects' status.
 
 Each object is translated when it changes; then all translations are joined, and of the documents those that differ are
 sent. Until all objects are known nothing is sent, and proxies go on with what they have.
@@ -38,12 +38,12 @@ log = logging.getLogger(__name__)
 
 ACTOR: Final = "ingress-controller"
 RESTART_DELAY_S: Final = 1.0
-GATHER_S: Final = 0.005  # changes that come together are one
+DEBOUNCE_S: Final = 0.005  # changes that come together are one
 NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node with this label runs no proxy
 WRITES_MAX: Final = 200  # in one call
 NODE_PAUSE_S = 0.001  # per node: how long node changes are gathered, since each look goes through all nodes
 
-Found = list[tuple[Ingress, ingresses.Served]]
+TranslatedIngresses = list[tuple[Ingress, ingresses.Served]]
 Tables = Mapping[str, Iterable[rules.Rule]]
 
 
@@ -117,7 +117,7 @@ class IngressController:
                 await self._keep_service()
                 await self._write([*self._address_writes(found, addresses), *map(self._status_write, outcome.statuses)])
                 await self._changed.wait()
-                await self._sleep(GATHER_S)
+                await self._sleep(DEBOUNCE_S)
 
     def _addresses(self) -> tuple[str, ...]:
         """Where all proxies are reached: at their Service's address, or at the nodes'."""
@@ -131,11 +131,11 @@ class IngressController:
         try:
             await self._service.keep(proxyservice.wanted(self._ports or (), nodes))
         except ApiError as error:
-            log.warning("the proxies' Service is not as it should be: %s", error)
+            log.warning("cannot update the Service of the Ingress proxies: %s", error)
 
     # --- what proxies do ---
 
-    def _translate(self) -> Found:
+    def _translate(self) -> TranslatedIngresses:
         """The Ingresses that are served here, the oldest first, each with what it asks for."""
         controllers = {one.name: one.spec.controller for one in self._classes.list()}
         kept: dict[str, tuple[Ingress, ingresses.Served]] = {}
@@ -154,14 +154,14 @@ class IngressController:
                 except Exception as error:
                     if isinstance(error, StalledError):
                         self._changed.set()  # try again, so that the Ingress is served or set aside
-                    log.exception("Ingress %s cannot be served; what it was before stays", ingress.key)
+                    log.exception("cannot translate Ingress %s: keeping its previous configuration", ingress.key)
                     if held is None:
                         continue
             kept[ingress.key] = held
         self._translated = kept
         return sorted(kept.values(), key=lambda one: (one[0].metadata.creation_timestamp, one[0].key))
 
-    def _translate_gateways(self, addresses: tuple[str, ...], found: Found) -> Outcome:
+    def _translate_gateways(self, addresses: tuple[str, ...], found: TranslatedIngresses) -> Outcome:
         objects = self._gateways.all()
         if not any(objects.values()):
             return Outcome()
@@ -171,11 +171,11 @@ class IngressController:
         try:
             self._outcome = WATCHDOG.call(None, self._translator.translate, world, rfc3339(self._clock.now()))
         except Exception:
-            log.exception("Gateways stay as they were")
+            log.exception("cannot translate Gateways: keeping their previous configuration")
             self._outcome.statuses = []
         return self._outcome
 
-    def _publish(self, found: Found, outcome: Outcome) -> None:
+    def _publish(self, found: TranslatedIngresses, outcome: Outcome) -> None:
         """Send the nodes what differs from what they were sent before."""
         tables, own_ports = ingresses.join([one for _, one in found])
         for name, more in outcome.tables.items():
@@ -202,7 +202,7 @@ class IngressController:
 
     # --- events and statuses ---
 
-    def _record_problems(self, found: Found) -> None:
+    def _record_problems(self, found: TranslatedIngresses) -> None:
         """Events about what is not served, once for each change of it."""
         problems: dict[str, tuple[str, ...]] = {}
         for ingress, one in found:
@@ -213,7 +213,7 @@ class IngressController:
             problems[ingress.uid] = one.problems
         self._problems = problems
 
-    def _address_writes(self, found: Found, addresses: Iterable[str]) -> Iterator[pb.PatchRequest]:
+    def _address_writes(self, found: TranslatedIngresses, addresses: Iterable[str]) -> Iterator[pb.PatchRequest]:
         wanted = [{"ip": address} for address in addresses]
         status = {"status": {"loadBalancer": {"ingress": wanted}}}
         for ingress, _ in found:
@@ -231,7 +231,7 @@ class IngressController:
         for start in range(0, len(writes), WRITES_MAX):
             for result in await self._client.batch(writes[start : start + WRITES_MAX]):
                 if result.error is not None and result.error.reason not in ("NotFound", "Conflict"):
-                    log.warning("the status of an Ingress or Gateway was not written: %s", result.error)
+                    log.warning("cannot write the status of an Ingress or Gateway: %s", result.error)
 
 
 def _named(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:

@@ -46,4 +46,4 @@ def _compile(pattern: str) -> tuple[int, str]:
         reason = error.args[0].decode(errors="replace") if isinstance(error.args[0], bytes) else str(error)
     if reason.startswith("pattern too large"):
         return REFUSED_SIZE, TOO_LARGE
-    return len(pattern), f"{reason} (expressions are RE2's, which look neither ahead nor back)"
+    return len(pattern), f"{reason} (regular expressions use RE2 syntax, which has no lookahead or lookbehind)"

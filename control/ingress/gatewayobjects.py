@@ -1,6 +1,5 @@
-"""The objects of the Gateway API as this cluster serves them: its kinds are custom ones, which come, change their
-versions and go.
-"""
+"""Caches of the Gateway API objects. Their kinds are custom resources, so they can appear, change version and be
+removed while the controller runs."""
 
 from __future__ import annotations
 
@@ -17,7 +16,7 @@ from steersman.types import ConfigMap, KubeObject, Secret, Service
 
 log = logging.getLogger(__name__)
 
-LOOK_S: Final = 1.0  # how often to look for kinds that are not served yet
+DISCOVERY_INTERVAL_S: Final = 1.0  # how often to look for kinds that are not served yet
 READ_S: Final = 0.01  # while kinds are read that were not before
 VIEWS: Final[Mapping[str, type[KubeObject]]] = {"Service": Service, "Secret": Secret, "ConfigMap": ConfigMap}
 
@@ -56,7 +55,7 @@ class GatewayObjects:
                 while not all(task.done() or self._is_read(kind) for kind, task in running.items()):
                     await self._sleep(READ_S)
                 self.looked.set()
-                await self._sleep(LOOK_S)
+                await self._sleep(DISCOVERY_INTERVAL_S)
         finally:
             for task in running.values():
                 task.cancel()
@@ -79,7 +78,7 @@ class GatewayObjects:
         try:
             await cache.run()
         except ApiError as error:
-            log.info("%s is followed no more: %s", kind.KIND, error)
+            log.info("stopped watching %s: %s", kind.KIND, error)
 
 
 def _newest(versions: Sequence[str]) -> str:

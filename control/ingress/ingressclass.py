@@ -1,4 +1,5 @@
-"""Which Ingresses are served here: those of a class of ours, and those for ingress-nginx where nobody else serves them."""
+"""Decides which Ingresses this controller serves: those of its own classes, and those for ingress-nginx when no other
+controller serves them."""
 
 from __future__ import annotations
 

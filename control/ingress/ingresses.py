@@ -1,4 +1,4 @@
-"""Ingresses as ports and tables of routes.
+"""Translates Ingresses into proxy ports and route tables.
 
 Each Ingress is translated by itself (`translate`), which needs nothing but the Ingress, so that a change costs one
 translation however many there are; `join` puts them together. The three types of paths are as the specification says:
@@ -84,7 +84,7 @@ def translate(ingress: Ingress) -> Served:
     """What an Ingress asks for. Never raises for what a user wrote: that is reported as a problem."""
     settings = settings_of(ingress)
     if problem := _too_many_routes(ingress):
-        return Served((), (), (), None, (f"the Ingress is not served: {problem}",))
+        return Served((), (), (), None, (f"the Ingress is ignored: {problem}",))
     problems = list(settings.problems)
     routes = tuple(_routes(ingress, settings, problems))
     hosts = tuple(rule.host or ALL for rule in ingress.spec.rules) or (ALL,)
@@ -120,18 +120,18 @@ def _too_many_routes(ingress: Ingress) -> str:
     if routes <= ROUTE_LIMIT:
         return ""
     return (
-        f"it makes {routes} routes, and at most {ROUTE_LIMIT} are accepted (a path without a host, or with a "
-        "wildcard host, counts once for every host that it covers)"
+        f"it expands to {routes} routes, and the limit is {ROUTE_LIMIT} (a path without a host, or with a wildcard "
+        "host, counts once for every host that it covers)"
     )
 
 
 def _routes(ingress: Ingress, settings: Settings, problems: list[str]) -> Iterator[IngressRoute]:
-    placed, expressions = _Placing(ingress, settings), Expressions()
+    placed, expressions = _RouteTables(ingress, settings), Expressions()
     for rule in ingress.spec.rules:
         domain = rule.host or ALL
         for path in rule.http.paths if rule.http is not None else ():
             if settings.regex and (why := expressions.problem(path.path)):
-                problems.append(f"the path {path.path!r} is not served: {why}")
+                problems.append(f"path {path.path!r} is ignored: {why}")
                 continue
             match = RequestMatch(path=_path(path.path, path.path_type, settings))
             route = _route(ingress, match, path.backend, settings, problems)
@@ -148,7 +148,7 @@ def _routes(ingress: Ingress, settings: Settings, problems: list[str]) -> Iterat
             yield placed(domain, route, LAST)
 
 
-class _Placing:
+class _RouteTables:
     """Puts an Ingress' routes into their domains, in the order in which they come."""
 
     def __init__(self, ingress: Ingress, settings: Settings) -> None:
@@ -198,7 +198,7 @@ def _route(
         route = changed(route, rewrite=Rewrite(host=host, path=_substitution(settings.rewrite_target), pattern=pattern))
     service = backend.service
     if service is None:
-        problems.append("a backend that is no Service is not served: name one in `service`")
+        problems.append("resource backends are not supported: set `service` in the backend")
         return changed(route, status=503)
     target = changed(settings.backend, service=f"{ingress.namespace}/{service.name}", port=str(service.port))
     return changed(route, backends=(target,))

@@ -1,4 +1,4 @@
-"""Ingresses and Gateways share the proxies' ports: each that asks for a port gets a chain in it."""
+"""Merges the ports of Ingresses and Gateways. Each object that asks for a port gets a filter chain on it."""
 
 from __future__ import annotations
 

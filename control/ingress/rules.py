@@ -1,4 +1,4 @@
-"""Which rule applies to a request, when several objects have one.
+"""Orders routing rules by precedence, for requests that several objects match.
 
 A domain's routes are tried in order: those that are for the domain itself, then those of wildcards that cover it, then
 those for all domains. Among the rules of one domain the more exact one comes first, as the Gateway API has it (and
@@ -75,10 +75,10 @@ def table(rules: Iterable[Rule]) -> dict[str, tuple[Route, ...]]:
     for held in own.values():
         if len(held) > 1:
             held.sort(key=lambda rule: rule.rank)
-    return {domain: tuple(_tried(domain, own)) for domain in own}
+    return {domain: tuple(_routes_in_order(domain, own)) for domain in own}
 
 
-def _tried(domain: str, own: Mapping[str, list[Rule]]) -> Iterator[Route]:
+def _routes_in_order(domain: str, own: Mapping[str, list[Rule]]) -> Iterator[Route]:
     """A domain's routes: default backends after the rules of all that cover it."""
     last: list[Rule] = []
     for name in covering(domain):

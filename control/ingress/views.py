@@ -1,4 +1,4 @@
-"""Ingresses and their classes, as far as proxies are concerned."""
+"""The fields of Ingresses and IngressClasses that the proxies need."""
 
 from __future__ import annotations
 

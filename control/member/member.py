@@ -1,6 +1,6 @@
 """One member of the control plane: its parts, and the order in which they start and stop.
 
-Start: the store reads its disk, the ports open, calls are answered. What only the leader does (the gateway's sessions,
+Start: the store reads its disk, the ports open, calls are answered. What only the leader does (node sessions,
 controllers, scheduler) starts when this member gains leadership and is cancelled when it loses it; each part is
 supervised: one that fails is logged and started again after a pause, and never takes the others with it.
 
@@ -222,7 +222,7 @@ class Member:
         self._state = Collector(self._stored, lambda: self.store.revision)
         self._targets = Targets(self._stored)
         access = StreamAccess(self.context, self._calls)
-        self.gateway = SessionService(
+        self.sessions = SessionService(
             self.client,
             self.store,
             self.heartbeats,
@@ -241,9 +241,9 @@ class Member:
             ),
             callers,
         )
-        self.gateway.issue_token = self._authentication.requests.for_pod
-        self.gateway.take_samples = self.metrics_cache.update
-        self.gateway.admit = access.admit
+        self.sessions.issue_token = self._authentication.requests.for_pod
+        self.sessions.take_samples = self.metrics_cache.update
+        self.sessions.admit = access.admit
         self._grpc: GrpcServer | None = None
         self._bootstrap: GrpcServer | None = None
         self._forwarded: ForwardingServicer | None = None
@@ -287,11 +287,11 @@ class Member:
                 lambda server: encryption_pb2_grpc.add_EncryptionServicer_to_server(encryption, server),
                 lambda server: scheduling_pb2_grpc.add_SchedulingServicer_to_server(scheduling, server),
                 lambda server: simulation_pb2_grpc.add_SimulationServicer_to_server(simulation, server),
-                self.gateway.add_to,
+                self.sessions.add_to,
             ),
         )
         self._bootstrap = GrpcServer(
-            config.bootstrap_address, self._pki, (self.gateway.add_bootstrap_to,), client_certificates=False
+            config.bootstrap_address, self._pki, (self.sessions.add_bootstrap_to,), client_certificates=False
         )
         self._rest = RestServer(config.rest_listen, self._pki, self._router())
         await self.store.start()
@@ -372,7 +372,7 @@ class Member:
         self._prepared_term = self.leadership.term
         parts: dict[str, Part] = {
             "join tokens": self._keep_tokens,
-            "gateway": partial(self.gateway.lead, partial(run_ingress_controller, self.client, self.clock)),
+            "node sessions": partial(self.sessions.lead, partial(run_ingress_controller, self.client, self.clock)),
             "controllers": self._run_controllers,
             "python policies": PolicyControllers(
                 self._policies, self.handlers, self.client, self.clock, self.entropy
@@ -405,7 +405,7 @@ class Member:
             await self._tokens.adopt_file(self.config.initial_join_token_file)
         while True:
             await self._tokens.forget_ended()
-            await self.gateway.bootstrap.forget_deleted()
+            await self.sessions.bootstrap.forget_deleted()
             await asyncio.sleep(FORGET_TOKENS_S)
 
     async def _run_controllers(self) -> None:
@@ -502,7 +502,7 @@ class Member:
         `local`: to the port of its loopback.
         """
         start = DialStart(namespace=namespace, pod=pod, port=port, pod_address=not local)
-        return await self.gateway.connect(StreamFrame(dial=start))
+        return await self.sessions.connect(StreamFrame(dial=start))
 
     async def _state_page(self) -> tuple[str, bytes]:
         """The objects' state as series, as this member has them."""
@@ -541,7 +541,7 @@ class Member:
             self._flows,
             version=version_document(VERSION, KUBERNETES_VERSION),
             address=self.config.advertised_rest,
-            streams=Streams(self.context, self.gateway.connect, self.client).by_subresource(),
+            streams=Streams(self.context, self.sessions.connect, self.client).by_subresource(),
             documents={
                 **openid_pages(self._authentication.accounts, self.config.advertised_rest),
                 STATE_PATH: self._state_page,
@@ -566,7 +566,7 @@ class Member:
 
 
 class _ClusterView:
-    """What the gateway asks about the other members."""
+    """What the session service needs to know about the other members."""
 
     def __init__(self, leadership: Leadership, members: Members, link: LeaderClient) -> None:
         self._leadership = leadership

@@ -1,3 +1,2 @@
-"""Node sessions: assignments down, status up, streams through. `gateway.Gateway` is what a member's main program
-uses.
-"""
+"""The sessions between node agents and the leader. They carry assignments to the nodes, status reports from them, and
+clients' streams (logs, exec). A member uses them through `service.SessionService`."""

@@ -67,15 +67,17 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         name = request.node_name
         if len(name) > MAX_NAME or _NAME.fullmatch(name) is None:
             raise bad_request(
-                f"{name!r} cannot be a node's name: at most {MAX_NAME} lower-case letters, digits, '-' and '.', "
-                "beginning and ending with a letter or digit"
+                f"invalid node name {name!r}: use at most {MAX_NAME} lower-case letters, digits, '-' and '.', and "
+                "begin and end with a letter or digit"
             )
         try:
             # first: a caller without one learns nothing and gets nothing signed
             await self._tokens.check(request.token)
             last_heartbeat = self._heartbeats.last(name)
             if last_heartbeat is not None and self._clock.monotonic() - last_heartbeat < self._lease_s:
-                raise unavailable(f'node "{name}" is connected: choose another name, or stop that agent and try again')
+                raise unavailable(
+                    f'node "{name}" is already connected: choose another name, or stop its agent and try again'
+                )
             certificate = self._authority.sign_node(request.csr_pem, name)
             await self._tokens.use(request.token, f"{NODE_PREFIX}{name}")
         except CertificateError as error:
@@ -83,9 +85,9 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         except TokenError as error:
             raise ApiError("Unauthorized", str(error)) from None
         except NoLeaderError as error:
-            raise unavailable(f"this member does not lead at the moment: ask another ({error})") from None
+            raise unavailable(f"this member is not the leader: try another member ({error})") from None
         except StoreError as error:
-            raise unavailable(f"the token could not be counted: {error}") from None
+            raise unavailable(f"cannot record the use of the join token: {error}") from None
         await self._keys.issued(name, load_certificate(certificate, "the new certificate"), joined=True)
         log.info("node %s joined", name)
         return self._response(certificate)
@@ -104,15 +106,15 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             raise bad_request(str(error)) from None
         name = SubjectCache().caller(expired.public_bytes(Encoding.DER)).node
         if not name:
-            raise ApiError("Forbidden", "the certificate is not a node's")
+            raise ApiError("Forbidden", "the certificate is not a node certificate")
         try:
             problem = refusal(await self._keys.get(name), await self._client.get(Node, name), expired, key)
         except StoreError as error:
-            raise unavailable(f"the node's key cannot be looked up: {error}") from None
+            raise unavailable(f"cannot look up the node's key: {error}") from None
         except ApiError as error:
             if error.reason != "NotFound":
                 raise
-            problem = "it is not in the cluster any more"
+            problem = "the node has been deleted from the cluster"
         if problem:
             raise ApiError("Forbidden", f'node "{name}" cannot renew its certificate: {problem}')
         return await self._issue(name, request.csr_pem)
@@ -130,7 +132,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         except CertificateError as error:
             raise bad_request(str(error)) from None
         await self._keys.issued(node, load_certificate(certificate, "the new certificate"))
-        log.info("the certificate of node %s is renewed", node)
+        log.info("renewed the certificate of node %s", node)
         return self._response(certificate)
 
     async def connected(self, node: str, context: Any) -> None:

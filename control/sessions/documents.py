@@ -1,4 +1,4 @@
-"""What the gateway keeps of each object: its JSON as nodes get it, and what decides which nodes need it.
+"""The cached form of each object that is sent to nodes: its JSON, and the fields that decide which nodes need it.
 
 These are views for `steersman.cache.Cache`. Decoding one keeps the document's bytes, so that sending it to a node is a
 copy; the facts are taken once, when the object changes. `essence` stands for what an agent acts on: a change that
@@ -279,7 +279,7 @@ class PodDocument(Document, frozen=True):
         return cls(
             metadata=msgspec.structs.replace(pod.metadata, owner_references=(), generate_name=""),  # not read here
             raw=_without_managed_fields(raw),
-            essence=_pod_essence(pod),
+            essence=_pod_fields_for_nodes(pod),
             node_name=pod.spec.node_name,
             config_maps=_keys(pod, config_map_names(pod)),
             secrets=_keys(pod, secret_names(pod)),
@@ -317,7 +317,7 @@ def _peer(pod: Pod) -> PodPeer:
     )
 
 
-def _pod_essence(pod: Pod) -> int:
+def _pod_fields_for_nodes(pod: Pod) -> int:
     metadata = pod.metadata
     others: list[Condition] = [c for c in pod.status.conditions if c.type not in AGENT_CONDITIONS]
     essence = (

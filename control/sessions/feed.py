@@ -1,4 +1,4 @@
-"""What each node must know, kept current: shared caches, and per node the difference to what it was sent.
+"""The objects that each node needs: caches shared by all sessions, and for each node the changes not yet sent to it.
 
 One set of caches serves all sessions. What concerns every node (Namespaces, Nodes, Services, …) is encoded once for all
 of them (`shared`). Any other change marks, in the feeds of the nodes that it concerns, the object that changed: a pod
@@ -44,7 +44,7 @@ from control.sessions.documents import (
     VolumeDocument,
 )
 from control.sessions.earliest_timer import EarliestTimer
-from control.sessions.follower import Changed, Follower, Sleep, folder_of
+from control.sessions.follower import Changed, Follower, Sleep, key_prefix
 from control.sessions.networkpolicies import KINDS as OF_POLICIES
 from control.sessions.networkpolicies import PolicyScope
 from control.sessions.published import PodPeerDocument, ProxyHostDocument, ProxyPortsDocument, Published
@@ -170,7 +170,7 @@ class Feeds:
     def get(self, kind: str, key: str) -> Document | None:
         if kind in NAMED:
             try:
-                stored = self._store.peek(folder_of(NAMED[kind]) + key)
+                stored = self._store.peek(key_prefix(NAMED[kind]) + key)
             except DecryptionError:
                 return None  # what no key decrypts is as good as absent
             return None if stored is None else NAMED[kind].decode(stored.value)
@@ -181,7 +181,7 @@ class Feeds:
 
     def is_newest(self, pod: PodDocument) -> bool:
         """Whether the store has no newer state of a pod than the cache has."""
-        stored = self._store.peek(folder_of(PodDocument) + pod.key)
+        stored = self._store.peek(key_prefix(PodDocument) + pod.key)
         return stored is not None and stored.mod_revision == pod.metadata.revision
 
     def open(self, node: str, *, takes_packed: bool = False) -> Feed:
@@ -428,7 +428,7 @@ class Feed:
             try:
                 event = self._event(mark)
             except Exception:
-                log.exception("node %s is not sent %s %s", self.node, *mark)
+                log.exception("cannot send to node %s: %s %s", self.node, *mark)
                 continue
             if event is not None:
                 changes.events.append(event)

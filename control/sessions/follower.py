@@ -1,4 +1,4 @@
-"""Follows the objects of a kind in the member's own store by name alone, for kinds with many objects of which few matter."""
+"""Watches one kind in the member's own store by name only, for kinds with many objects of which nodes need few."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Sleep = Callable[[float], Awaitable[None]]
 Changed = Callable[[str, str | None], None]  # kind and key; None: perhaps any of the kind
 
 
-def folder_of(kind: type[Document]) -> str:
+def key_prefix(kind: type[Document]) -> str:
     """Where the store keeps the objects of a kind of the core group."""
     return f"/core/{kind.PLURAL}/"
 
@@ -33,7 +33,7 @@ class Follower:
 
     async def run(self) -> None:
         """Follow until cancelled."""
-        folder = folder_of(self._kind)
+        folder = key_prefix(self._kind)
         while True:
             changes: Any = self._store.watch(folder, self._store.revision)
             self._changed(self._kind.KIND, None)

@@ -1,4 +1,4 @@
-"""When each node was last heard from: in the leader's memory only, never in the log.
+"""The time of each node's last heartbeat. It is kept in the leader's memory and never written to the Raft log.
 
 An acknowledged heartbeat renews the node's lease, so it must not be given by a member that no longer leads: the new
 leader would not know of it. Sessions end when a member stops leading, and a member that lost its majority stops within
@@ -11,7 +11,7 @@ from no node at all (its own network, then, rather than all of theirs), every no
 this member hears again. That can only lengthen what a node is granted.
 
 Nothing is ever forgotten here. What was heard in an earlier term is older than the start of the present one, which counts
-instead; and what was heard in this one must outlive a gateway that fails and is started again, or nodes that hold a
+instead; and what was heard in this one must outlive a session service that fails and is started again, or nodes that hold a
 good lease would be called lost.
 """
 
@@ -55,9 +55,7 @@ class Heartbeats:
         """When this leader last heard from the node, or began to listen since; None: it never did."""
         now = self._clock.monotonic()
         if self._tick is not None and now - self._tick > STALL_S:
-            log.warning(
-                "this member did not get its turn for %.1f s: every node has a whole lease again", now - self._tick
-            )
+            log.warning("this member was stalled for %.1f s: restarting the lease of every node", now - self._tick)
             self._listening_since = self._tick = now
         last_heartbeat = self._last.get(node_name)
         return None if last_heartbeat is None else max(last_heartbeat, self._listening_since)

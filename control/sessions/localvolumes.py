@@ -62,7 +62,7 @@ class LocalVolumeReports:
                     overtaken = isinstance(error, ApiError) and error.reason in ("Conflict", "NotFound")
                     log.log(
                         logging.DEBUG if overtaken else logging.WARNING,
-                        "volume %s keeps its old state: %s",
+                        "cannot update the state of volume %s: %s",
                         name,
                         error,
                     )

@@ -1,4 +1,4 @@
-"""Which nodes must know which NetworkPolicies, and the addresses of which pods.
+"""Decides which NetworkPolicies, and which pod addresses, each node needs.
 
 A node needs the policies that select its own pods, and the pods that those policies name. Both are counted here, so
 that a pod that comes or goes is looked at once, by the policies of its namespace and the groups that it could be in,

@@ -1,4 +1,4 @@
-"""Documents that are sent to nodes and never stored: they are derived from others, as proxies' routes are from Ingresses."""
+"""Derived documents that are sent to nodes but never stored, such as the proxy routes made from Ingresses."""
 
 from __future__ import annotations
 

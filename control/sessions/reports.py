@@ -1,4 +1,4 @@
-"""Agents' reports become writes; those of many sessions share log entries.
+"""Writes agents' status reports to the store. Reports from many sessions are batched into one log entry.
 
 Reports that arrive within a few milliseconds of each other are written by one batch, and while a batch is in the log
 the next one gathers. Every write carries the uid and the revision that it builds on, taken from the caches: a pod's
@@ -24,7 +24,7 @@ import msgspec
 from control.sessions.documents import AGENT_CONDITIONS, NodeDocument, PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.localvolumes import LocalVolumeReports
-from control.sessions.storage import NodeDrivers, grown
+from control.sessions.storage import NodeDrivers, expanded_claim
 from control.timeslice import TimeSlice
 from steersman.client import AsyncClient, WriteResult
 from steersman.errors import ApiError, conflict, forbidden, not_found
@@ -131,7 +131,7 @@ class StatusWriter:
             except ApiError as error:
                 self._done(intent, error=error)
             except UNREADABLE as error:
-                self._done(intent, error=ApiError("BadRequest", f"the agent's report does not parse: {error}"))
+                self._done(intent, error=ApiError("BadRequest", f"cannot parse the agent's report: {error}"))
             else:
                 if write is None:
                     self._done(intent)
@@ -147,7 +147,7 @@ class StatusWriter:
                 await self._write_each(written, error)
                 return
             # The log is slow or full, or another member leads by now: then this writer ends soon.
-            log.warning("%d status writes wait: %s", len(writes), error.message)
+            log.warning("%d status writes will be retried: %s", len(writes), error.message)
             self._waiting[:0] = written
             self._ready.set()
             await self._sleep(RETRY_S)
@@ -166,7 +166,7 @@ class StatusWriter:
     async def _write_each(self, intents: list[_Intent], error: Exception) -> None:
         """A batch was refused whole, because of some of its writes: the others must not fail with them."""
         if len(intents) == 1:
-            log.error("a status cannot be written: %s", error, exc_info=error)
+            log.error("cannot write a status: %s", error, exc_info=error)
             refused = error if isinstance(error, ApiError) else ApiError("InternalError", repr(error))
             self._done(intents[0], error=refused)
             return
@@ -197,9 +197,9 @@ class StatusWriter:
         if held is None:
             raise not_found("pods", status.name)
         if held.uid != status.uid:
-            raise conflict("pods", status.name, f"the report is about uid {status.uid}, the pod has {held.uid}")
+            raise conflict("pods", status.name, f"the report is for uid {status.uid}, but the pod has uid {held.uid}")
         if held.node_name != node:
-            raise conflict("pods", status.name, f'it is bound to node "{held.node_name}", not to "{node}"')
+            raise conflict("pods", status.name, f'the pod is bound to node "{held.node_name}", not to "{node}"')
         return held
 
     def _pod(self, node: str, status: node_pb2.PodStatus) -> Callable[[], Write | None]:
@@ -259,8 +259,8 @@ class StatusWriter:
             if held is None or held.uid != claim.uid:
                 raise not_found("persistentvolumeclaims", claim.name)
             if not self._feeds.needed("PersistentVolumeClaim", held.key, node):
-                raise forbidden("persistentvolumeclaims", claim.name, f'no pod on node "{node}" uses it')
-            body = msgspec.json.encode(grown(held, claim.capacity))
+                raise forbidden("persistentvolumeclaims", claim.name, f'no pod on node "{node}" uses this claim')
+            body = msgspec.json.encode(expanded_claim(held, claim.capacity))
             return pb.UpdateRequest(object=pb.Object(json=body), subresource="status", options=_options(node, 0))
 
         return build
@@ -318,7 +318,9 @@ class _EventWrite:
     def __call__(self) -> Write | None:
         type_meta = _kind.decode(self._document)
         if (type_meta.api_version, type_meta.kind) != (Event.API_VERSION, Event.KIND):
-            raise forbidden("events", "", f"a report of events holds a {type_meta.api_version} {type_meta.kind}")
+            raise forbidden(
+                "events", "", f"an event report must contain an Event, not a {type_meta.api_version} {type_meta.kind}"
+            )
         event = Event.decode(self._document)
         if self.exists is None:
             self.exists = event.count > 1
@@ -353,14 +355,14 @@ def node_status_request(node: str, held: NodeDocument, status_json: bytes) -> pb
     body["status"] = {**old, **reported, "conditions": [*own, *foreign]}
     if not body["status"].get("volumesInUse"):
         body["status"].pop("volumesInUse", None)  # as it is stored
-    if _timeless(body["status"]) == _timeless(old):
+    if _without_heartbeat_times(body["status"]) == _without_heartbeat_times(old):
         return None
     return pb.UpdateRequest(
         object=pb.Object(json=msgspec.json.encode(body)), subresource="status", options=_options(node, 0)
     )
 
 
-def _timeless(status: dict[str, Any]) -> dict[str, Any]:
+def _without_heartbeat_times(status: dict[str, Any]) -> dict[str, Any]:
     """A node status without the times at which it was observed."""
     conditions = [{k: v for k, v in c.items() if k != "lastHeartbeatTime"} for c in status.get("conditions") or ()]
     return {**status, "conditions": sorted(conditions, key=lambda c: str(c.get("type")))}

@@ -1,15 +1,15 @@
-"""The gateway of one member: where nodes and the control plane meet.
+"""The session service of one member: the gRPC endpoints for node agents and for clients' streams.
 
-Every member serves the gateway's gRPC services; only the leader does their work. `SessionService.lead` is that work: it makes
+Every member serves these gRPC services, but only the leader does their work. `SessionService.lead` is that work: it makes
 the caches, waits until they are complete, and serves sessions until it is cancelled, which ends every session so that
 the agents look for the new leader. A member that does not lead sends agents to the one that does and carries clients'
 streams there.
 
 How a member's main program uses it:
 
-    gateway = SessionService(…)
-    gateway.add_to(grpc_server); gateway.add_bootstrap_to(bootstrap_server)
-    async with leading: await gateway.lead()        # while this member leads
+    service = SessionService(…)
+    service.add_to(grpc_server); service.add_bootstrap_to(bootstrap_server)
+    async with leading: await service.lead()        # while this member leads
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from control.sessions.heartbeats import Heartbeats
 from control.sessions.reports import StatusWriter
 from control.sessions.sessions import Sessions, TakeSamples, hello_of
 from control.sessions.settings import SessionSettings
-from control.sessions.streams import LOOK_S, Bridges, Frame, RemoteDuplex, RemoteLogs, serve_frames, serve_logs
+from control.sessions.streams import POLL_INTERVAL_S, Bridges, Frame, RemoteDuplex, RemoteLogs, serve_frames, serve_logs
 from control.store.interface import Store
 from steersman._shared import mesh
 from steersman.client import AsyncClient
@@ -44,12 +44,12 @@ from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2, streams_pb2_grpc
 
 log = logging.getLogger(__name__)
 
-NOT_LEADING = "this member does not lead: the session is with the leader"
+NOT_LEADING = "this member is not the leader: connect to the leader to open a session"
 ELECTION_S: Final = 5.0  # how long a client's stream waits for a leader: an election takes about a second
 
 
 class Cluster(Protocol):
-    """What the gateway asks about the other members."""
+    """What the session service needs to know about the other members."""
 
     def leader_address(self) -> str:
         """The gRPC address of the member that leads; "" when none is known, or it is this one."""
@@ -102,7 +102,7 @@ class _Term:
 
 
 class SessionService:
-    """See the module.
+    """Serves the sessions of node agents while this member is the leader, and forwards streams otherwise.
 
     Args:
         client: over the local transport of this member.
@@ -192,7 +192,7 @@ class SessionService:
                 for publish in publishers:
                     group.create_task(publish(term.feeds))
                 self._term = term
-                log.info("the gateway serves sessions: %d pods, %d nodes", len(term.feeds.pods), len(term.feeds.nodes))
+                log.info("serving node sessions: %d pods, %d nodes", len(term.feeds.pods), len(term.feeds.nodes))
         finally:
             self._term = None
             term.sessions.end_all(unavailable(NOT_LEADING))
@@ -226,7 +226,7 @@ class SessionService:
         """The node that calls. Raises ApiError for any other caller."""
         caller = self.caller(context)
         if not caller.node:
-            raise ApiError("Forbidden", f'user "{caller.user}" is not a node: the node gateway serves agents only')
+            raise ApiError("Forbidden", f'user "{caller.user}" is not a node: only node agents may call NodeGateway')
         return caller.node
 
     def _pod_of(self, node: str, namespace: str, name: str, uid: str) -> PodDocument:
@@ -234,7 +234,8 @@ class SessionService:
         pod = self.term().feeds.get("Pod", f"{namespace}/{name}")
         if not isinstance(pod, PodDocument) or pod.node_name != node or pod.uid != uid:
             raise ApiError(
-                "Forbidden", f'node "{node}" may speak for pods bound to itself only, and {namespace}/{name} is not'
+                "Forbidden",
+                f'node "{node}" may only act for pods that are bound to it, and pod {namespace}/{name} is not',
             )
         return pod
 
@@ -250,7 +251,7 @@ class SessionService:
         """A token for a pod of a node, never for another node's pod. Raises ApiError."""
         pod = self._pod_of(node, request.namespace, request.pod, request.pod_uid)
         if self.issue_token is None:
-            raise ApiError("MethodNotAllowed", "this member makes no tokens of service accounts")
+            raise ApiError("MethodNotAllowed", "this member does not issue service account tokens")
         token, life = await self.issue_token(
             request.namespace, pod.account, pod.name, pod.uid, request.audience, request.expiration_seconds
         )
@@ -266,10 +267,10 @@ class SessionService:
         """Wait while nobody is known to lead, or this member was elected and does not serve yet; gives up after
         `ELECTION_S`.
         """
-        for _ in range(round(ELECTION_S / LOOK_S)):
+        for _ in range(round(ELECTION_S / POLL_INTERVAL_S)):
             if self.leading or self._cluster.leader_channel() is not None:
                 return
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     async def connect(self, start: Frame) -> Duplex:
         """A stream to a pod for a caller that was authorised here: over this member when it leads, else over the
@@ -296,60 +297,60 @@ class SessionService:
 class _NodeGateway(node_pb2_grpc.NodeGatewayServicer):
     """The agents' service."""
 
-    def __init__(self, gateway: SessionService) -> None:
-        self._gateway = gateway
+    def __init__(self, service: SessionService) -> None:
+        self._service = service
 
     async def Session(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        gateway = self._gateway
-        async with stream("Session", context, lambda: gateway.leader):
-            node = gateway.node(context)
+        service = self._service
+        async with stream("Session", context, lambda: service.leader):
+            node = service.node(context)
             hello = await hello_of(context)
             # also by a member that cannot serve it yet: a node that tries to connect is not lost
-            gateway.heartbeats.beat(node)
-            sessions = gateway.term().sessions
-            await gateway.bootstrap.connected(node, context)
+            service.heartbeats.beat(node)
+            sessions = service.term().sessions
+            await service.bootstrap.connected(node, context)
             await sessions.serve(node, hello, context)
 
     async def Stream(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        gateway = self._gateway
+        service = self._service
         async with stream("Stream", context):
-            node = gateway.node(context)
-            await gateway.term().bridges.serve_agent(node, context)
+            node = service.node(context)
+            await service.term().bridges.serve_agent(node, context)
 
     async def Renew(self, request: node_pb2.RenewRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802
-        gateway = self._gateway
+        service = self._service
 
         async def renew() -> node_pb2.JoinResponse:
-            return await gateway.bootstrap.renew(gateway.node(context), request, context)
+            return await service.bootstrap.renew(service.node(context), request, context)
 
-        return cast(node_pb2.JoinResponse, await unary("Renew", context, gateway.clock, renew))
+        return cast(node_pb2.JoinResponse, await unary("Renew", context, service.clock, renew))
 
     async def AccountToken(  # noqa: N802
         self, request: node_pb2.AccountTokenRequest, context: Any
     ) -> node_pb2.AccountTokenResponse:
-        gateway = self._gateway
+        service = self._service
 
         async def answer() -> node_pb2.AccountTokenResponse:
-            return await gateway.account_token(gateway.node(context), request)
+            return await service.account_token(service.node(context), request)
 
-        return cast(node_pb2.AccountTokenResponse, await unary("AccountToken", context, gateway.clock, answer))
+        return cast(node_pb2.AccountTokenResponse, await unary("AccountToken", context, service.clock, answer))
 
     async def MeshCertificate(  # noqa: N802
         self, request: node_pb2.MeshCertificateRequest, context: Any
     ) -> node_pb2.JoinResponse:
-        gateway = self._gateway
+        service = self._service
 
         async def answer() -> node_pb2.JoinResponse:
-            return gateway.mesh_certificate(gateway.node(context), request)
+            return service.mesh_certificate(service.node(context), request)
 
-        return cast(node_pb2.JoinResponse, await unary("MeshCertificate", context, gateway.clock, answer))
+        return cast(node_pb2.JoinResponse, await unary("MeshCertificate", context, service.clock, answer))
 
 
 class _Streams(streams_pb2_grpc.StreamsServicer):
     """The clients' service: served here when this member leads, else carried to the leader."""
 
-    def __init__(self, gateway: SessionService) -> None:
-        self._gateway = gateway
+    def __init__(self, service: SessionService) -> None:
+        self._service = service
 
     async def Logs(self, request: streams_pb2.LogsRequest, context: Any) -> None:  # type: ignore[override]  # noqa: N802
         async with stream("Logs", context):
@@ -372,11 +373,11 @@ class _Streams(streams_pb2_grpc.StreamsServicer):
             await self._serve(await _first(context, "dial"), context, serve_frames)
 
     async def _serve(self, start: Frame, context: Any, serve: Callable[[Duplex, Any], Awaitable[None]]) -> None:
-        gateway = self._gateway
-        caller = await gateway.admitted(context)
+        service = self._service
+        caller = await service.admitted(context)
         if caller.is_member:
-            await gateway.led()
-            if not gateway.leading:
+            await service.led()
+            if not service.leading:
                 raise unavailable(NOT_LEADING)  # forwarded here by mistake: it must not be forwarded in a loop
         kind = start.WhichOneof("frame") or ""
         target: Any = getattr(start, kind)
@@ -384,15 +385,15 @@ class _Streams(streams_pb2_grpc.StreamsServicer):
         if kind == "dial" and target.pod_address:
             subresource = "proxy"
         if kind == "page":
-            gateway.authorize_page(caller, target.node)
+            service.authorize_page(caller, target.node)
         else:
-            gateway.authorize(caller, verb, target.namespace, target.pod, subresource)
-        if gateway.admit is not None and kind != "logs":
+            service.authorize(caller, verb, target.namespace, target.pod, subresource)
+        if service.admit is not None and kind != "logs":
             about = (
                 ("nodes", "", target.node) if kind == "page" else ("pods", target.namespace or "default", target.pod)
             )
-            await gateway.admit(caller, *about, subresource, target)
-        duplex = await gateway.connect(start)
+            await service.admit(caller, *about, subresource, target)
+        duplex = await service.connect(start)
         try:
             await serve(duplex, context)
         finally:
@@ -411,5 +412,5 @@ ACCESS: Final = {  # what the first frame of a stream asks for: verb and subreso
 async def _first(context: Any, kind: str) -> Frame:
     first = await context.read()
     if first is grpc.aio.EOF or first.WhichOneof("frame") != kind:
-        raise bad_request(f"the first frame of this call holds `{kind}`")
+        raise bad_request(f"the first frame of this call must contain `{kind}`")
     return first

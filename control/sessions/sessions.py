@@ -1,6 +1,6 @@
-"""The sessions of the nodes with the leader.
+"""The leader's side of each node's session, from the agent's Hello to the end of the stream.
 
-A session is the agent's: it says who it is (Hello), the gateway makes sure that the Node object exists and sends the
+A session is the agent's: it says who it is (Hello), the leader makes sure that the Node object exists and sends the
 cluster's ranges (Welcome), then changes go down, statuses and heartbeats come up. One task writes to the stream,
 heartbeats' acknowledgements before everything else, and asks the feed for changes only when it can send, so a slow
 agent is sent the newest state and never a backlog. The newest session of a node ends the one before.
@@ -36,8 +36,8 @@ COALESCE_S = 0.002  # between a change and its sending: what one controller roun
 HELLO_TIMEOUT_S = 5.0
 # sessions that a leader can begin without holding up other work: agents are asked to spread out accordingly
 SESSIONS_PER_S = 100.0
-BEGINNING = 32  # sessions at once; the others wait, and count as heard from
-LONGEST_QUEUE = 200  # of sessions that wait to begin: what an agent waits for its Welcome, minus a margin
+MAX_STARTING_SESSIONS = 32  # sessions at once; the others wait, and count as heard from
+MAX_WAITING_SESSIONS = 200  # of sessions that wait to begin: what an agent waits for its Welcome, minus a margin
 ENSURE_ATTEMPTS = 5  # attempts at bringing the Node object in line while others change it
 
 
@@ -68,14 +68,14 @@ async def hello_of(context: Any) -> node_pb2.Hello:
         async with asyncio.timeout(HELLO_TIMEOUT_S):
             first: Any = await context.read()
     except TimeoutError:
-        raise bad_request(f"the agent said no Hello within {HELLO_TIMEOUT_S:g} s") from None
+        raise bad_request(f"the agent did not send Hello within {HELLO_TIMEOUT_S:g} s") from None
     if first is grpc.aio.EOF or first.WhichOneof("message") != "hello":
-        raise bad_request("a session begins with Hello")
+        raise bad_request("the first message of a session must be Hello")
     return first.hello
 
 
 class Session:
-    """One node's session. `write` sends what `send` and the feed give; `end` ends it from the gateway's side.
+    """One node's session. `write` sends what `send` and the feed give; `end` ends it from the leader's side.
 
     gRPC cannot end a call while a message of it is being sent: its status is lost, and the peer waits forever. So the
     task that writes is never cancelled; after `close` it ends with the message that is under way, when the peer takes
@@ -89,7 +89,7 @@ class Session:
         self.node = node
         self.feed = feed
         self.since = since
-        self.problem: ApiError | None = None  # why the gateway ended it
+        self.problem: ApiError | None = None  # why the leader ended it
         self._urgent: deque[node_pb2.GatewayMessage] = deque()
         self._ended = asyncio.Event()
         self._closed = False
@@ -147,7 +147,7 @@ class Sessions:
         self._settings = settings
         self._sessions: dict[str, Session] = {}
         self._over: ApiError | None = None  # why there are none any more
-        self._beginning = asyncio.Semaphore(BEGINNING)
+        self._beginning = asyncio.Semaphore(MAX_STARTING_SESSIONS)
         self._queue = 0
         self._booked_until = 0.0  # by agents that were asked to retry; on the event loop's clock
 
@@ -166,18 +166,18 @@ class Sessions:
             session.end(problem)
 
     async def serve(self, node: str, hello: node_pb2.Hello, context: Any) -> None:
-        """One session from Hello (see `hello_of`) to its end. Raises ApiError when the gateway refuses or ends it."""
+        """One session from Hello (see `hello_of`) to its end. Raises ApiError when the leader refuses or ends it."""
         if hello.node_name != node:
-            raise forbidden("nodes", hello.node_name, f'the certificate is of node "{node}"')
+            raise forbidden("nodes", hello.node_name, f'the client certificate belongs to node "{node}"')
         pod_cidr, since = await self._admit(node, hello.node_json)
         if self._over is not None:  # else its heartbeats would be acknowledged by a member that does not lead, forever
             raise self._over
         before = self._sessions.get(node)
         if before is not None:
-            before.end(ApiError("Conflict", f'node "{node}" began another session'))
+            before.end(ApiError("Conflict", f'node "{node}" opened a new session'))
         feed = self._feeds.open(node, takes_packed=hello.takes_packed_changes)
         session = self._sessions[node] = Session(node, feed, since)
-        log.info("node %s begins a session (agent %s)", node, hello.agent_version)
+        log.info("node %s opened a session (agent %s)", node, hello.agent_version)
         session.known_members = tuple(self._members())
         session.send(node_pb2.GatewayMessage(welcome=self._welcome(pod_cidr, session.known_members)))
         writing = asyncio.create_task(session.write(context))
@@ -205,13 +205,17 @@ class Sessions:
         Raises:
             ApiError: too many wait already; it says when to ask again.
         """
-        if self._queue >= LONGEST_QUEUE:
+        if self._queue >= MAX_WAITING_SESSIONS:
             now = asyncio.get_running_loop().time()
             self._booked_until = max(self._booked_until, now + self._queue / SESSIONS_PER_S) + 1 / SESSIONS_PER_S
             # asking counts as a heartbeat
             self._booked_until = min(self._booked_until, now + self._settings.lease_s / 2)
             wait = math.ceil(self._booked_until - now)
-            raise ApiError("ServiceUnavailable", f"{self._queue} nodes wait for their sessions", retry_after=wait)
+            raise ApiError(
+                "ServiceUnavailable",
+                f"too many nodes are connecting: {self._queue} are waiting for a session",
+                retry_after=wait,
+            )
         self._queue += 1
         try:
             async with self._beginning:
@@ -280,10 +284,10 @@ class Sessions:
         """
         silence = self._heartbeats.beat(session.node)
         if silence > self._settings.lease_s:
-            return f'node "{session.node}" was silent for {silence:.1f} s, longer than its lease'
+            return f'node "{session.node}" sent no heartbeat for {silence:.1f} s, which is longer than its lease'
         node = self._feeds.nodes.get("", session.node)
         if node is not None and node.lost and node.metadata.revision > session.since:
-            return f'node "{session.node}" was called lost though it is heard from'
+            return f'node "{session.node}" was marked as lost although it is sending heartbeats'
         return ""
 
     async def _ensure_node(self, name: str, node_json: bytes) -> tuple[str, int]:
@@ -295,11 +299,14 @@ class Sessions:
         try:
             hello = _hello.decode(node_json)
         except (msgspec.MsgspecError, RecursionError) as error:
-            raise bad_request(f"the Hello's Node document does not parse: {error}") from None
+            raise bad_request(f"cannot parse the Node object in Hello: {error}") from None
         labels, status_json = hello.metadata.labels, msgspec.json.encode(hello.status)
         restricted = sorted(key for key in labels if key.startswith(NODE_RESTRICTION))
         if restricted:
-            why = f"its agent may not set labels that begin with {NODE_RESTRICTION}, as {restricted[0]}: an administrator does"
+            why = (
+                f"an agent may not set the label {restricted[0]}: only administrators may set labels that begin with "
+                f"{NODE_RESTRICTION}"
+            )
             raise forbidden("nodes", name, why)
         # The cache is good enough to see that there is nothing to write, as for most nodes that come back. What it does
         # not show yet makes a write fail, or the first heartbeat ask for another Hello.
@@ -311,7 +318,7 @@ class Sessions:
                     metadata = {"name": name, "labels": labels}
                     body = {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": hello.status}
                     node = Node.from_dict(await self._client.create(body))
-                    log.info("node %s is registered", name)
+                    log.info("registered node %s", name)
                     return node.spec.pod_cidr, node.metadata.revision
                 if any(held.metadata.labels.get(key) != value for key, value in labels.items()):
                     await self._client.patch(Node, name, {"metadata": {"uid": held.uid, "labels": labels}})
@@ -328,7 +335,7 @@ class Sessions:
                 held = None
             else:
                 return held.pod_cidr, revision
-        raise ApiError("ServiceUnavailable", f'node "{name}" is being changed by others: try again', retry_after=1)
+        raise ApiError("ServiceUnavailable", f'node "{name}" is being modified concurrently: try again', retry_after=1)
 
     async def _node(self, name: str) -> NodeDocument | None:
         try:

@@ -1,4 +1,4 @@
-"""The settings that the gateway sends to agents: flags of `steer-control run`."""
+"""The settings that the leader sends to agents. They come from flags of `steer-control run`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class SessionSettings:
-    """Attributes:
+    """The timing of node sessions, as announced to each agent.
+
+    Attributes:
     lease_s: a node counts as lost this long after the last heartbeat that was acknowledged; the agent stops pods that
         are fenced by it.
     heartbeat_s: how often agents send one; a lease of fewer than four of them would expire through ordinary delays.

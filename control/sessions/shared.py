@@ -20,10 +20,8 @@ from steersman.v1 import objects_pb2 as pb
 Mark = tuple[str, str]  # kind, key
 # So much in one message is compressed within a few milliseconds, and heartbeats get through between two.
 PART_BYTES: Final = 1 << 18
-FASTEST: Final = 1  # of zlib's levels: documents of one kind are so alike that the others save little more
-MANY_GONE: Final = (
-    1_000  # deletions that are kept for sessions that may not have heard of them, before checking which sessions have
-)
+COMPRESSION_LEVEL: Final = 1  # of zlib's levels: documents of one kind are so alike that the others save little more
+MAX_REMEMBERED_DELETIONS: Final = 1_000  # above this, deletions that every session has been sent are dropped
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,11 +50,13 @@ class Part:
     @cached_property
     def packed(self) -> node_pb2.GatewayMessage:
         """Compressed, to about a tenth of the bytes."""
-        return node_pb2.GatewayMessage(packed_changes=zlib.compress(self._changes, FASTEST))
+        return node_pb2.GatewayMessage(packed_changes=zlib.compress(self._changes, COMPRESSION_LEVEL))
 
 
 class SharedState:
-    """Args:
+    """The objects that every node receives, in the order of their last change.
+
+    Args:
     ranks: of kinds, in whose order new objects are sent to a node.
 
     Attributes:
@@ -111,7 +111,7 @@ class SharedState:
 
     @property
     def remembers_many_deletions(self) -> bool:
-        return self._gone > MANY_GONE
+        return self._gone > MAX_REMEMBERED_DELETIONS
 
     def forget_deletions(self, place: int) -> None:
         """Forget deletions up to this place, which every session has reached."""

@@ -1,4 +1,4 @@
-"""What a node's agent reports about its volume drivers (CSI) becomes its CSINode, labels of its Node, and sizes of claims."""
+"""Writes an agent's report about its CSI drivers to its CSINode, its Node's labels and the capacity of claims."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ RETRY_S: Final = 1.0  # before a failed write is tried again, as after a conflic
 CSI_NODE: Final = "storage.k8s.io/v1/CSINode"
 NODE_IDS: Final = "csi.volume.kubernetes.io/nodeid"  # annotation of a Node: what each driver calls it
 PENDING: Final = ("FileSystemResizePending", "Resizing", "NodeResizeError")  # conditions of a claim that grows
-MOST_VOLUMES: Final = (1 << 31) - 1  # that a CSINode can hold
+MAX_VOLUMES: Final = (1 << 31) - 1  # that a CSINode can hold
 
 Document = dict[str, Any]
 
@@ -48,7 +48,7 @@ def _driver(driver: node_pb2.CSIDriver) -> Document:
         "topologyKeys": sorted(driver.topology) or None,
     }
     if driver.max_volumes > 0:
-        found["allocatable"] = {"count": min(driver.max_volumes, MOST_VOLUMES)}
+        found["allocatable"] = {"count": min(driver.max_volumes, MAX_VOLUMES)}
     return found
 
 
@@ -58,12 +58,16 @@ def without_changed(held: Document, wanted: Document) -> Document | None:
 
     None: no entry changes but in how many volumes there is room for.
     """
-    before = {driver["name"]: _lasting(driver) for driver in held["spec"].get("drivers") or ()}
-    kept = [one for one in wanted["spec"]["drivers"] if before.get(one["name"], _lasting(one)) == _lasting(one)]
+    before = {driver["name"]: _immutable_fields(driver) for driver in held["spec"].get("drivers") or ()}
+    kept = [
+        one
+        for one in wanted["spec"]["drivers"]
+        if before.get(one["name"], _immutable_fields(one)) == _immutable_fields(one)
+    ]
     return None if len(kept) == len(wanted["spec"]["drivers"]) else {**wanted, "spec": {"drivers": kept}}
 
 
-def _lasting(driver: Mapping[str, Any]) -> tuple[Any, ...]:
+def _immutable_fields(driver: Mapping[str, Any]) -> tuple[Any, ...]:
     return driver["name"], driver["nodeID"], tuple(driver.get("topologyKeys") or ())
 
 
@@ -80,7 +84,9 @@ def node_metadata(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> 
             if key.startswith(NODE_RESTRICTION):
                 raise forbidden("nodes", node.name, f"driver {driver.name} may not set the label {key}")
             if there != value:
-                why = f'driver {driver.name} says "{key}={value}", but the node is labelled "{key}={there}"'
+                why = (
+                    f'driver {driver.name} reports the label "{key}={value}", but the node is labelled "{key}={there}"'
+                )
                 raise forbidden("nodes", node.name, why)
             labels[key] = value
     text = msgspec.json.encode(ids, order="sorted").decode() if ids else None
@@ -89,7 +95,7 @@ def node_metadata(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> 
     return {"metadata": {"uid": node.uid, "labels": labels, "annotations": {NODE_IDS: text}}}
 
 
-def grown(claim: ClaimDocument, capacity: str) -> Document:
+def expanded_claim(claim: ClaimDocument, capacity: str) -> Document:
     """The claim after its volume has been expanded to the size that it was given."""
     body: Document = msgspec.json.decode(claim.raw)
     status: Document = body.setdefault("status", {})
@@ -128,7 +134,7 @@ class NodeDrivers:
                 try:
                     await self._write(name, drivers)
                 except Exception as error:
-                    log.warning("the drivers of node %s cannot be written: %s", name, error)
+                    log.warning("cannot record the CSI drivers of node %s: %s", name, error)
                     if not isinstance(error, ApiError) or error.reason not in ("Forbidden", "Invalid", "BadRequest"):
                         self._wanted.setdefault(name, drivers)
             if self._wanted:
@@ -138,7 +144,7 @@ class NodeDrivers:
     async def _write(self, name: str, drivers: tuple[node_pb2.CSIDriver, ...]) -> None:
         node = self._feeds.nodes.get("", name)
         if node is None:
-            raise ApiError("NotFound", "the node is not known yet")
+            raise ApiError("NotFound", "the node is not registered yet")
         patch = node_metadata(node, drivers)
         if patch is not None:
             await self._client.patch(Node, name, patch)
@@ -169,4 +175,4 @@ class NodeDrivers:
 
 
 def _entry(driver: Mapping[str, Any]) -> tuple[Any, ...]:
-    return *_lasting(driver), (driver.get("allocatable") or {}).get("count")
+    return *_immutable_fields(driver), (driver.get("allocatable") or {}).get("count")

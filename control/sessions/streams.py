@@ -1,5 +1,5 @@
-"""Logs, exec, attach, connections to ports and agents' pages: a client's stream on one side, an agent's on the other,
-joined in the leader.
+"""Connects a client's stream to an agent's stream in the leader: logs, exec, attach, port forwarding and agents' HTTP
+pages.
 
     client ── gRPC or REST ──► any member ──► leader ──┐ OpenStream in the node's session
                                               bridge ◄─┴─ Stream, dialled by the agent
@@ -34,10 +34,10 @@ from steersman.v1 import node_pb2, streams_pb2
 T = TypeVar("T")
 Frame = streams_pb2.StreamFrame
 
-SESSION_S = 5.0  # for a node's session: after an election, or a restart of its agent, it has another in a moment
-LOOK_S = 0.05  # between looks for a session, or a leader
+SESSION_WAIT_S = 5.0  # for a node's session: after an election, or a restart of its agent, it has another in a moment
+POLL_INTERVAL_S = 0.05  # while waiting for a session or a leader
 OPEN_TIMEOUT_S = 10.0  # for the agent to dial back: a busy node takes a moment, a dead one's session ends sooner
-QUEUED = 16  # frames per direction, up to 32 KiB each
+MAX_QUEUED_FRAMES = 16  # frames per direction, up to 32 KiB each
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 # The method's name, by the kind of the first frame.
 METHODS = {"exec": "Exec", "attach": "Attach", "dial": "PortForward", "logs": "Logs", "page": "NodePage"}
@@ -51,8 +51,8 @@ class Bridge:
         self.opened = asyncio.Event()
         self.closed = asyncio.Event()  # one side is gone
         self.ended = False  # the agent's side, by itself
-        self.to_agent: asyncio.Queue[Frame] = asyncio.Queue(QUEUED)
-        self.to_client: asyncio.Queue[Frame | None] = asyncio.Queue(QUEUED)
+        self.to_agent: asyncio.Queue[Frame] = asyncio.Queue(MAX_QUEUED_FRAMES)
+        self.to_client: asyncio.Queue[Frame | None] = asyncio.Queue(MAX_QUEUED_FRAMES)
 
     async def receive(self) -> Frame | None:
         """The next frame from the agent; None when its side has ended."""
@@ -224,7 +224,7 @@ class Bridges:
             node, whose = pod.node_name, f' of pod "{pod.name}"'
         session = await self._session(node)
         if session is None:
-            raise unavailable(f'node "{node}"{whose} has no session with the control plane')
+            raise unavailable(f'node "{node}"{whose} is not connected to the control plane')
         stream_id = self._entropy.token(24)
         bridge = self._bridges[stream_id] = Bridge(node)
         session.send(node_pb2.GatewayMessage(open_stream=node_pb2.OpenStream(stream_id=stream_id, start=start)))
@@ -241,11 +241,11 @@ class Bridges:
 
     async def _session(self, node: str) -> Session | None:
         """The node's session; waits for one unless the node is gone or counts as lost."""
-        for _ in range(round(SESSION_S / LOOK_S)):
+        for _ in range(round(SESSION_WAIT_S / POLL_INTERVAL_S)):
             held = self._feeds.nodes.get("", node)
             if node in self._sessions.nodes or held is None or held.lost:
                 break
-            await self._sleep(LOOK_S)
+            await self._sleep(POLL_INTERVAL_S)
         return self._sessions.get(node)
 
     def _placed(self, start: Frame) -> tuple[Frame, PodDocument]:
@@ -254,15 +254,15 @@ class Bridges:
         placed.CopyFrom(start)
         kind = placed.WhichOneof("frame")
         if kind not in METHODS:
-            raise bad_request(f"the first frame of a stream holds one of {', '.join(METHODS)}")
+            raise bad_request(f"the first frame of a stream must contain one of {', '.join(METHODS)}")
         request = getattr(placed, kind)
         request.namespace = request.namespace or "default"
         if not request.pod:
-            raise bad_request("the pod's name is missing")
+            raise bad_request("a pod name is required")
         if kind == "exec" and not request.command:
             raise bad_request("you must specify at least one command for the container")
         if kind == "dial" and not 0 < request.port < 65536:
-            raise bad_request(f"{request.port} is not a port: it must be between 1 and 65535")
+            raise bad_request(f"invalid port {request.port}: must be between 1 and 65535")
         held = self._feeds.pods.get(request.namespace, request.pod)
         if held is None:
             raise not_found("pods", request.pod)
@@ -292,10 +292,10 @@ class Bridges:
         """Serve an agent's Stream call. Raises ApiError."""
         first = await context.read()
         if first is grpc.aio.EOF or first.WhichOneof("frame") != "opened":
-            raise bad_request("the first frame of Stream holds `opened`")
+            raise bad_request("the first frame of Stream must contain `opened`")
         bridge = self._bridges.get(first.opened.stream_id)
         if bridge is None or bridge.node != node or bridge.opened.is_set():
-            raise ApiError("NotFound", "nobody waits for this stream any more")
+            raise ApiError("NotFound", "no client is waiting for this stream")
         bridge.opened.set()
         writer = StreamWriter(context)
         tasks = [

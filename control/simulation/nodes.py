@@ -1,4 +1,4 @@
-"""The nodes of a simulated cluster, and what a gateway would know of them.
+"""The nodes of a simulated cluster, and what the session service would know of them.
 
 An agent starts the pods that are bound to its node, and ends those that are being deleted. It takes them to come up ready,
 unless `starts` says otherwise. A node that is not among `alive` is silent: its pods stay as they are.

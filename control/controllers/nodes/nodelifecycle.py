@@ -68,7 +68,7 @@ def heartbeat_period(nodes: int, lease_s: float, shortest_s: float = 1.0) -> flo
 
 
 class Heartbeats(Protocol):
-    """What the gateway knows of nodes' sessions."""
+    """The heartbeats that the session service has received."""
 
     def last(self, node_name: str) -> float | None:
         """Monotonic seconds of the last heartbeat that this leader received; None when it received none."""
@@ -317,7 +317,7 @@ def _remove_stranded(view: View, plan: Plan) -> None:
 class Options:
     """Attributes:
     heartbeats: when each node was last heard from.
-    lease: seconds after its last acknowledged heartbeat that an agent may run pods; the gateway gives agents the same
+    lease: seconds after its last acknowledged heartbeat that an agent may run pods; the leader gives agents the same
     value.
     """
 

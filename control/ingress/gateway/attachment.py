@@ -1,4 +1,4 @@
-"""Which listeners a route reaches, and with which host names."""
+"""Decides which listeners a route attaches to, and with which host names."""
 
 from __future__ import annotations
 
@@ -53,7 +53,10 @@ def _reached(
         if parent.section_name in ("", entry.listener.name) and parent.port in (0, entry.listener.port)
     ]
     if not named:
-        raise Problem("NoMatchingParent", f"{parent.kind} {parent.name} has no listener of that name and port")
+        raise Problem(
+            "NoMatchingParent",
+            f"{parent.kind} {parent.name} has no listener that matches the sectionName and port of the parentRef",
+        )
     allowed = [
         entry
         for entry in named
@@ -61,12 +64,12 @@ def _reached(
         and admits(entry.listener.allowed_routes.namespaces, route.namespace, entry.owner.namespace, labels)
     ]
     if not allowed:
-        raise Problem("NotAllowedByListeners", f"no listener allows a {route.KIND} of the namespace {route.namespace}")
+        raise Problem("NotAllowedByListeners", f"no listener allows a {route.KIND} from namespace {route.namespace}")
     if isinstance(route, TCPRoute | UDPRoute):
         return [(entry, (ALL,)) for entry in allowed]
     found = [(entry, domains(entry.listener.hostname, route.spec.hostnames)) for entry in allowed]
     if not any(names for _, names in found):
-        raise Problem("NoMatchingListenerHostname", "no listener is for any of the route's host names")
+        raise Problem("NoMatchingListenerHostname", "no listener matches any of the route's hostnames")
     return [(entry, names) for entry, names in found if names]
 
 

@@ -1,4 +1,4 @@
-"""The kinds of the Gateway API, for clusters where nobody has installed them.
+"""The built-in CustomResourceDefinitions of the Gateway API, used until a user installs the official ones.
 
 They have the names, defaults and bounds of the specification's standard channel, version 1.6, and `retry` of its
 experimental one. Definitions that users install, by a chart or from the project, replace these
@@ -334,7 +334,7 @@ def _filters(kinds: Mapping[str, Schema]) -> Schema:
     rules = [
         {
             "rule": f"has(self.{name}) == (self.type == '{kind}')",
-            "message": f"{name} must be specified for the type {kind}, and for no other",
+            "message": f"{name} must be specified if, and only if, the type is {kind}",
         }
         for name, kind in types.items()
     ]

@@ -1,4 +1,4 @@
-"""What each listener is: which routes may attach to it, its certificates, and why one is not served.
+"""Validates listeners: which routes may attach to each, its certificates, and why it is rejected.
 
 The listeners of a Gateway come before those of its ListenerSets, and of these the older set's. All Gateways share the
 nodes' proxies and so their ports: one port carries HTTP, or TLS, or the connections of one TCP listener.
@@ -85,7 +85,7 @@ class Entry:
         programmed = (
             condition("Programmed", True, "Programmed")
             if self.serves
-            else condition("Programmed", False, "Invalid", "the other conditions say why")
+            else condition("Programmed", False, "Invalid", "the listener is invalid: see its other conditions")
         )
         return {
             "name": self.listener.name,
@@ -106,7 +106,7 @@ def examine(gateway: Gateway, sets: Iterable[ListenerSet], references: Reference
     everybody: list[Gateway | ListenerSet] = [gateway, *sets]
     entries = [Entry(owner, gateway, one) for owner in everybody for one in owner.spec.listeners]
     for number, entry in enumerate(entries):
-        _look(entry, references)
+        _validate(entry, references)
         for earlier in entries[:number]:
             problem = _conflict(earlier, entry)
             if problem is not None:
@@ -119,19 +119,23 @@ def examine(gateway: Gateway, sets: Iterable[ListenerSet], references: Reference
     return entries
 
 
-def _look(entry: Entry, references: References) -> None:
+def _validate(entry: Entry, references: References) -> None:
     listener = entry.listener
     possible = KINDS.get(listener.protocol)
     if possible is None:
         known = ", ".join(KINDS)
-        entry.refused = Problem("UnsupportedProtocol", f"{listener.protocol} is not served: {known} are")
+        entry.refused = Problem(
+            "UnsupportedProtocol", f"protocol {listener.protocol} is not supported: use one of {known}"
+        )
         return
     allowed = listener.allowed_routes.kinds
     entry.kinds = (
         tuple(one.kind for one in allowed if one.group == GROUP and one.kind in possible) if allowed else possible
     )
     if len(entry.kinds) < len(allowed):
-        entry.unresolved = Problem("InvalidRouteKinds", f"listeners for {listener.protocol} take {', '.join(possible)}")
+        entry.unresolved = Problem(
+            "InvalidRouteKinds", f"{listener.protocol} listeners only support the route kinds {', '.join(possible)}"
+        )
     if not entry.terminates:
         return
     found = []
@@ -142,7 +146,9 @@ def _look(entry: Entry, references: References) -> None:
             entry.unresolved = entry.unresolved or problem
     entry.certificates = tuple(found)
     if not found and entry.unresolved is None:
-        entry.unresolved = Problem("InvalidCertificateRef", "TLS that ends here needs a certificate: name a Secret")
+        entry.unresolved = Problem(
+            "InvalidCertificateRef", "terminating TLS requires a certificate: add a Secret to tls.certificateRefs"
+        )
 
 
 def _conflict(earlier: Entry, later: Entry) -> Problem | None:
@@ -150,9 +156,9 @@ def _conflict(earlier: Entry, later: Entry) -> Problem | None:
     if a.port != b.port or earlier.transport != later.transport or earlier.refused or earlier.conflict:
         return None
     if CARRIES.get(a.protocol) != CARRIES.get(b.protocol):
-        return Problem("ProtocolConflict", f"listener {a.name} has port {a.port} for {a.protocol}")
+        return Problem("ProtocolConflict", f"listener {a.name} already uses port {a.port} for {a.protocol}")
     if a.hostname == b.hostname:
-        return Problem("HostnameConflict", f"listener {a.name} has port {a.port} for the same host name")
+        return Problem("HostnameConflict", f"listener {a.name} already uses port {a.port} with the same hostname")
     return None
 
 
@@ -160,7 +166,7 @@ def _claim(entry: Entry, claims: Claims) -> None:
     """Take a listener's port, or find that it is taken: by another Gateway or by Ingresses."""
     place, carries = (entry.transport, entry.listener.port), CARRIES[entry.listener.protocol]
     if entry.listener.port in RESERVED:
-        entry.refused = Problem("PortUnavailable", f"port {entry.listener.port} belongs to the cluster's hosts")
+        entry.refused = Problem("PortUnavailable", f"port {entry.listener.port} is reserved on the cluster's hosts")
     elif place in claims and (claims[place] != carries or carries in ("tcp", "udp")):
         entry.refused = Problem(
             "PortUnavailable", f"port {entry.listener.port} is in use by another Gateway or Ingress"

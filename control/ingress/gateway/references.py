@@ -39,7 +39,9 @@ class Problem(Exception):  # noqa: N818 - reported to the object's author, not a
 
 @dataclass(frozen=True, slots=True)
 class References:
-    """Attributes:
+    """Resolves references to backends, certificates and policies, and checks them against ReferenceGrants.
+
+    Attributes:
     lookup: an object by kind and "namespace/name", as it is; None: there is none.
     policies: by the Service that they are about ("namespace/name"), the older first.
     """
@@ -59,7 +61,8 @@ class References:
             return
         raise Problem(
             "RefNotPermitted",
-            f"{to_kind} {namespace}/{name} is in another namespace, where no ReferenceGrant allows {kind}s of {owner}",
+            f"{to_kind} {namespace}/{name} is in another namespace, and no ReferenceGrant there allows {kind}s from "
+            f"namespace {owner}",
         )
 
     # --- backends ---
@@ -68,12 +71,12 @@ class References:
         """Where a route's reference leads. Raises Problem."""
         namespace = ref.namespace or owner
         if (ref.group, ref.kind) != ("", "Service"):
-            raise Problem("InvalidKind", f"backends of kind {ref.kind} are not served: name a Service")
+            raise Problem("InvalidKind", f"backend kind {ref.kind} is not supported: use a Service")
         self.check(GROUP, kind, owner, ref.group, ref.kind, namespace, ref.name)
         key = f"{namespace}/{ref.name}"
         service: Service | None = self.lookup("Service", key)
         if service is None:
-            raise Problem("BackendNotFound", f"there is no Service {key}")
+            raise Problem("BackendNotFound", f"Service {key} not found")
         port = next((port for port in service.spec.ports if port.port == ref.port), None)
         if port is None:
             raise Problem("BackendNotFound", f"Service {key} has no port {ref.port}")
@@ -102,15 +105,15 @@ class References:
         for ref in validation.ca_certificate_refs:
             key = f"{policy.namespace}/{ref.name}"
             if (ref.group or "", ref.kind) != ("", "ConfigMap"):
-                raise Problem("InvalidKind", f"CA certificates are read from ConfigMaps, not from a {ref.kind}")
+                raise Problem("InvalidKind", f"a CA certificate must be in a ConfigMap, not in a {ref.kind}")
             held: ConfigMap | None = self.lookup("ConfigMap", key)
             if held is None or "BEGIN CERTIFICATE" not in held.data.get(AUTHORITY, ""):
                 raise Problem(
-                    "InvalidCACertificateRef", f"there is no ConfigMap {key} with a certificate in {AUTHORITY}"
+                    "InvalidCACertificateRef", f"ConfigMap {key} does not exist or has no certificate in {AUTHORITY}"
                 )
             authorities.append(f"ConfigMap/{key}")
         if not authorities and validation.well_known_ca_certificates != "System":
-            raise Problem("Invalid", "of the well-known CA certificates only System is served")
+            raise Problem("Invalid", 'wellKnownCACertificates only supports the value "System"')
         names = tuple(
             f"DNS:{name.hostname}" if name.type == "Hostname" else f"URI:{name.uri}"
             for name in validation.subject_alt_names
@@ -123,12 +126,12 @@ class References:
         """The Secret of a listener's certificate. Raises Problem."""
         namespace = ref.namespace or owner
         if (ref.group or "", ref.kind or "Secret") != ("", "Secret"):
-            raise Problem("InvalidCertificateRef", f"certificates are read from Secrets, not from a {ref.kind}")
+            raise Problem("InvalidCertificateRef", f"a certificate must be in a Secret, not in a {ref.kind}")
         self.check(GROUP, kind, owner, "", "Secret", namespace, ref.name)
         key = f"{namespace}/{ref.name}"
         secret: Secret | None = self.lookup("Secret", key)
         if secret is None or not _is_pair(secret):
-            raise Problem("InvalidCertificateRef", f"there is no Secret {key} with a certificate and its key")
+            raise Problem("InvalidCertificateRef", f"Secret {key} does not exist or has no valid certificate and key")
         return key
 
 

@@ -1,4 +1,4 @@
-"""The rules of HTTPRoutes and GRPCRoutes as the proxies' routes."""
+"""Translates the rules of HTTPRoutes and GRPCRoutes into proxy routes."""
 
 from __future__ import annotations
 
@@ -118,7 +118,9 @@ def _backends(
             response = _changes(one.response_header_modifier) if one.response_header_modifier else response
             if one.type not in ("RequestHeaderModifier", "ResponseHeaderModifier"):
                 found.refused.append(
-                    Problem("UnsupportedValue", f"filters of type {one.type} are served for whole rules")
+                    Problem(
+                        "UnsupportedValue", f"filters of type {one.type} are supported on rules, but not on backendRefs"
+                    )
                 )
         yield replace(backend, request_headers=request, response_headers=response)
 
@@ -189,7 +191,7 @@ def _filtered(route: Route, one: Filter, kind: str, namespace: str, references: 
             found.unresolved.append(problem)
             return route
         return replace(route, mirrors=(*route.mirrors, mirror))
-    found.refused.append(Problem("UnsupportedValue", f"filters of type {one.type} are not served"))
+    found.refused.append(Problem("UnsupportedValue", f"filters of type {one.type} are not supported"))
     return replace(route, status=500)  # whatever it was to do is not done, so the request must not pass
 
 

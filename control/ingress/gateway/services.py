@@ -1,4 +1,4 @@
-"""Routes that are attached to Services: what becomes of requests between pods, in the mesh.
+"""Routes that are attached to Services. They apply to requests between pods in the mesh.
 
 Source: the Gateway API's GAMMA initiative (GEP-1294). Routes count for all clients of a Service, so they must be of its
 namespace.
@@ -36,11 +36,13 @@ def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Looku
     key = f"{parent.namespace or route.namespace}/{parent.name}"
     service: Service | None = lookup("Service", key)
     if service is None:
-        raise Problem("NoMatchingParent", f"there is no Service {key}")
+        raise Problem("NoMatchingParent", f"Service {key} not found")
     if service.namespace != route.namespace:
-        raise Problem("NotAllowedByListeners", "routes of other namespaces than the Service's are not served")
+        raise Problem("NotAllowedByListeners", "a route must be in the same namespace as its parent Service")
     if not mesh.mode(service, labels.get(service.namespace, {})):
-        raise Problem("NotInMesh", f"label the Service or its namespace {mesh.LABEL}={mesh.ENABLED}")
+        raise Problem(
+            "NotInMesh", f"the Service is not in the mesh: label it or its namespace {mesh.LABEL}={mesh.ENABLED}"
+        )
     ports = [one.port for one in service.spec.ports if one.protocol == "TCP" and parent.port in (0, one.port)]
     if not ports:
         raise Problem("NoMatchingParent", f"Service {key} has no TCP port {parent.port}")

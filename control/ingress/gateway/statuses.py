@@ -1,4 +1,4 @@
-"""The statuses of the Gateway API's objects, in the specification's words.
+"""Builds the statuses of Gateway API objects, with the conditions and reasons of the specification.
 
 Each function returns a whole status whose conditions have no times; `changed` adds them, joins what other controllers
 wrote, and leaves out what says nothing new.
@@ -63,7 +63,7 @@ def _accepted(entries: Sequence[Entry]) -> list[Condition]:
     """The condition Accepted for the owner of these listeners."""
     served = [entry for entry in entries if entry.serves]
     names = ", ".join(entry.listener.name for entry in entries if not entry.serves)
-    message = f"not served: {names}; their conditions say why" if names else ""
+    message = f"invalid listeners: {names}; see their conditions" if names else ""
     reason = "ListenersNotValid" if names else "Accepted"
     return [
         condition("Accepted", bool(served), reason, message),
@@ -80,10 +80,10 @@ def gateway_status(
     conditions = _accepted(entries)
     requested = gateway.spec.addresses
     if gateway.spec.infrastructure.parameters_ref is not None:
-        why = "spec.infrastructure.parametersRef is not served: there are no parameters"
+        why = "spec.infrastructure.parametersRef is not supported: remove it"
         conditions[0] = condition("Accepted", False, "InvalidParameters", why)
     if any(one.type != "IPAddress" for one in requested):
-        why = "only addresses of type IPAddress are served"
+        why = "only addresses of type IPAddress are supported"
         conditions[0] = condition("Accepted", False, "UnsupportedAddress", why)
     elif wanted := {one.value for one in requested if one.value}:
         if wanted - set(addresses):
@@ -91,7 +91,9 @@ def gateway_status(
             conditions[1] = condition("Programmed", False, "AddressNotUsable", f"no node has the address {others}")
         addresses = tuple(one for one in addresses if one in wanted)
     elif not addresses:
-        conditions[1] = condition("Programmed", False, "AddressNotAssigned", "no node is there")
+        conditions[1] = condition(
+            "Programmed", False, "AddressNotAssigned", "no node is available to provide an address"
+        )
     attached = sum(
         problem is None
         and f"{one.spec.parent_ref.namespace or one.namespace}/{one.spec.parent_ref.name}" == gateway.key
@@ -181,7 +183,7 @@ def policy_status(policy: BackendTLSPolicy, references: References, users: Mappi
         )
         if first is not policy:
             accepted = condition(
-                "Accepted", False, "Conflicted", f"BackendTLSPolicy {first.name} is about the same and older"
+                "Accepted", False, "Conflicted", f"the older BackendTLSPolicy {first.name} has the same target"
             )
     gateways = sorted({gateway for key in services for gateway in users.get(key, ())})
     ancestors = []

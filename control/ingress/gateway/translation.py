@@ -1,4 +1,4 @@
-"""All objects of the Gateway API as rules and ports, and the status of each."""
+"""Translates all Gateway API objects into routing rules and ports, and computes the status of each object."""
 
 from __future__ import annotations
 
@@ -68,7 +68,9 @@ class World:
 
 @dataclass(slots=True)
 class Outcome:
-    """Attributes:
+    """The result of a translation.
+
+    Attributes:
     tables: rules by the table that they belong to.
     statuses: those that are to be written, whole.
     """
@@ -82,7 +84,7 @@ class Translator:
     """Remembers the rules of each route for as long as nothing changes that they were made from."""
 
     def __init__(self) -> None:
-        self._rules: dict[str, _Made] = {}
+        self._rules: dict[str, _CachedRules] = {}
 
     def translate(self, world: World, now: str) -> Outcome:
         """Everything as it is now."""
@@ -101,9 +103,9 @@ class Translator:
                 key = f"{kind.KIND}/{route.key}"
                 held = self._rules.get(key)
                 try:
-                    made = _recalled(held, route, references)
+                    made = _cached_rules(held, route, references)
                 except Exception:
-                    log.exception("%s cannot be served; what it was before stays", key)
+                    log.exception("cannot translate %s: keeping its previous configuration", key)
                     if held is None:
                         continue
                     made = held
@@ -116,7 +118,7 @@ class Translator:
                 _note_users(route, attached, users)
                 statuses.append((route, route_status(attached, made.rules)))
         self._rules = kept
-        plain = _Plain(references, outcome)
+        plain = _PassthroughRoutes(references, outcome)
         for plain_kind in (TLSRoute, TCPRoute, UDPRoute):
             for route in world.all(plain_kind):
                 attached = list(attach(route, owners, world.labels))
@@ -135,8 +137,8 @@ class Translator:
 
 
 @dataclass(frozen=True, slots=True)
-class _Made:
-    """A route's rules, and all that was looked at for them."""
+class _CachedRules:
+    """A route's translated rules, and the objects that they depend on."""
 
     route: HTTPRoute | GRPCRoute
     context: tuple[Any, ...]
@@ -144,7 +146,7 @@ class _Made:
     rules: routes.Rules
 
 
-def _recalled(held: _Made | None, route: HTTPRoute | GRPCRoute, references: References) -> _Made:
+def _cached_rules(held: _CachedRules | None, route: HTTPRoute | GRPCRoute, references: References) -> _CachedRules:
     context = references.grants, references.policies
     fresh = held is not None and held.route is route and held.context == context
     if held is not None and fresh and all(references.lookup(*key) is value for key, value in held.seen.items()):
@@ -155,7 +157,7 @@ def _recalled(held: _Made | None, route: HTTPRoute | GRPCRoute, references: Refe
         found = seen[kind, key] = references.lookup(kind, key)
         return found
 
-    return _Made(route, context, seen, routes.translate(route, References(lookup, *context)))
+    return _CachedRules(route, context, seen, routes.translate(route, References(lookup, *context)))
 
 
 def _place(route: HTTPRoute | GRPCRoute, attached: Iterable[Attached], rules: routes.Rules, outcome: Outcome) -> None:
@@ -191,7 +193,7 @@ def _note_users(route: AnyRoute, attached: Iterable[Attached], users: dict[str, 
             users.setdefault(f"{ref.namespace or route.namespace}/{ref.name}", set()).update(gateways)
 
 
-class _Plain:
+class _PassthroughRoutes:
     """Routes for connections that are passed through: each listener has one for each host name, that of the older route."""
 
     def __init__(self, references: References, outcome: Outcome) -> None:
@@ -267,7 +269,7 @@ def _owners(
         allowed = []
         for one in by_parent.get(gateway.key, ()):
             admitted = admits(gateway.spec.allowed_listeners.namespaces, one.namespace, gateway.namespace, world.labels)
-            why = "its Gateway's allowedListeners do not allow ListenerSets of this namespace"
+            why = "the parent Gateway's allowedListeners do not allow ListenerSets from this namespace"
             found.append((one, None if admitted else Problem("NotAllowed", why)))
             if admitted:
                 allowed.append(one)

@@ -1,4 +1,4 @@
-"""The objects of the Gateway API, as far as proxies are concerned. Defaults are those of the specification."""
+"""The fields of Gateway API objects that the proxies need, with the defaults of the specification."""
 
 from __future__ import annotations
 

@@ -124,7 +124,7 @@ class Plane:
 
     async def start(self) -> None:
         await self.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
-        self.gateway = SessionService(
+        self.sessions = SessionService(
             self.client,
             self.store,
             self.heartbeats,
@@ -136,9 +136,9 @@ class Plane:
             self.entropy,
             SessionSettings(lease_s=self.lease_s, heartbeat_s=min(0.5, self.lease_s / 20)),
         )
-        self.server = GrpcServer(self.address, self.pki, [self.gateway.add_to])
+        self.server = GrpcServer(self.address, self.pki, [self.sessions.add_to])
         self.bootstrap = GrpcServer(
-            f"127.0.0.1:{self.port + 2}", self.pki, [self.gateway.add_bootstrap_to], client_certificates=False
+            f"127.0.0.1:{self.port + 2}", self.pki, [self.sessions.add_bootstrap_to], client_certificates=False
         )
         await self.server.start()
         await self.bootstrap.start()
@@ -146,7 +146,7 @@ class Plane:
         self.token = (await self.tokens.create()).token
 
     def lead(self) -> None:
-        self.leading = asyncio.ensure_future(self.gateway.lead())
+        self.leading = asyncio.ensure_future(self.sessions.lead())
 
     async def resign(self) -> None:
         assert self.leading is not None

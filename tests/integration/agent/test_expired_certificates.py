@@ -41,9 +41,9 @@ def expired(plane: Any, identity: Identity) -> Identity:
 @pytest.fixture
 async def stopped(plane: Any, host: Any, until: Any) -> Any:
     """A node that has joined and is off."""
-    await until(lambda: plane.gateway.nodes)
+    await until(lambda: plane.sessions.nodes)
     await host.kill()
-    await until(lambda: not plane.gateway.nodes)
+    await until(lambda: not plane.sessions.nodes)
     return host
 
 
@@ -63,16 +63,16 @@ async def test_a_running_agent_renews_once_the_control_plane_is_back(
     await stopped.start(token="")
     await until(lambda: stopped.agent.parts.control.channel)
     plane.lead()
-    await until(lambda: plane.gateway.leading)
+    await until(lambda: plane.sessions.leading)
     await stopped.enrolment.renew_if_due(stopped.agent.parts.control)
-    await until(lambda: plane.gateway.nodes)
+    await until(lambda: plane.sessions.nodes)
 
 
 async def test_a_deleted_node_is_refused_and_told_how_to_join(plane: Any, stopped: Any) -> None:
     IdentityFile(stopped.data).save(expired(plane, stopped.identity))
     await plane.client.delete(Node, NAME)
     enrolment = Enrolment(IdentityFile(stopped.data), plane.clock, plane.entropy, patience_s=0.0)
-    with pytest.raises(JoinError, match=r"not in the cluster any more.*steer token create"):
+    with pytest.raises(JoinError, match=r"has been deleted from the cluster.*steer token create"):
         await enrolment.enrol(NAME, [plane.address], "aaaaaa.0123456789abcdef", plane.authority.hash)
 
 

@@ -1,4 +1,4 @@
-"""Agent and gateway over real gRPC with mutual TLS."""
+"""Agent and session service over real gRPC with mutual TLS."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ async def test_a_killed_agent_comes_back_to_the_same_containers(plane: Any, host
     (before,) = await host.running()
     await host.kill()
     await host.start(token="")
-    await until(lambda: plane.gateway.nodes == ["node-1"])
+    await until(lambda: plane.sessions.nodes == ["node-1"])
     await plane.run_pod("other")
     await until(lambda: plane.ready("other"))
     assert before.id in {c.id for c in await host.running()}
@@ -237,7 +237,7 @@ async def test_what_becomes_of_a_node_is_reported_in_its_events(plane: Any, host
     assert await _reasons(plane, {"NodeNotReady"}) is None
 
 
-async def test_logs_and_exec_travel_through_the_gateway(plane: Any, host: Any, until: Any) -> None:
+async def test_logs_and_exec_travel_through_the_leader(plane: Any, host: Any, until: Any) -> None:
     await plane.run_pod("web")
     await until(lambda: plane.ready("web"))
     (container,) = await host.running()
@@ -313,7 +313,7 @@ async def test_an_identity_of_another_cluster_is_not_used(plane: Any, host: Any,
 
 
 async def test_a_certificate_is_renewed_with_the_old_one(plane: Any, host: Any, until: Any) -> None:
-    await until(lambda: plane.gateway.nodes)
+    await until(lambda: plane.sessions.nodes)
     renewed = await credentials.renew(host.identity, host.agent.parts.control.channel, "node-1")
     assert renewed.certificate != host.identity.certificate
     assert renewed.key != host.identity.key

@@ -34,7 +34,7 @@ class Streams:
     """The streams of one member.
 
     Args:
-        connect: opens a stream to a pod's agent for an authorized caller (`Gateway.connect`).
+        connect: opens a stream to a pod's agent for an authorized caller (`SessionService.connect`).
         client: reads what a proxy needs to know, as the member itself.
     """
 

@@ -27,7 +27,7 @@ def test_a_snippet_is_refused_with_the_reason():
 def test_what_is_not_served_is_a_warning():
     refusal, warnings = written("mirror-target", "https://b.example", OURS)
     assert refusal is None
-    assert warnings == ["annotation nginx.ingress.kubernetes.io/mirror-target is not served"]
+    assert warnings == ["annotation nginx.ingress.kubernetes.io/mirror-target is not supported"]
 
 
 @pytest.mark.parametrize("name", ["configuration-snippet", "mirror-target"])

@@ -27,7 +27,7 @@ def test_an_expression_that_cannot_be_read_is_reported_and_harms_no_other():
     spec = rule("/a(?=b)", host="a.example") + rule("/ok", host="a.example").replace("rules:\n", "")
     proxies = Proxies(ingress(spec, use_regex="true"))
     assert service_of(proxies.ask("http://a.example/ok")) == "web"
-    assert "'/a(?=b)' is not served" in proxies.translated[0].problems[0]
+    assert "'/a(?=b)' is ignored" in proxies.translated[0].problems[0]
 
 
 def test_redirects():
@@ -132,8 +132,8 @@ def test_what_is_not_served_is_named():
     found, problems = route(mirror_target="https://test.example", proxy_buffering="off", proxy_read_timeout="soon")
     assert service_of(found) == "web"
     assert problems == (
-        "annotation nginx.ingress.kubernetes.io/proxy-read-timeout: 'soon' is not a time, as 60 or 60s; it is left out",
-        "annotation nginx.ingress.kubernetes.io/mirror-target is not served",
+        "annotation nginx.ingress.kubernetes.io/proxy-read-timeout: 'soon' is not a duration such as 60 or 60s; the value is ignored",
+        "annotation nginx.ingress.kubernetes.io/mirror-target is not supported",
     )
 
 

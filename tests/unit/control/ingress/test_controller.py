@@ -142,6 +142,6 @@ async def test_what_is_not_served_is_an_event(plane: Plane) -> None:
     await make(plane, "a", **{"nginx.ingress.kubernetes.io/mirror-target": "https://b.example"})
 
     async def has_arrived() -> bool:
-        return any(b"mirror-target is not served" in kv.value for kv in plane.store.present("/core/events/").kvs)
+        return any(b"mirror-target is not supported" in kv.value for kv in plane.store.present("/core/events/").kvs)
 
     await comes(has_arrived, expected=True)

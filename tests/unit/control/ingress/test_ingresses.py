@@ -91,7 +91,7 @@ def test_a_backend_that_is_no_service_is_reported():
     spec = "rules: [{http: {paths: [{path: /, pathType: Exact, backend: {resource: {kind: Bucket, name: b}}}]}}]"
     proxies = Proxies(ingress(spec))
     assert proxies.ask("http://a.example/").status == 503
-    assert "no Service" in proxies.translated[0].problems[0]
+    assert "resource backends are not supported" in proxies.translated[0].problems[0]
 
 
 def test_nothing_listens_without_an_ingress():

@@ -1,4 +1,4 @@
-"""The leader's feeds and status writer over the real handlers and a store in memory, for the gateway's tests."""
+"""The leader's feeds and status writer over the real handlers and a store in memory, for the sessions' tests."""
 
 from __future__ import annotations
 

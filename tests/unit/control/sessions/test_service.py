@@ -1,4 +1,4 @@
-"""The gateway as a whole: clients' streams, and what outlives a failure."""
+"""The session service as a whole: clients' streams, and what outlives a failure."""
 
 from __future__ import annotations
 
@@ -25,32 +25,32 @@ async def plane() -> AsyncIterator[Plane]:
         yield plane
 
 
-def gateway_of(plane: Plane, heartbeats: Heartbeats) -> SessionService:
-    """The gateway of a member that knows of no other leader."""
+def service_of(plane: Plane, heartbeats: Heartbeats) -> SessionService:
+    """The session service of a member that knows of no other leader."""
     cluster = Mock(leader_channel=lambda: None)
     served = plane.client, plane.store, heartbeats
     return SessionService(*served, Mock(), Mock(), cluster, Mock(), plane.clock, SeededEntropy(1))
 
 
 async def test_clients_streams_wait_for_a_member_that_was_just_elected(plane: Plane) -> None:
-    gateway = gateway_of(plane, Heartbeats(plane.clock))
-    waiting = asyncio.ensure_future(gateway.led())
+    service = service_of(plane, Heartbeats(plane.clock))
+    waiting = asyncio.ensure_future(service.led())
     await plane.caught_up()
     assert not waiting.done()
-    leading = asyncio.ensure_future(gateway.lead())
+    leading = asyncio.ensure_future(service.lead())
     await waiting
-    assert gateway.leading
+    assert service.leading
     leading.cancel()
     await asyncio.gather(leading, return_exceptions=True)
 
 
-async def test_heartbeats_outlive_a_gateway_that_failed(plane: Plane) -> None:
+async def test_heartbeats_outlive_a_session_service_that_failed(plane: Plane) -> None:
     """Else the nodes' silence would count from the start of the term, and nodes with a good lease be called lost."""
     heartbeats = Heartbeats(plane.clock)
-    gateway = gateway_of(plane, heartbeats)
+    service = service_of(plane, heartbeats)
     for _ in range(2):
-        leading = asyncio.ensure_future(gateway.lead())
-        await plane.until(lambda: gateway.leading)
+        leading = asyncio.ensure_future(service.lead())
+        await plane.until(lambda: service.leading)
         if heartbeats.last("node-1") is None:
             plane.clock.advance(3)
             heartbeats.beat("node-1")
@@ -80,6 +80,6 @@ async def test_a_stream_waits_for_the_session_of_a_node_unless_that_is_lost(plan
     unknown = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     await plane.client.patch(Node, "node-1", unknown, subresource="status", format="strategic")
     await plane.caught_up()
-    with pytest.raises(ApiError, match='node "node-1" of pod "web" has no session'):
+    with pytest.raises(ApiError, match='node "node-1" of pod "web" is not connected'):
         await bridges.connect(log)
     assert held.get("node-1") is None, "nobody waited"

@@ -66,7 +66,7 @@ async def test_a_hello_that_makes_no_sense_is_refused(plane: Plane, document: by
 
 async def test_an_agent_does_not_set_the_labels_that_are_to_keep_pods_off_it(plane: Plane) -> None:
     labels = {"node-restriction.kubernetes.io/trusted": "yes"}
-    with pytest.raises(ApiError, match="an administrator does"):
+    with pytest.raises(ApiError, match="only administrators may set labels"):
         await begin(sessions(plane), Call("node-1", msgspec.json.encode({"metadata": {"labels": labels}})))
     call = Call("node-1", b'{"metadata": {"labels": {"disk": "ssd"}}}')
     await begin(sessions(plane), call)
@@ -167,7 +167,7 @@ async def test_a_node_called_lost_just_as_it_came_back_is_asked_to_say_hello_aga
         return node_pb2.AgentMessage(heartbeat=node_pb2.Heartbeat(sequence=step))
 
     call.read = read  # type: ignore[method-assign]
-    with pytest.raises(ApiError, match="called lost though it is heard from"):
+    with pytest.raises(ApiError, match="marked as lost although it is sending heartbeats"):
         await begin(sessions(plane), call)
     assert acknowledged() == [1]
     await begin(sessions(plane), Call("node-1", document))
