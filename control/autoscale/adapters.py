@@ -1,5 +1,4 @@
-"""Custom and external metrics from other servers: adapters that an APIService names for their group, as Kubernetes'
-autoscaler knows them.
+"""Reads custom and external metrics from metrics adapters that are registered with an APIService.
 
 Where there is one it is asked, and the queries of `--autoscaler-metrics` are not: a client that asks the API for a
 metric gets the number that the autoscaler decides by. An adapter that is dead, or says that it has no such metric, is a
@@ -70,11 +69,11 @@ class Adapters:
             for one in items:
                 _sample(one)
         except (OSError, TimeoutError) as error:
-            raise UnusableMetricError(f"{what}: {error or 'no answer in time'}") from None
+            raise UnusableMetricError(f"{what}: {error or 'timed out'}") from None
         except (msgspec.DecodeError, KeyError, TypeError, ValueError) as error:
             if isinstance(error, UnusableMetricError):
                 raise
-            raise UnusableMetricError(f"{what}: it answered what cannot be read: {error!r}") from None
+            raise UnusableMetricError(f"{what}: invalid response: {error!r}") from None
         return items
 
 

@@ -1,4 +1,4 @@
-"""How fast, and how steadily, a number of pods may change.
+"""Applies an autoscaler's `behavior`: stabilization windows and limits on the rate of scaling.
 
 Three steps, in this order, each able to change the number and to say so:
 
@@ -29,7 +29,7 @@ Select = Literal["Max", "Min", "Disabled"]
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class RateLimit:
     """At most so much change within a period: `value` pods, or percent of those at the period's start.
 
     "Total" is not a policy of Kubernetes' API: it allows scaling up to `value` pods at any time.
@@ -45,17 +45,19 @@ class Rules:
     """One direction."""
 
     window: dt.timedelta
-    policies: tuple[Policy, ...]
+    policies: tuple[RateLimit, ...]
     select: Select = "Max"
 
 
 _QUARTER_MINUTE: Final = dt.timedelta(seconds=15)
-DEFAULT_UP: Final = Rules(dt.timedelta(), (Policy("Pods", 4, _QUARTER_MINUTE), Policy("Percent", 100, _QUARTER_MINUTE)))
-DEFAULT_DOWN: Final = Rules(DEFAULT_DOWN_WINDOW, (Policy("Percent", 100, _QUARTER_MINUTE),))
+DEFAULT_UP: Final = Rules(
+    dt.timedelta(), (RateLimit("Pods", 4, _QUARTER_MINUTE), RateLimit("Percent", 100, _QUARTER_MINUTE))
+)
+DEFAULT_DOWN: Final = Rules(DEFAULT_DOWN_WINDOW, (RateLimit("Percent", 100, _QUARTER_MINUTE),))
 # For an autoscaler without `behavior`, which Kubernetes treats as it did before that field existed: each round may
 # double the pods, or raise them to four.
 UP_WITHOUT_BEHAVIOUR: Final = Rules(
-    dt.timedelta(), (Policy("Percent", 100, dt.timedelta()), Policy("Total", 4, dt.timedelta()))
+    dt.timedelta(), (RateLimit("Percent", 100, dt.timedelta()), RateLimit("Total", 4, dt.timedelta()))
 )
 
 
@@ -77,7 +79,9 @@ class ScaleEvent:
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """Attributes:
+    """The replica count after stabilization and limits, with the reasons for the status conditions.
+
+    Attributes:
     replicas: what to set.
     stable: reason and message of the condition AbleToScale.
     limited: whether rates or bounds changed the number, with reason and message: the condition ScalingLimited.
@@ -106,7 +110,7 @@ def decide(
     low, high = bounds
     if current > high or current < low:
         # The bounds were changed, or somebody scaled by hand: at once, whatever was measured.
-        stable = ("SucceededRescale", "the number of pods is brought within the bounds")
+        stable = ("SucceededRescale", "the replica count was brought within minReplicas and maxReplicas")
         many = current > high
         words = ("TooManyReplicas", "more than the maximum") if many else ("TooFewReplicas", "less than the minimum")
         return Decision(high if many else low, stable, (True, words[0], _bound(words[1])))

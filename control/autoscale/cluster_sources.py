@@ -1,4 +1,6 @@
-"""The autoscaler's sources in a running cluster: what agents send, and an adapter or a Prometheus for all else."""
+"""The autoscaler's metric sources in a running cluster: agents for resource metrics, and an adapter or Prometheus for
+custom and external metrics.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ PodNames = Callable[[str, Selector], Iterable[str]]
 
 
 class ClusterSources:
-    """See `sources.Sources`.
+    """The implementation of `sources.Sources` for a running cluster.
 
     Args:
         metrics_cache: what agents send; on the leader.
@@ -50,7 +52,7 @@ class ClusterSources:
     ) -> Mapping[str, Sample]:
         """What pods use of cpu or memory, by pod. A pod without the container has no sample."""
         if resource not in ("cpu", "memory"):
-            raise UnusableMetricError(f"the use of {resource} is not measured: agents measure cpu and memory")
+            raise UnusableMetricError(f"no metrics for resource {resource}: only cpu and memory are measured")
         found = {}
         for pod in self._metrics_cache.usage(namespace, selector):
             if container:
@@ -75,7 +77,7 @@ class ClusterSources:
             found = await self._client().of_objects("pods", namespace, names, metric, labels)
         if not found:
             raise UnusableMetricError(
-                f"no metrics returned from custom metrics API: {metric} has no series of these pods"
+                f"no metrics returned from custom metrics API: {metric} has no series for these pods"
             )
         return found
 
@@ -91,7 +93,8 @@ class ClusterSources:
             found = await self._client().of_objects(resource, "" if own else namespace, (name,), metric, labels)
         if reference.name not in found:
             raise UnusableMetricError(
-                f"no metrics returned from custom metrics API: {metric} has no series of {reference.kind}/{reference.name}"
+                f"no metrics returned from custom metrics API: {metric} has no series for "
+                f"{reference.kind}/{reference.name}"
             )
         return found[reference.name].value
 

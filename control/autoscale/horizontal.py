@@ -1,4 +1,4 @@
-"""What a HorizontalPodAutoscaler makes of its measurements: the number to set, and the status that says why.
+"""Evaluates a HorizontalPodAutoscaler's measurements: the replica count to set, and the status that explains it.
 
 Each metric proposes a number of pods; the largest counts. A metric that could not be measured proposes nothing, and
 then the number is never lowered: what is not known may be what keeps the pods busy. When no metric could be measured,
@@ -17,7 +17,7 @@ from control.autoscale.behaviour import (
     DEFAULT_DOWN,
     DEFAULT_UP,
     UP_WITHOUT_BEHAVIOUR,
-    Policy,
+    RateLimit,
     Recommendation,
     Rules,
     ScaleEvent,
@@ -90,7 +90,9 @@ GOT_SCALE: Final = Condition(
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """Attributes:
+    """The result of evaluating an autoscaler.
+
+    Attributes:
     replicas: what to set; None: leave the target alone.
     desired: what the status reports as desired.
     why: the reason of a change, as the event states it.
@@ -190,7 +192,7 @@ def _rules(configured: HPAScalingRules | None, default: Rules) -> Rules:
         return default
     window = configured.stabilization_window_seconds
     policies = tuple(
-        Policy(policy.type, policy.value, dt.timedelta(seconds=policy.period_seconds))  # type: ignore[arg-type]
+        RateLimit(policy.type, policy.value, dt.timedelta(seconds=policy.period_seconds))  # type: ignore[arg-type]
         for policy in configured.policies
     )
     return Rules(
@@ -238,7 +240,7 @@ def _rescaled(replicas: int) -> Condition:
 
 
 def _inactive(problems: Sequence[Problem]) -> tuple[str, str]:
-    reason, message = problems[0][:2] if problems else ("FailedGetMetrics", "there is no metric to scale by")
+    reason, message = problems[0][:2] if problems else ("FailedGetMetrics", "the autoscaler has no metrics")
     return reason, f"the HPA was unable to compute the replica count: {message}"
 
 

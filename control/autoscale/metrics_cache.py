@@ -1,4 +1,4 @@
-"""What pods, nodes and volumes use: the last samples of every agent, in the memory of the member that leads.
+"""The resource usage of pods, nodes and volumes: the latest samples from every agent, in the leader's memory.
 
 Agents measure and send (`node.metrics`); their sessions hand each message to `MetricsCache.update`, where it replaces
 what that node said before, so a pod that is gone vanishes with the next message. Nothing is stored: each sample carries
@@ -104,7 +104,7 @@ class _NodeReport:
 
 
 class MetricsCache:
-    """See the module.
+    """The latest usage samples of every node.
 
     Args:
         labels: a pod's labels by namespace and name, None when there is no such pod; called only for readings with a selector.
@@ -180,7 +180,9 @@ class MetricsCache:
 
     def collect(self) -> Iterable[Metric]:
         """For prometheus-client: how old what is known of each node is."""
-        family = GaugeMetricFamily("steersman_usage_age_seconds", "Since a node was last measured", labels=("node",))
+        family = GaugeMetricFamily(
+            "steersman_usage_age_seconds", "Time since the node's last usage sample", labels=("node",)
+        )
         now = self._clock.monotonic()
         for name, report in list(self._nodes.items()):
             family.add_metric((name,), now - report.taken)

@@ -1,4 +1,4 @@
-"""Custom and external metrics, asked of a Prometheus by queries that the operator writes down.
+"""Reads custom and external metrics from Prometheus, with queries that the operator configures.
 
 The configuration (`--autoscaler-metrics FILE`, YAML) names the server and, for each metric, a query in which these
 stand for what is asked: `$namespace`; `$names`, the objects' names as a regular expression; `$labels`, further matchers
@@ -101,13 +101,13 @@ def read_configuration(path: Path) -> Configuration:
         raise ConfigurationError(f"{path}: {' '.join(str(error).split())}") from None
     if not found.prometheus.startswith(("http://", "https://")):
         raise ConfigurationError(
-            f"{path}: prometheus must be a URL, as http://127.0.0.1:9090, not {found.prometheus!r}"
+            f"{path}: prometheus must be a URL such as http://127.0.0.1:9090, not {found.prometheus!r}"
         )
     rules = Counter((rule.name, rule.resource) for rule in found.custom)
     rules.update((rule.name, "external") for rule in found.external)
     twice = {name for (name, _), count in rules.items() if count > 1}
     if twice:
-        raise ConfigurationError(f"{path}: there are two rules for {', '.join(sorted(twice))}")
+        raise ConfigurationError(f"{path}: duplicate rules for {', '.join(sorted(twice))}")
     return found
 
 
@@ -133,7 +133,7 @@ class Prometheus:
         """A metric of some objects, by name; those without a series are missing. Raises UnusableMetricError."""
         rule = next((one for one in self.configuration.custom if (one.name, one.resource) == (metric, resource)), None)
         if rule is None:
-            raise UnusableMetricError(f"the autoscaler's metrics have no rule for {metric} of {resource}")
+            raise UnusableMetricError(f"--autoscaler-metrics has no rule for the metric {metric} of {resource}")
         wanted = "|".join(re.escape(name) for name in names) or "^$"
         series = await self.ask(_filled(rule.query, namespace, wanted, labels))
         return {
@@ -146,7 +146,7 @@ class Prometheus:
         """The series of an external metric, if there are any. Raises UnusableMetricError."""
         rule = next((one for one in self.configuration.external if one.name == metric), None)
         if rule is None:
-            raise UnusableMetricError(f"the autoscaler's metrics have no rule for the external metric {metric}")
+            raise UnusableMetricError(f"--autoscaler-metrics has no rule for the external metric {metric}")
         return await self.ask(_filled(rule.query, namespace, ".*", labels))
 
     async def ask(self, query: str) -> Sequence[Series]:
@@ -157,19 +157,17 @@ class Prometheus:
             answer = msgspec.json.decode(body)
             if answer.get("status") != "success":
                 raise UnusableMetricError(
-                    f"the Prometheus at {self.configuration.prometheus} refused: {answer.get('error')}"
+                    f"Prometheus at {self.configuration.prometheus} rejected the query: {answer.get('error')}"
                 )
             return _series(answer["data"])
         except (OSError, TimeoutError) as error:
-            why = str(error) or "it did not answer in time"
-            raise UnusableMetricError(
-                f"the Prometheus at {self.configuration.prometheus} cannot be asked: {why}"
-            ) from None
+            why = str(error) or "timed out"
+            raise UnusableMetricError(f"cannot query Prometheus at {self.configuration.prometheus}: {why}") from None
         except (msgspec.DecodeError, KeyError, TypeError, ValueError, AttributeError) as error:
             if isinstance(error, UnusableMetricError):
                 raise
             raise UnusableMetricError(
-                f"the Prometheus at {self.configuration.prometheus} answered what cannot be read: {error!r}"
+                f"invalid response from Prometheus at {self.configuration.prometheus}: {error!r}"
             ) from None
 
 
@@ -192,7 +190,9 @@ def _series(data: Mapping[str, Any]) -> Sequence[Series]:
     """A vector or a scalar; NaN and infinite values are dropped."""
     rows = [{"metric": {}, "value": data["result"]}] if data["resultType"] == "scalar" else data["result"]
     if data["resultType"] not in ("scalar", "vector"):
-        raise UnusableMetricError(f"the query's result is a {data['resultType']}: it must be one value for each series")
+        raise UnusableMetricError(
+            f"the query returns a {data['resultType']}: it must return a scalar or an instant vector"
+        )
     found = []
     for row in rows:
         at, text = row["value"]
@@ -213,7 +213,7 @@ def matchers(labels: Selector | None) -> str:
     for requirement in labels.requirements if labels is not None else ():
         name = requirement.key
         if not re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*", name):
-            raise UnusableMetricError(f"the selector's key {name!r} cannot be the name of a metric's label")
+            raise UnusableMetricError(f"the selector key {name!r} is not a valid Prometheus label name")
         values = "|".join(re.escape(value) for value in sorted(requirement.values))
         match requirement.operator:
             case "=" | "in":

@@ -1,4 +1,4 @@
-"""From one of an autoscaler's metrics to the number of pods that it proposes; and how status and events name it."""
+"""Computes the replica count that one metric proposes, and names the metric for statuses and events."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def propose(
     """What one metric asks for. Raises UnusableMetricError."""
     source = source_of(metric)
     if source is None:
-        raise UnusableMetricError(f"the metric of type {metric.type!r} says nothing of itself")
+        raise UnusableMetricError(f"the metric of type {metric.type!r} has no source of that type")
     target: MetricTarget = source.target
     match metric.type:
         case "Resource" | "ContainerResource":
@@ -176,5 +176,5 @@ def value_of(metric: MetricSpec) -> str:
 
 def _millis(amount: str | int | None) -> int:
     if amount is None:
-        raise UnusableMetricError("the target names no value of the type that the metric needs")
+        raise UnusableMetricError("the metric's target has no value for its target type")
     return quantity.millis(amount)

@@ -156,7 +156,7 @@ def by_utilization(
     Raises:
         UnusableMetricError: no pods, no measurement, a container that requests nothing.
     """
-    groups = group(_some(pods), samples, now, cpu=resource == "cpu")
+    groups = group(_require_pods(pods), samples, now, cpu=resource == "cpu")
     used = {name: samples[name].value for name in groups.ready}
     if not used:
         raise UnusableMetricError("did not receive metrics for targeted pods (pods might be unready)")
@@ -164,7 +164,7 @@ def by_utilization(
     requested = {pod.name: _request(pod, resource, container) for pod in pods if pod.name in counting}
     total = sum(requested[name] for name in used)
     if total == 0:
-        raise UnusableMetricError(f"the pods request 0 {resource}: a share of nothing cannot be a target")
+        raise UnusableMetricError(f"the pods request 0 {resource}, so their utilization cannot be computed")
     utilization = sum(used.values()) * 100 // total
     average = sum(used.values()) // len(used)
 
@@ -175,7 +175,7 @@ def by_utilization(
     fallback = max(100, target)
     assumed = {name: requested[name] * fallback // 100 for name in groups.missing}
     replicas, why = _weigh(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
-    return Proposal(replicas, f"{utilization} % of the requests, {target} % wanted: {why}", average, utilization)
+    return Proposal(replicas, f"{utilization} % of the requests, target {target} %: {why}", average, utilization)
 
 
 def by_average(
@@ -193,7 +193,7 @@ def by_average(
     Raises:
         UnusableMetricError: no pods, no measurement.
     """
-    groups = group(_some(pods), samples, now, cpu=resource == "cpu")
+    groups = group(_require_pods(pods), samples, now, cpu=resource == "cpu")
     used = {name: samples[name].value for name in groups.ready}
     if not used:
         raise UnusableMetricError("did not receive metrics for targeted pods (pods might be unready)")
@@ -204,7 +204,7 @@ def by_average(
 
     assumed = dict.fromkeys(groups.missing, target)
     replicas, why = _weigh(current, ratio_of, used, groups, assumed, tolerances or Tolerances())
-    return Proposal(replicas, f"{_shown(average)} per pod, {_shown(target)} wanted: {why}", average)
+    return Proposal(replicas, f"{_format_quantity(average)} per pod, target {_format_quantity(target)}: {why}", average)
 
 
 def by_value(
@@ -218,19 +218,19 @@ def by_value(
         UnusableMetricError: there should be pods, and are none.
     """
     ratio = measured / target
-    summary = f"{_shown(measured)} measured, {_shown(target)} wanted"
+    summary = f"{_format_quantity(measured)} measured, target {_format_quantity(target)}"
     if current == 0:
-        return Proposal(math.ceil(ratio), f"{summary}: from none", value=measured)
+        return Proposal(math.ceil(ratio), f"{summary}: scaling up from zero", value=measured)
     if (tolerances or Tolerances()).cover(ratio):
         return Proposal(current, f"{summary}: within tolerance", value=measured)
-    ready = sum(1 for pod in _some(pods) if pod.phase == "Running" and pod.ready)
+    ready = sum(1 for pod in _require_pods(pods) if pod.phase == "Running" and pod.ready)
     return Proposal(math.ceil(ratio * ready), f"{summary}: {ratio:.2f} × {ready} ready pods", value=measured)
 
 
 def by_total(replicas: int, target: int, measured: int, *, tolerances: Tolerances | None = None) -> Proposal:
     """Pods so that a total, shared by the `replicas` that there are (status.replicas), comes to `target` thousandths each."""
     ratio = measured / (target * replicas) if replicas else math.inf
-    summary = f"{_shown(measured)} in all, {_shown(target)} per pod wanted"
+    summary = f"{_format_quantity(measured)} in total, target {_format_quantity(target)} per pod"
     average = -(-measured // replicas) if replicas else 0
     if (tolerances or Tolerances()).cover(ratio):
         return Proposal(replicas, f"{summary}: within tolerance", average)
@@ -260,16 +260,16 @@ def _weigh(
         values.update(dict.fromkeys(groups.missing, 0))
     values.update(dict.fromkeys(unready, 0))
     careful = ratio_of(values)
-    silent = f"with {len(groups.missing)} pods without a measurement and {len(unready)} not ready"
+    silent = f"with {len(groups.missing)} pods without metrics and {len(unready)} not ready"
     if tolerances.cover(careful) or (ratio < 1.0 < careful) or (careful < 1.0 < ratio):
-        return current, f"{silent} it would be {careful:.2f}: no change"
+        return current, f"{silent} the ratio would be {careful:.2f}: no change"
     wanted = math.ceil(round(careful * len(values), 9))
     if (careful < 1.0 and wanted > current) or (careful > 1.0 and wanted < current):
-        return current, f"{silent} the direction is not certain: no change"
+        return current, f"{silent} the direction is uncertain: no change"
     return wanted, f"{silent}: {careful:.2f} × {len(values)} pods"
 
 
-def _some(pods: Sequence[PodMetricsInfo]) -> Sequence[PodMetricsInfo]:
+def _require_pods(pods: Sequence[PodMetricsInfo]) -> Sequence[PodMetricsInfo]:
     if not pods:
         raise UnusableMetricError("no pods returned by selector while calculating replica count")
     return pods
@@ -290,6 +290,6 @@ def _request(pod: PodMetricsInfo, resource: str, container: str) -> int:
     return total
 
 
-def _shown(value: int) -> str:
+def _format_quantity(value: int) -> str:
     """Thousandths as a quantity."""
     return str(value // 1000) if value % 1000 == 0 else f"{value}m"

@@ -1,4 +1,4 @@
-"""Where the autoscaler's numbers come from.
+"""The interface of the autoscaler's metric sources.
 
 `Sources` is what the controller asks; a source that has no answer raises `UnusableMetricError` with the message that
 users will read in the autoscaler's conditions. Values are thousandths of the metric's unit.

@@ -1,4 +1,4 @@
-"""What pods and nodes used in the last hour: a sample a minute, in the memory of the member that leads.
+"""The resource usage of pods and nodes over the last hour: one sample a minute, in the leader's memory.
 
 For graphs, which would otherwise begin when somebody opens them. A sample takes 24 bytes: 5,000 pods need 7 MB. No
 decision depends on it, and a new leader starts empty.
@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 EVERY_S: Final = 55.0  # less than a minute, so that no sample is missed that comes a little early
-KEPT: Final = 60  # samples
-OLDEST_S: Final = KEPT * 60.0
+MAX_SAMPLES: Final = 60
+OLDEST_S: Final = MAX_SAMPLES * 60.0
 
 Key = tuple[str, str]  # namespace and name of a pod; of a node the namespace is empty
 
@@ -26,7 +26,7 @@ class Used(NamedTuple):
 
 
 class UsageHistory:
-    """See the module."""
+    """The recent usage samples of every pod and node."""
 
     def __init__(self) -> None:
         self._taken: dict[str, float] = {}  # node -> when its last sample was kept
@@ -40,7 +40,7 @@ class UsageHistory:
         for key, cpu_nano, memory_bytes in used:
             past = self._past.setdefault(key, array("d"))
             past.extend((at, cpu_nano, memory_bytes))
-            if len(past) > 3 * KEPT:
+            if len(past) > 3 * MAX_SAMPLES:
                 del past[:3]
         for key in [key for key, past in self._past.items() if at - past[-3] > OLDEST_S]:
             del self._past[key]

@@ -1,4 +1,4 @@
-"""The controller manager: everything that a leader decides, running over one cache for each kind.
+"""The controller manager: runs all controllers and the scheduler in the leader, with one shared cache for each kind.
 
     manager = ControllerManager(client, clock, entropy, options=[nodelifecycle.Options(heartbeats)])
     await manager.run()        # until cancelled, when leadership ends
@@ -138,7 +138,7 @@ class ControllerManager:
                 group.create_task(recorder.run(), name=f"{recorder.component} events")
             if self._kinds_changed is not None:
                 group.create_task(self.informers.follow(group, self._kinds_changed), name="custom kinds")
-            log.info("controllers and scheduler run")
+            log.info("started the controllers and the scheduler")
 
     async def prepare(self, group: asyncio.TaskGroup) -> None:
         """Make everything and fill the caches; the simulator then runs the rounds itself."""
@@ -185,7 +185,7 @@ class ControllerManager:
             elif controller.options in self._options:
                 yield controller(context, self._options[controller.options])
             else:
-                log.info("%s is off: it has no options", controller.name)
+                log.info("%s is disabled: it is not configured", controller.name)
 
     def _recorder(self, component: str) -> EventRecorder:
         recorder = EventRecorder(self._client, component, self._clock)

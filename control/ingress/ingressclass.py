@@ -1,5 +1,6 @@
 """Decides which Ingresses this controller serves: those of its own classes, and those for ingress-nginx when no other
-controller serves them."""
+controller serves them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What people changed: the writes of one command belong together, and so does all that they led to.
+"""Groups writes into changes: the writes of one command, and all the writes that they caused.
 
 `steer` names the first write of a command as the cause of its others, and the API does so for kubectl, which sends its
 session ID in a header. So a change is known by the revision of its first write, and any write leads back to the change
@@ -20,7 +20,7 @@ from steersman.answers import Finding
 from steersman.clock import rfc3339
 
 RECENT: Final = 20_000  # revisions that are searched for the newest changes
-LINKS: Final = 64
+MAX_CHAIN_LENGTH: Final = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class Change:
 def begin(view: View, revision: int) -> Written | None:
     """The first write of the change that a write belongs to, or came from; None: that is forgotten, or no person made it."""
     found = view.written(revision)
-    for _ in range(LINKS):
+    for _ in range(MAX_CHAIN_LENGTH):
         if found is None:
             return None
         above = view.written(found.cause.revision) if 0 < found.cause.revision < found.revision else None

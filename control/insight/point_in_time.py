@@ -23,7 +23,9 @@ SKEW_S: Final = 1.0  # a client's clock may be so far ahead before its "now" cou
 
 @dataclass(frozen=True, slots=True)
 class PointInTime:
-    """Attributes:
+    """A point in time, resolved to a revision.
+
+    Attributes:
     revision: the newest at that time.
     text: stands for the same state however late it is resolved again.
     time: the time; for a revision, when it was written, None when that is not known.
@@ -48,16 +50,17 @@ def parse(text: str, now: dt.datetime) -> int | dt.datetime:
         try:
             return now - dt.timedelta(seconds=ago)
         except OverflowError:
-            raise ValueError(f"{text!r} is before the beginning of time") from None
+            raise ValueError(f"{text!r} is too far in the past") from None
     try:
         time = parse_time(text)
     except ValueError:
         raise ValueError(
-            f"{text!r} is not a moment: write a revision (1234), how long ago (10m, 1h30m, 2d) or a time (2026-01-31T12:00:00Z)"
+            f"{text!r} is not a point in time: use a revision (1234), a duration (10m, 1h30m, 2d) or a timestamp "
+            "(2026-01-31T12:00:00Z)"
         ) from None
     time = time if time.tzinfo is not None else time.replace(tzinfo=dt.UTC)
     if (time - now).total_seconds() > SKEW_S:
-        raise ValueError(f"{text} lies in the future")
+        raise ValueError(f"{text} is in the future")
     return time
 
 

@@ -1,5 +1,4 @@
-"""What there is to scrape, for a Prometheus without Kubernetes' discovery of its own: /metrics/targets/ROLE on every
-member.
+"""Scrape targets for Prometheus' HTTP service discovery, served at /metrics/targets/ROLE on every member.
 
 The pages are in the format of Prometheus' HTTP service discovery, and list the addresses and `__meta_kubernetes_*`
 labels that `kubernetes_sd_configs` finds for the same role: one relabelling serves both. Roles, addresses and labels
@@ -27,7 +26,7 @@ from typing import Any, Final
 
 import msgspec
 
-from control.insight.state.collector import KEPT_S, Stored
+from control.insight.state.collector import CACHE_TTL_S, Stored
 from control.insight.state.families import Document, controller
 from steersman.changes import LAST_APPLIED
 
@@ -338,7 +337,7 @@ class Targets:
         async with self._making:  # jobs that ask for a role together share its page
             if self._forgetting is not None:
                 self._forgetting.cancel()
-            self._forgetting = asyncio.get_running_loop().call_later(KEPT_S, self._kept.clear)
+            self._forgetting = asyncio.get_running_loop().call_later(CACHE_TTL_S, self._kept.clear)
             stored = {kind: self._present(kind) for kind in ROLES[role]}
             # Each write raises a kind's newest revision; a deletion alone leaves fewer objects.
             state = [(len(found), max((kv.mod_revision for kv in found), default=0)) for found in stored.values()]

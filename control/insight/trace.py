@@ -1,4 +1,4 @@
-"""From a change to running containers: which decision took how long, read from the log and from agents' events.
+"""Traces a change until its containers run: the duration of each step, read from the log and from agents' events.
 
 Writes carry the time at which they entered the log. What happens on a node between two of them is known from its events,
 whose names end in the node's own clock, to the microsecond; where that disagrees with the log's, the log is right, so
@@ -16,7 +16,7 @@ from typing import Final
 from control.insight.changes import Change, consequences, finding_of
 from control.insight.why.explanation import label
 from control.insight.why.source import Written
-from control.insight.why.story import deed, writer
+from control.insight.why.story import describe_write, writer
 from control.insight.why.view import View
 from control.registry import Resource
 from control.store.history import PastWrite
@@ -101,7 +101,7 @@ def _decision(view: View, place: tuple[Resource, str, str], writes: Sequence[Pas
     write = writes[number]
     seen = view.written(write.cause.revision)
     return Span(
-        name=f"{writer(write.cause.actor)} {deed(place[0], place[2], writes, number)}",
+        name=f"{writer(write.cause.actor)} {describe_write(place[0], place[2], writes, number)}",
         kind="decision",
         object=label(place[0].singular, place[2]),
         start=rfc3339_micro(seen.time if seen is not None else write.time),

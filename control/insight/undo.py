@@ -1,4 +1,5 @@
-"""The inverse of a change: what was changed goes back, what was made is deleted, what was deleted is made again.
+"""Computes the inverse of a change: modified fields are restored, created objects deleted, and deleted objects
+recreated.
 
 Only the fields that the change wrote are touched, and only where they still have the value that it gave them; others'
 later changes stay. Where somebody wrote the same field since, that is a conflict, and nothing at all is undone. What a
@@ -90,7 +91,7 @@ def _of_object(
     about = ObjectReference(api_version=resource.api_version, kind=resource.kind, namespace=namespace, name=name)
     created = writes[oldest].kv.create_revision == writes[oldest].kv.mod_revision and not writes[oldest].deleted
     if before is None and not created:
-        text = "what it was before is longer ago than history is kept"
+        text = "its previous state is no longer in the history"
         return Inverse(Step(object=about, action="change", conflicts=(text,)))
     if after is not None and after["metadata"].get("deletionTimestamp"):
         after = None  # it was on its way out from then on
@@ -125,7 +126,7 @@ def _sparing(view: View, namespace: Inverse, found: Mapping[str, Inverse]) -> In
             metadata = one["metadata"]
             writes = view.writes(resource, name, metadata["name"])
             if resource.key(name, metadata["name"]) not in found and writes and is_person(writes[-1].cause.actor):
-                others.append(f"{resource.kind} {metadata['name']} in it is of another change")
+                others.append(f"it contains {resource.kind} {metadata['name']}, which was created by another change")
     step = msgspec.structs.replace(namespace.step, conflicts=(*namespace.step.conflicts, *others[:3]))
     return replace(namespace, step=step)
 
@@ -136,10 +137,12 @@ def _create(about: ObjectReference, before: Document, now: Document | None, reso
     if any(owner.get("controller") for owner in metadata.get("ownerReferences") or ()):
         return None  # its controller makes another
     if now is not None and now["metadata"]["uid"] != metadata["uid"]:
-        return Inverse(Step(object=about, action="create", conflicts=("somebody has made another of this name since",)))
+        return Inverse(
+            Step(object=about, action="create", conflicts=("another object with this name has been created since",))
+        )
     if now is not None:
         return Inverse(
-            Step(object=about, action="create", conflicts=("it is still being deleted: try again when it is gone",))
+            Step(object=about, action="create", conflicts=("it is still terminating: try again when it is gone",))
         )
     kept = {key: value for key, value in metadata.items() if key not in (*PASSING, "deletionGracePeriodSeconds")}
     kept.pop("ownerReferences", None)  # owners that went, too, have other uids now
@@ -250,7 +253,7 @@ def _who(path: str, later: Sequence[PastWrite]) -> str:
     if later:
         write = later[-1]
         return f"{writer(write.cause.actor)} has changed it since (revision {write.kv.mod_revision})"
-    return "it is not what the change made of it"
+    return "its current state differs from the result of the change"
 
 
 def _document(write: PastWrite) -> Document | None:

@@ -1,4 +1,4 @@
-"""A refusal as people read it: Kubernetes' message, with the numbers added.
+"""Formats the message for an unschedulable pod: Kubernetes' text, with the numbers added.
 
 0/3 nodes are available: 1 Insufficient cpu (4 requested, at most 1500m of 2 free on node-1), 2 node(s) had
 untolerated taint {node.kubernetes.io/unreachable: }.

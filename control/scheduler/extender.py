@@ -1,4 +1,4 @@
-"""Rules that are not the scheduler's own: asked before a batch of pods is decided about, heeded like any filter and score.
+"""Scheduler extenders: external rules that are queried before each batch of pods and applied like filters and scores.
 
 Asking may take long, and waits beside the loop; deciding does not wait. What is not answered in time is left out.
 """

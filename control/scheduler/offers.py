@@ -1,4 +1,4 @@
-"""Room for other schedulers, in the same table of nodes that this one places its pods in.
+"""Offers free capacity to other schedulers, and reserves it in the built-in scheduler's node table.
 
 What another scheduler books counts at once, like a decision of our own, and is given back when its binding is refused.
 Nothing here waits, so between looking and booking nothing else can run.
@@ -96,10 +96,10 @@ class Offers:
         for namespace, name, uid, node in wanted:
             pod = self._pods.get(namespace, name)
             if pod is None or pod.uid != uid:
-                refused.append(f"pod {namespace}/{name} does not exist any more")
+                refused.append(f"pod {namespace}/{name} no longer exists")
                 continue
             if pod.spec.node_name or uid in self._nodes.pods:
-                refused.append(f"pod {namespace}/{name} has a node already")
+                refused.append(f"pod {namespace}/{name} is already assigned to a node")
                 continue
             why = self._refusal(pod_info(pod), node)
             refused.append(why)
@@ -108,14 +108,14 @@ class Offers:
                 booked.append(uid)
         if together and any(refused):
             self.release(booked)
-            return [why or "others of the group cannot be placed" for why in refused]
+            return [why or "other pods of the group cannot be scheduled" for why in refused]
         return refused
 
     def _refusal(self, pod: PodInfo, node: str) -> str:
         """Why a pod may not go to a node; empty: it may."""
         row = self._nodes.rows.get(node)
         if row is None or not self._nodes.alive[row]:
-            return f"there is no node {node}"
+            return f"node {node} does not exist"
         left, found = passing(self._nodes, pod, self._profile, self._filter_cache, whole=True)
         if left[row]:
             return ""

@@ -1,4 +1,4 @@
-"""What filters and scores are.
+"""The interfaces of scheduler plug-ins: filters and scores.
 
 A filter answers for all nodes at once: `Refusal`s, each a reason with the nodes that it holds for. No refusal means
 that every node will do. A score rates all nodes from 0 to MAX_NODE_SCORE; only the ratings of nodes that passed are
@@ -34,7 +34,9 @@ class ClusterEvent(Flag):
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """Attributes:
+    """The nodes that a filter rejects for one reason.
+
+    Attributes:
     reason: Kubernetes' words, as "Insufficient cpu".
     nodes: those that are refused for it.
     detail: the numbers behind it for the nodes that it was decisive for; called only when no node is left.
@@ -51,7 +53,9 @@ class Refusal:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """Attributes:
+    """A plug-in that rejects the nodes on which a pod cannot run.
+
+    Attributes:
     refuse: the rule, about all nodes, whatever earlier filters said of them.
     static: the answer depends on labels, taints and names of nodes alone, so pods of one signature share it.
     requeue_on: events that may lift its refusal.
@@ -65,7 +69,9 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class Score:
-    """Attributes:
+    """A plug-in that rates the feasible nodes for a pod.
+
+    Attributes:
     rate: the rule, given the nodes that passed every filter.
     weight: how much it counts among the scores.
     """

@@ -1,4 +1,4 @@
-"""What the scheduler must know of a pod, worked out once."""
+"""The scheduling requirements of a pod, computed once."""
 
 from __future__ import annotations
 
@@ -70,7 +70,9 @@ class Spread:
 
 
 class PodInfo(msgspec.Struct, frozen=True, gc=False):
-    """Attributes:
+    """The fields of a pod that filters and scores read.
+
+    Attributes:
     requests: integer amounts by resource (millicores, bytes, units), "pods" always 1.
     nonzero_cpu, nonzero_memory: the same with defaults for containers that request nothing, for scores.
     signature: equal for pods that the same nodes' labels, taints and names suit.

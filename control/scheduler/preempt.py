@@ -1,4 +1,4 @@
-"""Preemption: which pods have to go so that one that matters more, and fits nowhere, gets a place.
+"""Preemption: chooses the lower-priority pods to delete so that an unschedulable pod fits.
 
 On every node that it may use at all, the pods of lower priority are taken off the table. Where it fits then, they are
 put back one after the other, the most important first, as long as it still fits; the others are its victims. All nodes

@@ -1,4 +1,4 @@
-"""The scheduling queue: pods to place now, pods that wait out a back-off, pods that nothing could be found for.
+"""The scheduling queue: active pods, pods in back-off, and unschedulable pods.
 
 A refused pod waits until something happens that one of the filters that refused it names (`Filter.requeue_on`), or for
 five minutes. Higher priority goes first, then the earlier arrival. Source of the scheme: Kubernetes' scheduling queue

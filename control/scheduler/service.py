@@ -58,20 +58,20 @@ COMPONENT = "default-scheduler"  # the source of its events, as kubectl users kn
 BATCH_MAX = 128  # pods per round: 50 ms of decisions at 1,000 nodes, between two yields to other work
 MESSAGE_MAX = 1_000
 
-ATTEMPTS = Counter("steersman_scheduler_attempts_total", "Decisions by result", ["profile", "result"])
-VICTIMS = Counter("steersman_scheduler_preempted_total", "Pods deleted to make room for one of higher priority")
-REFUSALS = Counter("steersman_scheduler_refusals_total", "Unschedulable decisions by reason", ["plugin", "reason"])
+ATTEMPTS = Counter("steersman_scheduler_attempts_total", "Scheduling attempts by result", ["profile", "result"])
+VICTIMS = Counter("steersman_scheduler_preempted_total", "Pods preempted for a pod with higher priority")
+REFUSALS = Counter("steersman_scheduler_refusals_total", "Unschedulable attempts by reason", ["plugin", "reason"])
 DECISION = Histogram(
     "steersman_scheduler_decision_seconds",
-    "Time to decide about one pod, and about who has to go for it",
+    "Time to schedule one pod, including preemption",
     buckets=(0.00003, 0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0),
 )
 LATENCY = Histogram(
     "steersman_scheduler_pod_seconds",
-    "From a pod's arrival in the queue to its binding",
+    "Time from a pod's arrival in the queue to its binding",
     buckets=(0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 60.0),
 )
-PENDING = Gauge("steersman_scheduler_pending_pods", "Pods without a node", ["queue"])
+PENDING = Gauge("steersman_scheduler_pending_pods", "Pods waiting to be scheduled", ["queue"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,8 +273,8 @@ class Scheduler:
                 self._forget(one.pod.uid)
                 continue
             except Exception as error:
-                log.exception("the decision about pod %s failed", one.pod.key)
-                message = f"the scheduler failed about this pod, and will try again: {error!r}"
+                log.exception("cannot schedule pod %s", one.pod.key)
+                message = f"internal scheduler error, will retry: {error!r}"
                 self._recorder.record(
                     _reference(one.pod), "Warning", "FailedScheduling", message, cause=one.pod.revision
                 )
@@ -296,7 +296,7 @@ class Scheduler:
                 if pod.uid in self._nominated:  # else it is gone meanwhile, and nobody has to leave for it
                     await self._evict_victims(pod, preemption)
         except Exception:
-            log.exception("%d decisions could not be written: they are made again", len(decided))
+            log.exception("cannot write %d scheduling decisions: retrying", len(decided))
             for one, _ in decided:
                 self.queue.failed(one)
         return True
@@ -342,7 +342,7 @@ class Scheduler:
         try:
             results = await self._client.batch([request for _, _, request in writes])
         except ApiError as error:
-            log.info("%d bindings failed together: %s", len(writes), error)
+            log.info("a batch of %d bindings failed: %s", len(writes), error)
             for one, decision, _ in writes:
                 self._unbound(one, decision, error)
             return
@@ -423,7 +423,7 @@ class Scheduler:
                 message = f"Preempted by pod {pod.uid} on node {preemption.node}"
                 self._recorder.record(_reference(victim), "Normal", "Preempted", message, cause=pod.revision)
                 continue
-            log.info("%s was not deleted to make room for %s: %s", victim.key, pod.key, refused)
+            log.info("cannot preempt %s for %s: %s", victim.key, pod.key, refused)
             if victim.uid in self.nodes.pods:
                 self.nodes.place(victim, preemption.node)
         if any(errors):
@@ -445,7 +445,7 @@ class Scheduler:
         if not decision.node:
             return  # only its condition was not written; the event says the same
         ATTEMPTS.labels(one.pod.scheduler, "error").inc()
-        log.info("binding %s to %s was refused: %s", one.pod.key, decision.node, error)
+        log.info("binding %s to %s was rejected: %s", one.pod.key, decision.node, error)
         current = self._pod_cache.get(one.pod.namespace, one.pod.name)
         if current is None or current.uid != one.pod.uid or current.spec.node_name:
             if current is None or current.uid != one.pod.uid:
@@ -464,7 +464,7 @@ class Scheduler:
         message = explain(decision)[:MESSAGE_MAX]
         _, place = self._nominated.get(pod.uid, (pod, ""))
         if place:
-            message = f"{message} Pods of lower priority leave {place} for it."
+            message = f"{message} Waiting for preempted pods to terminate on {place}."
         self._recorder.record(_reference(pod), "Warning", "FailedScheduling", message, cause=pod.revision)
         current = self._pod_cache.get(pod.namespace, pod.name)
         present = current.condition("PodScheduled") if current is not None else None

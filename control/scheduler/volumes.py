@@ -1,5 +1,5 @@
-"""Which volume a claim can have, and where. Pure: for the scheduler, which chooses the node, and for the binder, which
-chooses the volume.
+"""Matches claims to volumes and nodes. These pure functions are shared by the scheduler, which chooses the node, and
+the binder, which chooses the volume.
 """
 
 from __future__ import annotations
@@ -80,18 +80,23 @@ def unfit(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str | None:
     if volume.deleting:
         return "it is being deleted"
     if spec.storage_class_name != wanted.storage_class_name:
-        return f"its class is {spec.storage_class_name!r}, not {wanted.storage_class_name!r}"
+        return f"its storage class is {spec.storage_class_name!r}, not {wanted.storage_class_name!r}"
     if spec.volume_mode != wanted.volume_mode:
-        return f"its mode is {spec.volume_mode}, not {wanted.volume_mode}"
+        return f"its volumeMode is {spec.volume_mode}, not {wanted.volume_mode}"
     if spec.volume_attributes_class_name != wanted.volume_attributes_class_name:
-        return f"its attributes are of class {spec.volume_attributes_class_name!r}, not {wanted.volume_attributes_class_name!r}"
+        return (
+            f"its VolumeAttributesClass is {spec.volume_attributes_class_name!r}, not "
+            f"{wanted.volume_attributes_class_name!r}"
+        )
     missing = set(wanted.access_modes) - set(spec.access_modes)
     if missing:
-        return f"it can't be mounted as {', '.join(sorted(missing))}"
+        return f"it lacks the access mode {', '.join(sorted(missing))}"
     if size(volume) < requested_size(claim):
-        return f"it holds {spec.capacity.get('storage', '0')}, not {wanted.resources.requests.get('storage')}"
+        return (
+            f"its capacity is {spec.capacity.get('storage', '0')}, less than {wanted.resources.requests.get('storage')}"
+        )
     if wanted.selector is not None and not from_label_selector(wanted.selector).matches(volume.metadata.labels):
-        return "its labels are others than the claim selects"
+        return "its labels do not match the claim's selector"
     return None
 
 

@@ -1,5 +1,5 @@
-"""Whole clusters on a clock of their own: the real admission, controllers and scheduler over a store in memory, with
-nodes that start what is bound to them.
+"""Simulated clusters on a virtual clock: the real admission, controllers and scheduler over an in-memory store, with
+simulated nodes.
 
 `cluster` is such a cluster, `nodes` its agents, `loop` an event loop in which waiting takes no time. `process` runs one
 on a copy of a real cluster's state, for `steer whatif` (`control.api.simulations` starts it); `forecast` reports the

@@ -50,14 +50,16 @@ QUIET_S: Final = (
     330.0  # without a change until nothing more is expected: pods stay for 300 s on nodes that are not ready
 )
 LIMIT_S: Final = 3600.0  # for what never comes to rest
-LOOK_S: Final = 1.0
+POLL_INTERVAL_S: Final = 1.0
 # What these do is triggered by the clock alone, and is no consequence of anything that is tried here.
 BY_THE_CLOCK: Final = (cronjob.NAME, eventexpiry.NAME, nodelease.NAME, ttlafterfinished.NAME)
 NOISE: Final = ("/core/events/", "/coordination.k8s.io/leases/")  # changes that no decision depends on
 
 
 class SimulatedCluster:
-    """Attributes:
+    """A control plane with simulated nodes, run in the caller's event loop.
+
+    Attributes:
     nodes: the agents; add nodes there, or take their power away.
     client: of the control plane itself, which may do everything.
     assumptions: webhooks that would have been asked.
@@ -146,7 +148,7 @@ class SimulatedCluster:
         for task in self._tasks:
             if task.done():
                 task.result()
-                raise RuntimeError(f"{task.get_name()} ended by itself")
+                raise RuntimeError(f"{task.get_name()} stopped unexpectedly")
 
     def _changed(self) -> bool:
         """Whether anything that matters was written since the last look."""
@@ -160,7 +162,7 @@ class SimulatedCluster:
         """Let time pass until nothing changes any more; returns how many seconds later the last change was."""
         began = last = now = self.clock.monotonic()
         while now - last < QUIET_S and now - began < LIMIT_S:
-            await self.pause(LOOK_S)
+            await self.pause(POLL_INTERVAL_S)
             now = self.clock.monotonic()
             if self._changed():
                 last = now
@@ -173,7 +175,7 @@ class SimulatedCluster:
         while not self._changed():
             if self.clock.monotonic() - began > QUIET_S:
                 return False
-            await self.pause(LOOK_S)
+            await self.pause(POLL_INTERVAL_S)
         return True
 
     async def apply(self, *documents: dict[str, Any]) -> None:
@@ -202,10 +204,10 @@ class _AssumedWebhooks(WebhookClient):
         self._assumptions = assumptions
 
     async def post(self, config: Any, body: bytes, timeout_s: float) -> bytes:  # noqa: ARG002
-        self._assumptions[f"the webhook {shown(config)} allows what it would be asked, and changes nothing"] = None
+        self._assumptions[f"the webhook {shown(config)} allows every request and modifies nothing"] = None
         review = msgspec.json.decode(body)
         if review.get("kind") != "AdmissionReview":
-            raise ApiError("ServiceUnavailable", "a simulation asks no webhooks")
+            raise ApiError("ServiceUnavailable", "webhooks are not called in a simulation")
         response = {"uid": review["request"]["uid"], "allowed": True}
         return msgspec.json.encode(
             {"apiVersion": review["apiVersion"], "kind": "AdmissionReview", "response": response}

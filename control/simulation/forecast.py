@@ -21,7 +21,7 @@ from steersman.v1 import objects_pb2, simulation_pb2
 Document = dict[str, Any]
 Thing = simulation_pb2.Forecast.Thing
 State = Mapping[str, KeyValue]  # by key
-May = Callable[[Resource, str, str], bool]  # read an object of a namespace and name
+IsAllowed = Callable[[Resource, str, str], bool]  # read an object of a namespace and name
 
 # Derived from other objects, and adds no information.
 DERIVED: Final = frozenset(("events", "leases", "endpoints", "endpointslices", "controllerrevisions", "ipaddresses"))
@@ -29,7 +29,7 @@ IGNORED_PATHS: Final = ("status", "metadata.managedFields", "metadata.annotation
 REFUSED: Final = ("FailedCreate", "FailedDelete", "FailedUpdate", "FailedScaleOut")  # reasons of events
 
 
-def forecast(before: State, after: State, kinds: Registry, may: May) -> simulation_pb2.Forecast:
+def forecast(before: State, after: State, kinds: Registry, may: IsAllowed) -> simulation_pb2.Forecast:
     """The difference of two states, as far as the caller may read it."""
     result = simulation_pb2.Forecast()
     gone: list[tuple[Thing, Document]] = []
@@ -89,16 +89,16 @@ def thing(resource: Resource, document: Document, owners: _Owners) -> Thing:
         found.node = document["spec"].get("nodeName", "")
         found.workload = owners.workload(document)
     if resource.kind == "ResourceQuota":
-        found.reason = "; ".join(_full(document))
+        found.reason = "; ".join(_exhausted_quotas(document))
     return found
 
 
-def _full(quota: Document) -> Iterable[str]:
+def _exhausted_quotas(quota: Document) -> Iterable[str]:
     """What a quota leaves no room for."""
     used = quota.get("status", {}).get("used", {})
     for name, hard in sorted(quota["spec"].get("hard", {}).items()):
         if name in used and quantity.parse(used[name]) >= quantity.parse(hard):
-            yield f"{name} is full: {used[name]} of {hard} is used, so what ends is not replaced beyond it"
+            yield f"{name} is exhausted: {used[name]} of {hard} is used, so replacement pods may be rejected"
 
 
 class _Owners:
@@ -139,7 +139,7 @@ def _compare(
         return
     if "deletionTimestamp" in now["metadata"] and "deletionTimestamp" not in was["metadata"]:
         finalizers = ", ".join(now["metadata"].get("finalizers", ()))
-        found.reason = f"it waits for its finalizers: {finalizers}" if finalizers else ""
+        found.reason = f"it is waiting for finalizers: {finalizers}" if finalizers else ""
         result.removed.append(found)
         return
     if "ownerReferences" in now["metadata"] and resource.kind == "ReplicaSet":
@@ -181,10 +181,10 @@ def _match(
 
 
 def _pending(result: simulation_pb2.Forecast, pod: Thing, document: Document) -> None:
-    pod.reason = _condition(document, "PodScheduled").get("message") or "no scheduler has looked at it"
+    pod.reason = _condition(document, "PodScheduled").get("message") or "it has not been processed by a scheduler"
     scheduler = document["spec"].get("schedulerName", "")
     if not _condition(document, "PodScheduled") and scheduler != "default-scheduler":
-        pod.reason = f"it waits for the scheduler {scheduler}, which is none of the simulation's"
+        pod.reason = f"it is assigned to the scheduler {scheduler}, which is not simulated"
     result.pending.append(pod)
 
 
@@ -208,6 +208,6 @@ def _about(event: Document) -> Thing:
     )
 
 
-def _is_visible(event: Document, kinds: Registry, may: May) -> bool:
+def _is_visible(event: Document, kinds: Registry, may: IsAllowed) -> bool:
     metadata = event["metadata"]
     return may(kinds.find(kind="Event"), metadata.get("namespace", ""), metadata["name"])

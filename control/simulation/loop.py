@@ -25,7 +25,7 @@ class _Selector(selectors.DefaultSelector):
         if found or timeout == 0:
             return found
         if timeout is None:
-            raise RuntimeError("nothing will ever happen here any more: no task has anything to wait for")
+            raise RuntimeError("the simulation is deadlocked: no task is runnable and no timer is pending")
         self.clock.advance(max(timeout, 1e-6))  # datetime has no smaller steps
         return found
 

@@ -1,4 +1,4 @@
-"""The process of one simulation: a copy of a cluster, and a caller who tries things on it.
+"""The subprocess of one simulation: it holds a copy of the cluster and serves one caller's requests against it.
 
 First the copy comes to rest by itself, so that what is under way in the cluster is not taken for a consequence of what
 the caller does. Then requests are answered one after the other. Between two of them no time passes. The process ends
@@ -105,7 +105,7 @@ class Simulation:
                     return pb.SimulationResponse(changed=True)
                 case "foretell":
                     return pb.SimulationResponse(forecast=await self._forecast())
-            raise bad_request("an empty request to a simulation")
+            raise bad_request("the simulation request is empty")
         except ApiError as error:
             return pb.SimulationResponse(error=error.to_proto())
 
@@ -165,7 +165,7 @@ class Simulation:
             if synced.events or not request.revision:
                 return synced
             if not await self._cluster.wait(0.0):
-                raise ApiError("Expired", "nothing changes any more in this simulation")
+                raise ApiError("Expired", "the simulation has finished: there will be no more changes")
 
     def _kill(self, names: Any) -> None:
         """Nodes fall silent. Raises ApiError."""

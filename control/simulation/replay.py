@@ -1,4 +1,4 @@
-"""`steer replay`: the decisions of a bug report, made again.
+"""`steer replay`: runs the controllers and the scheduler again on the state recorded in a bug report.
 
 The report's writes happen again, each at its time. The real controllers and the scheduler follow them as they did in the
 cluster and decide; but what they decide is noted instead of done, because the log says what was done. A decision depends on
@@ -99,11 +99,14 @@ class Replay:
                 stream = cast(IO[bytes], unpacked)
                 self.header = msgspec.json.decode(read_frame(stream), type=Header)
                 if self.header.format != FORMAT:
-                    raise ValueError(f"it has format {self.header.format}, this version reads {FORMAT}: upgrade")
+                    raise ValueError(
+                        f"the report has format {self.header.format}, but this version reads format {FORMAT}: upgrade "
+                        "Steersman"
+                    )
                 state, records = snapshot.read(_frames(stream))
                 found = list(records)
         except (OSError, EOFError, StoreError, msgspec.DecodeError) as error:
-            raise ValueError(f"{file} is no report of `steer report`, or not whole: {error}") from None
+            raise ValueError(f"{file} is not a report from `steer report`, or is truncated: {error}") from None
         self._base, self._history = found[: state.base], found[state.base :]
         self.revision = state.revision
         self._began = max((record[7] for record in self._base), default=found[0][7] if found else state.time)
@@ -279,13 +282,14 @@ def _print_report(report: Replay, digest: str, others: Sequence[Written]) -> Non
     print_line(f"revisions {report.header.since + 1} to {report.revision} of version {report.header.version}")
     for actor, count in sorted(Counter(one.actor for one in report.decisions).items()):
         print_line(f"  {actor}: {count} decisions")
-    print_line(f"digest of all decisions, the same on every machine: sha256:{digest}")
+    print_line(f"digest of all decisions (identical on every machine): sha256:{digest}")
     same = len(report.written) - len(others)
-    print_line(f"{same} of the {len(report.written)} writes that they made in the cluster are decided again")
+    print_line(f"the replay reproduced {same} of the {len(report.written)} writes that they made in the cluster")
     for one in others[:WRITES_SHOWN]:
         place = f" on {one.node}" if one.node else ""
         print_line(
-            f"  not so: {one.actor} wrote {one.resource} {one.namespace}/{one.name}{place} at revision {one.revision}"
+            f"  not reproduced: {one.actor} wrote {one.resource} {one.namespace}/{one.name}{place} at revision "
+            f"{one.revision}"
         )
     if len(others) > WRITES_SHOWN:
-        print_line(f"  and {len(others) - WRITES_SHOWN} more: -o json lists them")
+        print_line(f"  and {len(others) - WRITES_SHOWN} more: use -o json to list them")

@@ -61,7 +61,7 @@ class SetAsideError(Exception):
     def __init__(self, component: str) -> None:
         super().__init__(
             f"{component} ignores this object, because processing it stalled or crashed the control plane twice. "
-            "Change the object to have it tried again, or delete it"
+            "Modify the object to retry, or delete it"
         )
 
 
@@ -161,7 +161,7 @@ class Watchdog:
                 self._inside = False
         except _Interrupt as interrupt:
             reason = str(interrupt)
-            log.exception("%s is interrupted: it %s", name or "a request", reason)
+            log.exception("interrupted %s: it %s", name or "a request", reason)
         except MemoryError:
             reason = ""
         finally:
@@ -170,7 +170,7 @@ class Watchdog:
         # Here the interrupted frames and their memory have been freed.
         if not reason and not _has_spare_memory():
             raise MemoryError  # the whole member is short of memory, which is not this work's fault
-        raise StalledError(f"processing it {reason or 'used up the memory'} and was interrupted")
+        raise StalledError(f"processing it {reason or 'ran out of memory'} and was interrupted")
 
     def _tick(self, _signal: int, _frame: types.FrameType | None) -> None:
         signal.setitimer(signal.ITIMER_VIRTUAL, FROZEN_S)

@@ -56,12 +56,12 @@ class Strikes:
         try:
             self._marker_path, self._marker = _open_marker(data_dir)
         except OSError as error:
-            log.warning("an object that crashes this member cannot be detected: %s", error)
+            log.warning("cannot detect objects that crash this member: %s", error)
             return
         name = self._marker[1 : 1 + self._marker[0]].decode(errors="replace")
         self.leave()
         if name:
-            log.warning("the previous process of this member ended during this work: %s", name)
+            log.warning("the previous process of this member exited while processing: %s", name)
             self.add(name)
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""CertificateSigningRequests: approved where rules say so, signed where approved, deleted when old.
+"""Approves CertificateSigningRequests that match the rules, signs approved ones, and deletes old ones.
 
 Three of Kubernetes' controllers in one, since each looks at the same object when it changes:
 
@@ -87,7 +87,9 @@ class CertificateSigningRequest(KubeObject, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A CertificateSigningRequest, with the results of its authorization and signing.
+
+    Attributes:
     allowed: why the approver may approve it ("": it may not).
     certificate: what the signer would issue; empty while nothing may be signed.
     problem: why it cannot sign.
@@ -106,7 +108,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if left <= 0:
         plan.add(
             Delete(CertificateSigningRequest, request.name, uid=request.uid),
-            f"certificate request {request.name} has been decided, or waited for it, long enough",
+            f"delete certificate request {request.name}: it has expired",
         )
         return plan.result()
     plan.again(left + SLACK_S)
@@ -183,8 +185,8 @@ def problem_of(signer: str, wanted: RequestedSubject, usages: Sequence[str]) -> 
         case "kubernetes.io/kube-apiserver-client":
             if "client auth" not in given or not given <= _CLIENT_USAGES:
                 return (
-                    "usages did not match: client auth, with digital signature and key encipherment, "
-                    "are what this signer signs"
+                    "usages did not match: this signer requires client auth, and also allows digital signature and key "
+                    "encipherment"
                 )
         case "kubernetes.io/kube-apiserver-client-kubelet":
             return (
@@ -217,7 +219,7 @@ def _usages(given: frozenset[str], allowed: frozenset[str], needed: str) -> str:
     return (
         ""
         if {needed, "digital signature"} <= given <= allowed
-        else f"usages did not match: {wanted} are what this signer signs"
+        else f"usages did not match: this signer accepts {wanted}"
     )
 
 
@@ -226,7 +228,9 @@ def _usages(given: frozenset[str], allowed: frozenset[str], needed: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Attributes:
+    """The signer that this controller needs.
+
+    Attributes:
     sign: issues what a request asks for.
     """
 

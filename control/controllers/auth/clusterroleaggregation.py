@@ -41,7 +41,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the pro
         rules += (rule for rule in source.rules or () if rule not in rules)
     if rules == list(role.rules or ()):
         return NOTHING
-    reason = f"the rules of {role.name} are those of {', '.join(sources) or 'no role'}"
+    reason = f"aggregate the rules of {role.name} from {', '.join(sources) or 'no role'}"
     return Result((Patch(ClusterRole, role.name, {"rules": rules}, uid=role.uid),), None, (reason,))
 
 

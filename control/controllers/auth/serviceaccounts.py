@@ -1,4 +1,4 @@
-"""What belongs to every namespace stays there: the account `default` and the ConfigMap `kube-root-ca.crt`.
+"""Keeps the service account `default` and the ConfigMap `kube-root-ca.crt` in every namespace.
 
 A namespace begins with both (the API makes them in its transaction); this puts back what somebody deletes or changes,
 and makes them in namespaces of a cluster that is older than they are. A namespace that is being deleted is left alone.
@@ -24,7 +24,9 @@ KEY: Final = "ca.crt"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """The state of one namespace's default service account and CA ConfigMap.
+
+    Attributes:
     has_account: whether the account is there.
     config_map: the data of the ConfigMap; None: it is not there.
     root_ca: what it should contain.
@@ -60,14 +62,16 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
         patch = {"data": {**others, KEY: view.root_ca}}
         plan.add(
             Patch(ConfigMap, ROOT_CA, patch, view.namespace),
-            f"{ROOT_CA} in namespace {view.namespace} does not hold the cluster's CA",
+            f"{ROOT_CA} in namespace {view.namespace} does not contain the cluster's CA",
         )
     return plan.result()
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Attributes:
+    """The CA certificate that this controller publishes.
+
+    Attributes:
     root_ca: the CA with which pods verify the API server (PEM).
     """
 

@@ -29,7 +29,9 @@ Sign = Callable[[str, str, str, str], str]  # namespace, account, its uid, the S
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A token Secret, its service account, and the data that it should contain.
+
+    Attributes:
     account_uid: of the account that the Secret names; empty: there is none.
     wanted: what the Secret should hold: a fresh token where it has none.
     """
@@ -47,7 +49,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
     if not view.account_uid or (uid and uid != view.account_uid):
         plan.add(
             Delete(Secret, secret.name, secret.namespace, uid=secret.uid),
-            f"the service account {secret.namespace}/{account} of Secret {secret.name} is gone",
+            f"the service account {secret.namespace}/{account} of Secret {secret.name} does not exist",
         )
         return plan.result()
     patch: dict[str, Any] = {}
@@ -59,14 +61,16 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the run
     if patch:
         plan.add(
             Patch(Secret, secret.name, patch, secret.namespace, uid=secret.uid),
-            f"Secret {secret.namespace}/{secret.name} gets the token of service account {account}",
+            f"write the token of service account {account} to Secret {secret.namespace}/{secret.name}",
         )
     return plan.result()
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Attributes:
+    """The CA certificate and the token signer that this controller needs.
+
+    Attributes:
     root_ca: the CA with which a token's holder verifies the API server (PEM).
     sign: makes a token.
     """

@@ -1,4 +1,4 @@
-"""Garbage collection: an object goes when none of its owners is left.
+"""Garbage collection: deletes an object when none of its owners exists any more.
 
 Owners are named by `metadata.ownerReferences`, by uid. The three ways to delete an owner:
 - background: the API removes it at once; its dependents are found ownerless here and deleted.
@@ -42,7 +42,7 @@ class Owner(Enum):
 
     PRESENT = "present"
     ABSENT = "absent"
-    WAITING = "waiting for its dependents to go"
+    WAITING = "waiting for its dependents to be deleted"
     INVALID = "invalid"  # a namespaced owner of a cluster-scoped object: it cannot be found, so the object is kept
 
 
@@ -67,7 +67,9 @@ class Dependent:
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """An object with the state of its owners and its dependents.
+
+    Attributes:
     key, obj: the object looked at.
     owners: what is known of each of its owners, by uid.
     dependents: objects that name it as their owner; only filled while it is being deleted with a finalizer of ours.
@@ -101,7 +103,10 @@ def _check_owners(view: View, plan: Plan) -> None:
     states = {ref.uid: view.owners.get(ref.uid, Owner.PRESENT) for ref in references}
     if Owner.INVALID in states.values():
         wrong = next(ref for ref in references if states[ref.uid] is Owner.INVALID)
-        message = f"a cluster-scoped object cannot be owned by {_named(wrong)}, which is in a namespace: it is kept"
+        message = (
+            f"a cluster-scoped object cannot be owned by the namespaced {_named(wrong)}: it will not be garbage "
+            "collected"
+        )
         plan.add(RecordEvent(reference(obj), WARNING, "OwnerRefInvalidNamespace", message), message)
     solid = [ref for ref in references if states[ref.uid] in (Owner.PRESENT, Owner.INVALID)]
     lost = [ref for ref in references if states[ref.uid] is Owner.ABSENT]
@@ -112,7 +117,7 @@ def _check_owners(view: View, plan: Plan) -> None:
         gone = [*lost, *blocking]
         plan.add(
             _drop_references(view.key, obj, [ref.uid for ref in gone]),
-            f"drop the references to {', '.join(_named(ref) for ref in gone)}: another owner is left",
+            f"remove the owner references to {', '.join(_named(ref) for ref in gone)}: another owner remains",
         )
         return
     waiting_with_dependents = blocking and view.has_dependents
@@ -122,7 +127,7 @@ def _check_owners(view: View, plan: Plan) -> None:
         propagation = "Foreground"
     else:
         propagation = "Background"
-    why = "is gone" if lost and not blocking else "is being deleted and waits for its dependents"
+    why = "no longer exists" if lost and not blocking else "is being deleted and waits for its dependents"
     owner = _named((blocking or lost)[0])
     plan.add(
         Delete(view.key.kind, obj.name, obj.namespace, uid=obj.uid, propagation=propagation),
@@ -139,7 +144,7 @@ def _foreground(view: View, plan: Plan) -> None:
         if dependent.has_other_owner:
             plan.add(
                 _drop_references(dependent.key, dependent.obj, [view.obj.uid]),
-                f"drop {dependent.obj.name}'s reference to {view.obj.name}: another owner is left",
+                f"remove {dependent.obj.name}'s owner reference to {view.obj.name}: another owner remains",
             )
         else:
             plan.add(
@@ -153,7 +158,10 @@ def _foreground(view: View, plan: Plan) -> None:
                 f"delete {dependent.obj.name}: its owner {view.obj.name} is being deleted in the foreground",
             )
     if not blocking:
-        plan.add(_drop_finalizer(view, FOREGROUND), f"let {view.obj.name} go: no dependent blocks its deletion")
+        plan.add(
+            _drop_finalizer(view, FOREGROUND),
+            f"remove the finalizer of {view.obj.name}: no dependent blocks its deletion",
+        )
 
 
 def _orphan(view: View, plan: Plan) -> None:
@@ -161,10 +169,10 @@ def _orphan(view: View, plan: Plan) -> None:
     for dependent in view.dependents:
         plan.add(
             _drop_references(dependent.key, dependent.obj, [view.obj.uid]),
-            f"orphan {dependent.obj.name}: its owner {view.obj.name} is deleted without it",
+            f"orphan {dependent.obj.name}: its owner {view.obj.name} is being deleted with the Orphan policy",
         )
     if not view.dependents:
-        plan.add(_drop_finalizer(view, ORPHAN), f"let {view.obj.name} go: its dependents are orphaned")
+        plan.add(_drop_finalizer(view, ORPHAN), f"remove the finalizer of {view.obj.name}: its dependents are orphaned")
 
 
 def _drop_references(key: Key, obj: KubeObject, uids: Sequence[str]) -> Patch:

@@ -1,4 +1,4 @@
-"""Namespace: empty one that is being deleted, then let it go.
+"""Deletes the contents of a terminating namespace, then removes its finalizer.
 
 A terminating namespace takes no new objects (admission sees to that). Pods are deleted first, with their own grace, and
 the rest when they are gone: while a pod still runs, nothing that protects it, such as a NetworkPolicy, may be missing
@@ -45,7 +45,9 @@ class Content:
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A terminating namespace and the objects that remain in it.
+
+    Attributes:
     namespace: the one that is looked at.
     content: what is in it, from the caches or, when these show nothing, from live lists.
     problem: why the content could not be listed, "" when it could.
@@ -80,7 +82,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         rest = [name for name in namespace.spec.finalizers if name != FINALIZER]
         plan.add(
             Patch(Namespace, namespace.name, {"spec": {"finalizers": rest}}, subresource="finalize", uid=namespace.uid),
-            f"remove the finalizer {FINALIZER} of namespace {namespace.name}: nothing is left in it",
+            f"remove the finalizer {FINALIZER} of namespace {namespace.name}: it is empty",
         )
         return plan.result()
     if found != namespace.status.conditions:
@@ -181,5 +183,5 @@ class NamespaceController(Controller[str, View]):
                 listed = await self._client.list(one.cache.kind, key, limit=ROUND_MAX)
                 found.extend(Content(one.kind, one.resource, obj) for obj in listed.items)
         except ApiError as error:
-            return View(namespace, (), f"Cannot list the content: {error}", failure)
+            return View(namespace, (), f"Cannot list the objects in the namespace: {error}", failure)
         return View(namespace, tuple(found), "", failure)

@@ -1,4 +1,4 @@
-"""Finished Jobs go when they have been finished for spec.ttlSecondsAfterFinished (KEP-592)."""
+"""Deletes Jobs that have been finished for spec.ttlSecondsAfterFinished (KEP-592)."""
 
 from __future__ import annotations
 

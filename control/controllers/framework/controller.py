@@ -1,4 +1,4 @@
-"""What a controller is. To add one, write its module and name it in `manager.CONTROLLERS`.
+"""The controller interface. To add a controller, write its module and list it in `manager.CONTROLLERS`.
 
     class WidgetController(Controller[NamespacedName, View]):
         '''Looks at a Widget when it or one of its pods changes.'''

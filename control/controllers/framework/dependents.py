@@ -19,7 +19,9 @@ K = TypeVar("K", bound=KubeObject)
 
 
 class Dependents(Generic[K]):
-    """Args:
+    """An index of the cached objects of one kind by the object that controls them.
+
+    Args:
     kind: the dependents' kind.
     owners: the cache of the objects that control them; each has a `spec.selector`.
     """

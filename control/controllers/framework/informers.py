@@ -88,7 +88,9 @@ class Informers:
         informer = self._informers.get(kind) or self._add(self._served[kind], view)
         cache: Cache[K] = informer.cache
         if cache.kind is not view:
-            raise TypeError(f"{kind} is read as {cache.kind!r} already: controllers share one view of a kind")
+            raise TypeError(
+                f"{kind} is already cached as {cache.kind!r}: all controllers must use the same view of a kind"
+            )
         for name, function in indexes.items():
             cache.add_index(name, function)
         return cache

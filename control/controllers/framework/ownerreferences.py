@@ -64,7 +64,7 @@ def claim(
                     _reference_patch(
                         obj, {"$patch": "delete", "uid": owner.uid}, "$deleteFromPrimitiveList/finalizers", finalizer
                     ),
-                    f"release {obj.KIND} {obj.name}: the selector {selector} does not match it any more",
+                    f"release {obj.KIND} {obj.name}: the selector {selector} no longer matches it",
                 )
         elif matches and not owner.deleting and not obj.deleting:
             plan.add(

@@ -1,4 +1,4 @@
-"""The work queue of a controller: which keys to look at, and when.
+"""The work queue of a controller: which keys to reconcile, and when.
 
 A key is queued at most once, however often it is added; it comes out in the order of its first addition. A key may be
 added for later; the earliest such time counts. Failed keys come back after a back-off that doubles per failure.

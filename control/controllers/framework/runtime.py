@@ -55,20 +55,20 @@ OVER_QUOTA = re.compile(r"exceeded quota: ([a-z0-9.-]+)")
 
 RECONCILE = Histogram(
     "steersman_controller_reconcile_seconds",
-    "Time of one decision, observation included, writes not",
+    "Time to observe and reconcile one key, without the writes",
     ["controller"],
     buckets=(0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0),
 )
 ROUND = Histogram(
     "steersman_controller_round_seconds",
-    "Time of one round: decisions, writes, and the caches showing them",
+    "Time of one round: reconciling, writing, and waiting for the caches",
     ["controller"],
     buckets=(0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0),
 )
 # These two have Kubernetes' names, which its dashboards and alerts know: a queue is named after its controller.
-DEPTH = Gauge("workqueue_depth", "Keys that wait for a decision", ["name"])
-RETRIES = Counter("workqueue_retries_total", "Keys sent back after a failure", ["name"])
-WRITES = Counter("steersman_controller_writes_total", "Writes by their result", ["controller", "verb", "result"])
+DEPTH = Gauge("workqueue_depth", "Number of keys waiting to be reconciled", ["name"])
+RETRIES = Counter("workqueue_retries_total", "Number of keys requeued after a failure", ["name"])
+WRITES = Counter("steersman_controller_writes_total", "Controller writes by result", ["controller", "verb", "result"])
 
 Key = TypeVar("Key", bound=Hashable)
 View = TypeVar("View")
@@ -143,7 +143,7 @@ class ControllerRuntime(Generic[Key, View]):
         try:
             await self._look_at(taken)
         except Exception:
-            log.exception("%s: a round failed, its %d keys are looked at again", self.name, len(taken))
+            log.exception("%s: a round failed, requeuing its %d keys", self.name, len(taken))
             for key, cause in taken:
                 self._retry(key, cause, None)
         return True
@@ -201,7 +201,7 @@ class ControllerRuntime(Generic[Key, View]):
             self._retry(key, cause, None)
             return None
         except Exception:
-            log.exception("%s: the decision about %s failed", self.name, key)
+            log.exception("%s: cannot reconcile %s", self.name, key)
             self._retry(key, cause, None)
             return None
         self._reconcile_time.observe(self._clock.monotonic() - began)
@@ -244,7 +244,7 @@ class ControllerRuntime(Generic[Key, View]):
             try:
                 results = await self._client.batch([self._request(intent, cause) for _, cause, intent in chunk])
             except ApiError as error:
-                log.info("%s: %d writes failed together: %s", self.name, len(chunk), error)
+                log.info("%s: a batch of %d writes failed: %s", self.name, len(chunk), error)
                 failed.update((key, None) for key, _, _ in chunk)
                 continue
             for (key, cause, intent), result in zip(chunk, results, strict=True):
@@ -267,7 +267,7 @@ class ControllerRuntime(Generic[Key, View]):
             return  # the object that wants it created is being deleted too
         transient = error.reason in ("Conflict", "NotFound", "ServiceUnavailable", "Timeout")
         level = logging.DEBUG if transient else logging.INFO
-        log.log(level, "%s: %s: %s was refused: %s", self.name, key, type(intent).__name__, error)
+        log.log(level, "%s: %s: %s was rejected: %s", self.name, key, type(intent).__name__, error)
         if transient:
             failed.setdefault(key, None)
             return
@@ -285,7 +285,7 @@ class ControllerRuntime(Generic[Key, View]):
             while not waiting.done():
                 done, _ = await asyncio.wait((waiting,), timeout=STALE_WARNING_S)
                 if not done:
-                    log.warning("%s waits: the %s cache does not show revision %d yet", self.name, kind, revision)
+                    log.warning("%s is waiting for the %s cache to reach revision %d", self.name, kind, revision)
         finally:
             waiting.cancel()
 

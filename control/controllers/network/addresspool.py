@@ -41,10 +41,10 @@ def parse_pool(text: str) -> AddressPool:
     for part in filter(None, (piece.strip() for piece in text.split(","))):
         first, last = _range(part)
         if any(first <= other_last and other_first <= last for other_first, other_last in ranges):
-            raise ValueError(f"{part} overlaps another range: name each address once")
+            raise ValueError(f"{part} overlaps another range: list each address only once")
         ranges.append((first, last))
     if sum(last - first + 1 for first, last in ranges) > MAX_ADDRESSES:
-        raise ValueError(f"it has more than {MAX_ADDRESSES} addresses: name fewer")
+        raise ValueError(f"the pool has more than {MAX_ADDRESSES} addresses: use smaller ranges")
     return AddressPool(text, tuple(ranges))
 
 
@@ -57,7 +57,7 @@ def _range(part: str) -> tuple[int, int]:
         begin, end = (int(ipaddress.IPv4Address(address.strip())) for address in (first, last))
     except ValueError as error:
         raise ValueError(
-            f"{part!r} is no IPv4 address or range, as 192.0.2.10-192.0.2.20 or 198.51.100.0/28: {error}"
+            f"{part!r} is not an IPv4 address or a range such as 192.0.2.10-192.0.2.20 or 198.51.100.0/28: {error}"
         ) from None
     if begin > end:
         raise ValueError(f"{part!r} ends before it begins")

@@ -1,4 +1,4 @@
-"""Which node announces the address of a load balancer: a live one, and another soon after that one falls silent.
+"""Chooses the node that announces each load balancer address, and fails over when that node stops sending heartbeats.
 
 A node answers for an address on the network until another one is chosen. The choice is stored in an annotation of the
 Services that have the address, which is how the nodes learn of it. It depends on the address and the nodes' names, so
@@ -36,7 +36,9 @@ EXCLUDED: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """One load balancer address, its Services, and the nodes that could announce it.
+
+    Attributes:
     address: of the load balancer.
     services: those that have it.
     nodes: seconds since each node that could announce it was heard from.
@@ -74,7 +76,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
         patch = {"metadata": {"annotations": {ANNOUNCED_BY: chosen}}}
         plan.add(
             Patch(Service, service.name, patch, service.namespace, uid=service.uid, done=event),
-            f"{chosen} announces {view.address} for {service.key}, after {present or 'nobody'}",
+            f"{chosen} announces {view.address} for {service.key} (previously: {present or 'no node'})",
         )
     return plan.result()
 
@@ -96,7 +98,9 @@ def _weight(address: str, node: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Attributes:
+    """The heartbeats and the address pool that the announcer needs.
+
+    Attributes:
     heartbeats: when each node was last heard from.
     pool: addresses outside of it are announced by others.
     lease: the nodes' lease duration, which bounds the time between their heartbeats.

@@ -36,7 +36,9 @@ Document = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A Service with its EndpointSlices and its Endpoints object.
+
+    Attributes:
     service: None: it is gone, or its endpoints are managed by others.
     slices: of the Service.
     present: the existing Endpoints object.
@@ -54,7 +56,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
         if present is None or present.deleting or MANAGED_BY not in present.metadata.labels:
             return NOTHING
         delete = Delete(Endpoints, present.name, present.namespace, uid=present.uid)
-        return Result((delete,), None, (f"service {present.key} is gone",))
+        return Result((delete,), None, (f"service {present.key} no longer exists",))
     subsets, more = _subsets(view.slices)
     labels = {**service.metadata.labels, MANAGED_BY: NAME}
     if present is None:
@@ -62,7 +64,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
         if more:
             metadata["annotations"] = {TRUNCATED: "truncated"}
         document = {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": subsets}
-        return Result((Create(document, service.namespace),), None, (f"service {service.key} has none yet",))
+        return Result((Create(document, service.namespace),), None, (f"service {service.key} has no Endpoints yet",))
     if list(present.subsets) == subsets and labels.items() <= present.metadata.labels.items():
         return NOTHING
     patch = {

@@ -55,7 +55,9 @@ Group = tuple[str, tuple[EndpointPort, ...]]  # address type and ports: what all
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A Service with its pods and its EndpointSlices.
+
+    Attributes:
     service: whose endpoints.
     pods: of its namespace, those that its selector matches.
     slices: those that this controller wrote for it.

@@ -1,4 +1,4 @@
-"""EndpointSlices of Endpoints written by hand: how a Service without a selector reaches backends that are not pods.
+"""Mirrors manually managed Endpoints to EndpointSlices, so that a Service without a selector can have backends.
 
 Nodes read slices only, so each such object is mirrored into slices, one for each set of ports and address family,
 owned by it. Not mirrored: the Endpoints of Services with a selector (their slices came first, `endpoints.py`), what is
@@ -35,7 +35,9 @@ Group = tuple[str, Ports]  # address family and ports: what a slice's endpoints 
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """An Endpoints object with its Service and its mirrored slices.
+
+    Attributes:
     endpoints: what may be mirrored; None: it is gone.
     service: of the same name.
     slices: those that this controller wrote for it.
@@ -73,15 +75,15 @@ def _not_mirrored(view: View) -> str:
     """Why the Endpoints are not mirrored; empty: they are."""
     endpoints, service = view.endpoints, view.service
     if endpoints is None or endpoints.deleting:
-        return "the Endpoints are gone"
+        return "the Endpoints object no longer exists"
     if service is None or service.deleting:
-        return "there is no Service of that name"
+        return "no Service has this name"
     if service.spec.selector or endpoints.key == "/".join(API) or OURS in endpoints.metadata.labels:
-        return "the Service's own slices came first"
+        return "another controller manages the Service's slices"
     if endpoints.metadata.labels.get(SKIP_LABEL) == "true":
-        return f"the label {SKIP_LABEL} says so"
+        return f"the label {SKIP_LABEL} is set"
     if LEADER_ANNOTATION in endpoints.metadata.annotations:
-        return "they are a record of who leads"
+        return "the Endpoints object is a leader election record"
     return ""
 
 

@@ -35,7 +35,9 @@ class NoAddressError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """All Services that need or have a load balancer address.
+
+    Attributes:
     services: those of type LoadBalancer, and those that were and still say so in their status.
     changed: keys of the Services that changed since the last look: only these get events about their problems.
     """
@@ -51,14 +53,14 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
     balanced = [service for service in view.services if service.spec.type == "LoadBalancer"]
     for service in view.services:
         if service.spec.type != "LoadBalancer":
-            plan.add(_status(service, ""), f"{service.key} is no load balancer any more")
+            plan.add(_status(service, ""), f"{service.key} is no longer of type LoadBalancer")
             if ANNOUNCED_BY in service.metadata.annotations:
-                plan.add(_let_go(service))
+                plan.add(_release(service))
     ours = [service for service in balanced if is_ours(service)]
     if not view.pool:
-        _complain_of_no_pool(ours, view, plan)
+        _warn_no_pool(ours, view, plan)
         return plan.result()
-    held = _Held()
+    held = _Allocations()
     for service in balanced:
         for address in addresses(service):
             held.add(address, service)
@@ -74,7 +76,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
                 plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
             continue
         held.add(address, service)
-        plan.add(_status(service, address), f"{service.key} gets {address}")
+        plan.add(_status(service, address), f"assign {address} to {service.key}")
     return plan.result()
 
 
@@ -95,12 +97,12 @@ def mode_of(address: str) -> str:
     return "Proxy" if ipaddress.ip_address(address).is_loopback else "VIP"
 
 
-def _complain_of_no_pool(services: Iterable[Service], view: View, plan: Plan) -> None:
+def _warn_no_pool(services: Iterable[Service], view: View, plan: Plan) -> None:
     for service in services:
         if service.key in view.changed and not addresses(service) and not service.deleting:
             text = (
-                "This cluster has no addresses to give: start steer-control with --load-balancer-addresses, or install "
-                "another load balancer"
+                "No load balancer addresses are configured: start steer-control with --load-balancer-addresses, or "
+                "install another load balancer"
             )
             plan.add(RecordEvent(reference(service), NORMAL, "NoLoadBalancerAddresses", text))
 
@@ -109,7 +111,7 @@ def _complain_of_no_pool(services: Iterable[Service], view: View, plan: Plan) ->
 
 
 @dataclass(slots=True)
-class _Held:
+class _Allocations:
     """Which Services have which address."""
 
     by_address: dict[str, dict[str, Service]] = field(default_factory=dict)
@@ -117,41 +119,44 @@ class _Held:
     def add(self, address: str, service: Service) -> None:
         self.by_address.setdefault(address, {})[service.key] = service
 
-    def in_the_way(self, address: str, service: Service) -> str:
+    def conflict(self, address: str, service: Service) -> str:
         """Why a Service cannot have an address beside those that have it; "" when it can."""
         for key, other in self.by_address.get(address, {}).items():
             if key == service.key:
                 continue
             for port in sorted(_ports(other) & _ports(service)):
-                return f"{key} has port {port[1]}/{port[0]} of {address}"
-            if not _go_together(other, service):
-                return f"{key} has {address}, and with externalTrafficPolicy Local only Services of the same pods share one"
+                return f"{key} already uses port {port[1]}/{port[0]} on {address}"
+            if not _can_share(other, service):
+                return (
+                    f"{key} already uses {address}: with externalTrafficPolicy Local, Services can share an address "
+                    "only if they select the same pods"
+                )
         return ""
 
 
-def _choose(service: Service, pool: AddressPool, held: _Held) -> str:
+def _choose(service: Service, pool: AddressPool, held: _Allocations) -> str:
     """Raises NoAddressError."""
     wanted = service.spec.load_balancer_ip
     if wanted:
         if wanted not in pool:
             raise NoAddressError(f"spec.loadBalancerIP {wanted} is not in --load-balancer-addresses {pool.text}")
-        if why := held.in_the_way(wanted, service):
+        if why := held.conflict(wanted, service):
             raise NoAddressError(why)
         return wanted
     for address in pool:
         if address not in held.by_address:
             return address
     for address in pool:
-        if not held.in_the_way(address, service):
+        if not held.conflict(address, service):
             return address
-    raise NoAddressError(f"every address of --load-balancer-addresses {pool.text} is taken on these ports")
+    raise NoAddressError(f"every address in --load-balancer-addresses {pool.text} is already in use on these ports")
 
 
 def _ports(service: Service) -> set[tuple[str, int]]:
     return {(port.protocol, port.port) for port in service.spec.ports}
 
 
-def _go_together(one: Service, other: Service) -> bool:
+def _can_share(one: Service, other: Service) -> bool:
     """Whether one node can serve both: with Local it must have pods of both."""
     return "Local" not in (one.spec.external_traffic_policy, other.spec.external_traffic_policy) or (
         one.namespace == other.namespace and one.spec.selector == other.spec.selector
@@ -176,7 +181,7 @@ def _status(service: Service, address: str) -> Patch:
     )
 
 
-def _let_go(service: Service) -> Patch:
+def _release(service: Service) -> Patch:
     patch = {"metadata": {"annotations": {ANNOUNCED_BY: None}}}
     return Patch(Service, service.name, patch, service.namespace, uid=service.uid)
 

@@ -1,4 +1,4 @@
-"""Topology aware routing: whose clients each endpoint of a Service is for, so that most traffic stays in its zone.
+"""Topology aware routing: assigns each endpoint of a Service to a zone, so that most traffic stays in its zone.
 
 A Service asks for it by the annotation `service.kubernetes.io/topology-mode: Auto`. Endpoints are for their own zone; a
 zone with more endpoints than its share of the cluster's CPUs calls for lends some to zones with fewer. Where that cannot be

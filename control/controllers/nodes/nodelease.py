@@ -1,5 +1,4 @@
-"""Leases of nodes: in `kube-node-lease` each records when its node was last heard from, for people and tools that look
-there.
+"""Maintains a Lease for each node in `kube-node-lease` with the time of its last heartbeat, for tools that read it.
 
 Heartbeats stay in the leader's memory, and nothing is decided by these objects (`nodelifecycle` decides, by the
 heartbeats themselves). So they are renewed once in a while, not at every heartbeat; the Lease of a silent node keeps
@@ -26,7 +25,9 @@ DURATION_S: Final = 240  # four renewals, as a kubelet's
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A node, its Lease and the age of its last heartbeat.
+
+    Attributes:
     node: whose Lease it is.
     lease: None: it has none yet.
     silence: seconds since the node was last heard from; None: this leader never heard from it.
@@ -55,7 +56,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     if not renewed or (last_heartbeat - parse_time(renewed)).total_seconds() > RENEW_S / 2:
         # Half of the interval, because this check may come a little early.
         patch = Patch(Lease, node.name, {"spec": spec}, NAMESPACE, uid=lease.uid)
-        plan.add(patch, f"node {node.name} was heard from since its lease was renewed")
+        plan.add(patch, f"renew the lease of node {node.name}: it has sent a heartbeat")
     return plan.result()
 
 

@@ -48,7 +48,7 @@ MARGIN_S = 2.0
 # After a node counts as lost, until its pods say so. Most pods have been evicted by then, and need no further write.
 UNKNOWN_AFTER_S = 10.0
 CHECK_SLACK_S = 0.05  # look just after the lease ends, not just before
-LOOK_AGAIN_S = 5.0  # while so many nodes are silent that evictions are paused
+RECHECK_S = 5.0  # while so many nodes are silent that evictions are paused
 AGENT_CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 CONDITION_TAINTS = {  # condition type -> taint when it is True
     "MemoryPressure": "node.kubernetes.io/memory-pressure",
@@ -56,7 +56,7 @@ CONDITION_TAINTS = {  # condition type -> taint when it is True
     "PIDPressure": "node.kubernetes.io/pid-pressure",
     "NetworkUnavailable": "node.kubernetes.io/network-unavailable",
 }
-OURS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
+MANAGED_TAINTS = frozenset((NOT_READY, UNREACHABLE, UNSCHEDULABLE, *CONDITION_TAINTS.values()))
 REUNION_S = 0.01  # for each node, until a new leader can have heard from all of them
 HEARTBEATS_PER_S = 100.0  # that a leader handles cheaply
 HEARTBEATS_PER_LEASE = 4  # at least, however large the cluster is
@@ -82,7 +82,9 @@ class Heartbeats(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A node, its pods and the age of its last heartbeat.
+
+    Attributes:
     name: the node's.
     node: None when pods are bound to a node that does not exist.
     pods: bound to it.
@@ -194,7 +196,7 @@ def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> 
         if view.turn <= 0:
             wanted.append((key, NO_EXECUTE))
         else:
-            plan.again(min(view.turn, LOOK_AGAIN_S))
+            plan.again(min(view.turn, RECHECK_S))
     if node.spec.unschedulable:
         wanted.append((UNSCHEDULABLE, NO_SCHEDULE))
     for kind, key in CONDITION_TAINTS.items():
@@ -202,7 +204,9 @@ def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> 
         if condition is not None and condition.status == "True":
             wanted.append((key, NO_SCHEDULE))
     present = {(taint.key, taint.effect): taint for taint in node.spec.taints}
-    stay = [taint for taint in node.spec.taints if taint.key not in OURS or (taint.key, taint.effect) in wanted]
+    stay = [
+        taint for taint in node.spec.taints if taint.key not in MANAGED_TAINTS or (taint.key, taint.effect) in wanted
+    ]
     kept = [
         msgspec.structs.replace(taint, time_added=_rounded_up(now))
         if taint.effect == NO_EXECUTE and not taint.time_added
@@ -220,8 +224,8 @@ def _taint(view: View, node: Node, ready: str, now: dt.datetime, plan: Plan) -> 
     gone = [taint for taint in node.spec.taints if taint not in stay]
     if view.turn == math.inf and (added or gone):
         message = (
-            f"Pods of node {node.name} are not replaced: so many nodes are not ready that the control plane's "
-            "network may be the cause"
+            f"Pods on node {node.name} are not evicted: so many nodes are not ready that the control plane's own "
+            "network may be at fault"
         )
         plan.add(RecordEvent(reference(node), WARNING, "NodeEvictionPaused", message))
     changes = [f"+{t.key}:{t.effect}" for t in added] + [f"-{t.key}:{t.effect}" for t in gone]
@@ -250,11 +254,11 @@ def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
         before = pod.condition("Ready")
         if pod.finished or (before is not None and before.reason == NODE_NOT_READY):
             continue
-        message = f"Node {view.name} is not heard from."
+        message = f"Node {view.name} has stopped sending heartbeats."
         if tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive) and not fenced_by_lease(pod):
             message += (
-                " The pod may still run there, and is not replaced before the node is back, the pod is deleted with --force,"
-                f" or the node has the taint {tainteviction.OUT_OF_SERVICE}."
+                " The pod may still be running there. It is not replaced until the node returns, the pod is deleted "
+                f"with --force, or the node gets the taint {tainteviction.OUT_OF_SERVICE}."
             )
         condition = Condition(
             type="Ready", status="False", reason=NODE_NOT_READY, message=message, last_transition_time=timestamp
@@ -262,7 +266,7 @@ def _mark_pods_unready(view: View, now: dt.datetime, plan: Plan) -> None:
         event = RecordEvent(reference(pod), WARNING, NODE_NOT_READY, f"Node is not ready: {message}")
         plan.add(
             tainteviction.with_condition(pod, condition, event),
-            f"pod {pod.key} counts as not ready: node {view.name} is not",
+            f"mark pod {pod.key} as not ready: node {view.name} is not ready",
         )
 
 
@@ -275,14 +279,14 @@ def _mark_pods_unknown(view: View, plan: Plan) -> None:
     if pods and view.silence < view.grace + UNKNOWN_AFTER_S:
         plan.again(view.grace + UNKNOWN_AFTER_S - view.silence + CHECK_SLACK_S)
         return
-    status = {"reason": NODE_NOT_READY, "message": f"Node {view.name} does not report, so the pod's state is unknown."}
+    status = {"reason": NODE_NOT_READY, "message": f"Node {view.name} is not reporting, so the pod's state is unknown."}
     for pod in pods:
         revision = pod.metadata.resource_version  # the agent may be back, and its report must win
         plan.add(
             Patch(
                 Pod, pod.name, {"status": status}, pod.namespace, subresource="status", uid=pod.uid, revision=revision
             ),
-            f"the state of pod {pod.key} is unknown: node {view.name} does not report",
+            f"the state of pod {pod.key} is unknown: node {view.name} is not reporting",
         )
 
 
@@ -294,7 +298,9 @@ def _replace(view: View, taints: tuple[Taint, ...], now: dt.datetime, plan: Plan
         if tainteviction.out_of_service(pod, taints):
             tainteviction.remove(pod, plan, f"node {view.name} is out of service")
         elif view.silence >= fenced:
-            tainteviction.remove(pod, plan, f"node {view.name} has stopped it by now, for its lease is over")
+            tainteviction.remove(
+                pod, plan, f"the lease of node {view.name} has expired, so the node has stopped the pod"
+            )
         elif fenced < math.inf:
             plan.again(fenced - view.silence)
         elif not tainteviction.stays_on_a_lost_node(pod, exclusive=pod.uid in view.exclusive):
@@ -310,12 +316,14 @@ def _remove_stranded(view: View, plan: Plan) -> None:
         if view.missing < wait:
             plan.again(wait - view.missing)
             continue
-        tainteviction.remove(pod, plan, f"its node {view.name} does not exist any more")
+        tainteviction.remove(pod, plan, f"its node {view.name} no longer exists")
 
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Attributes:
+    """The heartbeats and the lease duration that this controller needs.
+
+    Attributes:
     heartbeats: when each node was last heard from.
     lease: seconds after its last acknowledged heartbeat that an agent may run pods; the leader gives agents the same
     value.

@@ -1,4 +1,5 @@
-"""How fast the pods of lost nodes are replaced: one node at a time, and not at all when the fault is probably ours.
+"""Limits the rate of evictions from lost nodes: one node at a time, and none when the control plane is probably the
+one that is cut off.
 
 Nodes are counted by zone (the labels `topology.kubernetes.io/region` and `…/zone`), as Kubernetes' node life cycle
 controller does it:

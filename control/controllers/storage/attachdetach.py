@@ -1,5 +1,4 @@
-"""Volumes of drivers (CSI) are attached to the nodes whose pods use them, and to no others: by VolumeAttachments, which
-the drivers carry out.
+"""Creates and deletes VolumeAttachments, so that CSI volumes are attached only to the nodes whose pods use them.
 
 A volume is detached when no pod on its node needs it and the node reports that it is no longer in use. Nobody knows
 what an unreachable node has mounted: its volumes stay attached until an administrator marks it out of service, or, if

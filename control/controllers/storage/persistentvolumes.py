@@ -1,4 +1,4 @@
-"""Volumes and claims: which claim has which PersistentVolume, and that neither goes while it is in use.
+"""Binds claims to PersistentVolumes, and protects both from deletion while they are in use.
 
 A claim takes the volume that names it (claimRef), else the smallest free one that has its class, modes, labels and
 size. The volume's claimRef is written first, conditional on the revision that was seen, and is authoritative; what the
@@ -102,7 +102,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
 def _claim(view: View, claim: PersistentVolumeClaim, now: dt.datetime, plan: Plan) -> None:
     if claim.deleting:
         if not view.used and CLAIM_FINALIZER in claim.metadata.finalizers:
-            plan.add(_let_go(claim, CLAIM_FINALIZER), f"no pod uses {claim.key}")
+            plan.add(_remove_finalizer(claim, CLAIM_FINALIZER), f"no pod uses {claim.key}")
     elif claim.spec.volume_name:
         _sync_claim(claim, view, now, plan)
     else:
@@ -114,12 +114,12 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
     volume = view.volume
     if volume is None:
         if claim.status.phase == "Bound":
-            plan.add(_phase(claim, "Lost"), f"volume {claim.spec.volume_name} of {claim.key} is gone")
+            plan.add(_phase(claim, "Lost"), f"volume {claim.spec.volume_name} of {claim.key} no longer exists")
             text = "Bound claim has lost its PersistentVolume. Any data on the volume is lost!"
             plan.add(RecordEvent(reference(claim), WARNING, "ClaimLost", text))
     elif _is_of(volume, claim):
         if not _has(volume, claim):
-            plan.add(_take(volume, claim, chosen=False), f"{claim.key} names {volume.name}")
+            plan.add(_bind(volume, claim, chosen=False), f"{claim.key} requests the volume {volume.name}")
         elif claim.status.phase != "Bound":
             status = {
                 "phase": "Bound",
@@ -134,7 +134,7 @@ def _sync_claim(claim: PersistentVolumeClaim, view: View, now: dt.datetime, plan
         else:
             _grow(claim, volume, plan)
     elif claim.status.phase == "Bound":
-        plan.add(_phase(claim, "Lost"), f"volume {volume.name} of {claim.key} has another claim")
+        plan.add(_phase(claim, "Lost"), f"volume {volume.name} of {claim.key} is bound to another claim")
 
 
 def _grow(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) -> None:
@@ -142,7 +142,8 @@ def _grow(claim: PersistentVolumeClaim, volume: PersistentVolume, plan: Plan) ->
     if requested_size(claim) > size(volume) and is_local(volume):
         capacity = {"storage": claim.spec.resources.requests["storage"]}
         plan.add(
-            Patch(PersistentVolume, volume.name, {"spec": {"capacity": capacity}}, uid=volume.uid), f"{claim.key} grows"
+            Patch(PersistentVolume, volume.name, {"spec": {"capacity": capacity}}, uid=volume.uid),
+            f"expand {claim.key}",
         )
     elif volume.spec.csi is not None:  # its driver's resizer expands it, and its nodes report the new size
         if requested_size(claim) > size(volume):
@@ -176,13 +177,14 @@ def _find(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
     best = min([*fitting] or [*free], key=size, default=None)
     if best is not None:
         plan.add(
-            _take(best, claim, chosen=best.spec.claim_ref is None),
+            _bind(best, claim, chosen=best.spec.claim_ref is None),
             f"{best.name} is the smallest volume for {claim.key}",
         )
     elif view.waits and view.placed:
         selection = {"metadata": {"annotations": {SELECTED_NODE: view.placed}}}
         plan.add(
-            Patch(PersistentVolumeClaim, claim.name, selection, claim.namespace, uid=claim.uid), "its pod is there"
+            Patch(PersistentVolumeClaim, claim.name, selection, claim.namespace, uid=claim.uid),
+            "its pod is already on a node",
         )
     elif view.waits:
         text = "waiting for first consumer to be created before binding"
@@ -192,7 +194,7 @@ def _find(view: View, claim: PersistentVolumeClaim, plan: Plan) -> None:
     elif _may_get_class(claim) and view.default_class:
         chosen_class = {"spec": {"storageClassName": view.default_class}}
         change = Patch(PersistentVolumeClaim, claim.name, chosen_class, claim.namespace, uid=claim.uid)
-        plan.add(change, f"{view.default_class} is the default class by now")
+        plan.add(change, f"{view.default_class} is now the default storage class")
     elif not claim.spec.storage_class_name:
         text = "no persistent volumes available for this claim and no storage class is set"
         plan.add(RecordEvent(reference(claim), NORMAL, "FailedBinding", text))
@@ -223,7 +225,7 @@ def _has(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     return held is not None and held.uid == claim.uid
 
 
-def _take(volume: PersistentVolume, claim: PersistentVolumeClaim, *, chosen: bool) -> Patch:
+def _bind(volume: PersistentVolume, claim: PersistentVolumeClaim, *, chosen: bool) -> Patch:
     patch: dict[str, Any] = {"spec": {"claimRef": claim_reference(claim)}}
     if chosen:
         patch["metadata"] = {"annotations": {BOUND_BY: "yes"}}
@@ -238,21 +240,21 @@ def _volume(volume: PersistentVolume, view: View, now: dt.datetime, plan: Plan) 
     if held is None or not held.uid:
         phase = "Available"
     elif claim is None or claim.uid != held.uid:
-        phase = "Failed" if _reclaimed_by_nobody(volume) else "Released"
+        phase = "Failed" if _needs_manual_reclaim(volume) else "Released"
     else:
         phase = "Bound" if claim.spec.volume_name == volume.name else volume.status.phase or "Available"
     if volume.deleting:
         if phase != "Bound" and VOLUME_FINALIZER in volume.metadata.finalizers:
-            plan.add(_let_go(volume, VOLUME_FINALIZER), f"no claim has {volume.name}")
+            plan.add(_remove_finalizer(volume, VOLUME_FINALIZER), f"{volume.name} is not bound to a claim")
         elif phase != "Bound" and FINALIZER in volume.metadata.finalizers and directory_is_gone(volume, view.node):
-            plan.add(_let_go(volume, FINALIZER), f"the directory of {volume.name} is gone")
+            plan.add(_remove_finalizer(volume, FINALIZER), f"the directory of {volume.name} has been deleted")
     elif phase != volume.status.phase:
         _set_phase(volume, phase, now, plan)
     elif phase == "Released" and is_local(volume) and volume.spec.persistent_volume_reclaim_policy == "Delete":
-        plan.add(Delete(PersistentVolume, volume.name, uid=volume.uid), f"the claim of {volume.name} is gone")
+        plan.add(Delete(PersistentVolume, volume.name, uid=volume.uid), f"the claim of {volume.name} has been deleted")
 
 
-def _reclaimed_by_nobody(volume: PersistentVolume) -> bool:
+def _needs_manual_reclaim(volume: PersistentVolume) -> bool:
     """Whether a volume is to be recycled or deleted, and is neither ours nor a driver's."""
     driver = volume.spec.csi is not None or PROVISIONED_BY in volume.metadata.annotations
     return volume.spec.persistent_volume_reclaim_policy != "Retain" and not driver
@@ -262,7 +264,10 @@ def _set_phase(volume: PersistentVolume, phase: str, now: dt.datetime, plan: Pla
     status = {"phase": phase, "lastPhaseTransitionTime": rfc3339(now), "reason": None, "message": None}
     if phase == "Failed":
         verb = volume.spec.persistent_volume_reclaim_policy
-        text = "its claim is gone, and nobody but you can delete what it holds: do so, then delete the PersistentVolume"
+        text = (
+            "the claim was deleted, and no provisioner can reclaim this volume: delete its data manually, then "
+            "delete the PersistentVolume"
+        )
         status |= {"reason": f"VolumeFailed{verb}", "message": text}
         plan.add(RecordEvent(reference(volume), WARNING, f"VolumeFailed{verb}", text))
     change = UpdateStatus(PersistentVolume, volume.name, status, uid=volume.uid)
@@ -273,7 +278,7 @@ def _phase(claim: PersistentVolumeClaim, phase: str) -> UpdateStatus:
     return UpdateStatus(PersistentVolumeClaim, claim.name, {"phase": phase}, claim.namespace, uid=claim.uid)
 
 
-def _let_go(obj: PersistentVolume | PersistentVolumeClaim, finalizer: str) -> Patch:
+def _remove_finalizer(obj: PersistentVolume | PersistentVolumeClaim, finalizer: str) -> Patch:
     kept = [name for name in obj.metadata.finalizers if name != finalizer]
     patch = {"metadata": {"finalizers": kept}}
     return Patch(type(obj), obj.name, patch, obj.namespace, uid=obj.uid, revision=obj.metadata.resource_version)

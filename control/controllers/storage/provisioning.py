@@ -1,4 +1,4 @@
-"""Volumes that are made for claims: directories on the node that the claim's pod goes to (provisioner `steersman.io/local`).
+"""The provisioner `steersman.io/local`: creates a volume for a claim, as a directory on the node of the claim's pod.
 
 Where the class names a directory that all nodes have mounted (parameter `shared`), the claim gets a directory there,
 and its pods may run anywhere.
@@ -52,7 +52,7 @@ def provision(
         _local(claim, storage_class, node, original, plan)
     elif provisioner == NO_PROVISIONER:
         if SELECTED_NODE in claim.metadata.annotations:
-            plan.add(_choose_again(claim), f"no volume on the chosen node fits {claim.key}")
+            plan.add(_clear_selected_node(claim), f"no volume on the selected node matches {claim.key}")
     else:
         if claim.metadata.annotations.get(PROVISIONER_ANNOTATIONS[0]) != provisioner:
             patch = {"metadata": {"annotations": dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}}
@@ -72,15 +72,15 @@ def _local(
     original: PersistentVolume | None,
     plan: Plan,
 ) -> None:
-    if why := _refusal(claim, storage_class) or _no_copy(claim, original):
+    if why := _refusal(claim, storage_class) or _clone_problem(claim, original):
         text = f'failed to provision volume with StorageClass "{storage_class.name}": {why}'
         plan.add(RecordEvent(reference(claim), WARNING, "ProvisioningFailed", text))
     elif node is None:
-        plan.add(_choose_again(claim), f"the node chosen for {claim.key} is gone")
+        plan.add(_clear_selected_node(claim), f"the selected node of {claim.key} no longer exists")
     else:
         document = volume_for(claim, storage_class, node, original)
         done = RecordEvent(reference(claim), NORMAL, "ProvisioningSucceeded", "Successfully provisioned volume {name}")
-        plan.add(Create(document, done=done), f"{claim.key} gets a directory on {node.name}")
+        plan.add(Create(document, done=done), f"provision a directory for {claim.key} on {node.name}")
 
 
 def _is_shared(storage_class: StorageClass) -> bool:
@@ -92,35 +92,40 @@ def _refusal(claim: PersistentVolumeClaim, storage_class: StorageClass) -> str:
     """Why a claim can't be a directory; "" when it can."""
     spec = claim.spec
     if SELECTED_NODE not in claim.metadata.annotations and spec.data_source is None:
-        return "no node was chosen: the class needs volumeBindingMode WaitForFirstConsumer"
+        return "no node is selected: set volumeBindingMode WaitForFirstConsumer in the StorageClass"
     if spec.selector is not None:
         return "claim.Spec.Selector is not supported"
     if _is_shared(storage_class):
-        return "" if spec.volume_mode == "Filesystem" else "nodes can share directories, not block devices"
+        return "" if spec.volume_mode == "Filesystem" else "shared volumes do not support volumeMode Block"
     if not MODES.issuperset(spec.access_modes):
-        return "a directory of one node can only be ReadWriteOnce or ReadWriteOncePod"
+        return "local volumes only support the access modes ReadWriteOnce and ReadWriteOncePod"
     return ""
 
 
-def _no_copy(claim: PersistentVolumeClaim, original: PersistentVolume | None) -> str:
+def _clone_problem(claim: PersistentVolumeClaim, original: PersistentVolume | None) -> str:
     """Why a claim can't be created as a copy of its data source; "" when it can, or names nothing."""
     source = claim.spec.data_source
     if source is None:
         return ""
     if source.api_group or source.kind != claim.KIND:
-        return f"only other claims can be copied, no {source.kind}: snapshots need a storage driver (CSI)"
+        return f"the data source must be a PersistentVolumeClaim, not a {source.kind}: snapshots require a CSI driver"
     if original is None:
-        return f'persistentvolumeclaim "{source.name}", which it is to copy, is not bound'
+        return f'the source persistentvolumeclaim "{source.name}" is not bound'
     if not is_local(original):
-        return f'persistentvolumeclaim "{source.name}" can\'t be copied: its volume was not made by {PROVISIONER}'
+        return (
+            f'persistentvolumeclaim "{source.name}" cannot be cloned: its volume was not provisioned by {PROVISIONER}'
+        )
     if original.spec.volume_mode != claim.spec.volume_mode:
-        return f"it is to copy a volume of mode {original.spec.volume_mode}, and asks for {claim.spec.volume_mode}"
+        return f"the source has volumeMode {original.spec.volume_mode}, but the claim requests {claim.spec.volume_mode}"
     if requested_size(claim) < size(original):
-        return f"it is to copy {original.spec.capacity['storage']}, and asks for {claim.spec.resources.requests['storage']}"
+        return (
+            f"the source has a capacity of {original.spec.capacity['storage']}, but the claim requests only "
+            f"{claim.spec.resources.requests['storage']}"
+        )
     return ""
 
 
-def _choose_again(claim: PersistentVolumeClaim) -> Patch:
+def _clear_selected_node(claim: PersistentVolumeClaim) -> Patch:
     """Let the scheduler choose another node."""
     forget: dict[str, Any] = {"metadata": {"annotations": {SELECTED_NODE: None}}}
     return Patch(PersistentVolumeClaim, claim.name, forget, claim.namespace, uid=claim.uid)

@@ -41,7 +41,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
         patch = {"metadata": {"finalizers": [name for name in found.metadata.finalizers if name != FINALIZER]}}
         plan.add(
             Patch(VolumeAttributesClass, found.name, patch, uid=found.uid, revision=revision),
-            f"nothing has {found.name}",
+            f"no claim or volume uses {found.name}",
         )
     return plan.result()
 

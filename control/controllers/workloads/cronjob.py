@@ -1,4 +1,4 @@
-"""CronJob: make a Job at each time of a schedule.
+"""CronJob: creates a Job at each scheduled time.
 
 Each Job is named after its scheduled time, CRONJOB-MINUTES (minutes since 1970), so that no time gets two, whichever
 member leads; an annotation holds the time, too. (`@every` with less than a minute makes one Job a minute, as in
@@ -56,7 +56,9 @@ MISSED_MAX = 100  # missed times; above this, users get a warning
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A CronJob and its Jobs.
+
+    Attributes:
     cron: whose schedule it is.
     jobs: those that it controls.
     """
@@ -80,7 +82,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     _status(view, ours, running, plan)
     if cron_job.deleting:
         return plan.result()
-    _tidy(view, plan)
+    _delete_old_jobs(view, plan)
     if cron_job.spec.suspend:
         return plan.result()
     zone = _zone(cron_job, plan)
@@ -170,7 +172,7 @@ def _start(cron_job: CronJob, scheduled: dt.datetime, running: Sequence[Job], no
             done=RecordEvent(about, NORMAL, "SuccessfulCreate", "Created job {name}"),
             failed=RecordEvent(about, WARNING, "FailedCreate", "Error creating job: "),
         ),
-        f"create the Job of {rfc3339(scheduled)}",
+        f"create the Job scheduled for {rfc3339(scheduled)}",
     )
 
 
@@ -205,7 +207,7 @@ def _delete(cron_job: CronJob, job: Job) -> Delete:
     )
 
 
-def _tidy(view: View, plan: Plan) -> None:
+def _delete_old_jobs(view: View, plan: Plan) -> None:
     """Delete the oldest finished Jobs above the limits of the history."""
     spec = view.cron.spec
     for condition, limit in (
@@ -215,7 +217,9 @@ def _tidy(view: View, plan: Plan) -> None:
         ended = [job for job in view.jobs if job.status.holds(condition) and not job.deleting]
         ended.sort(key=lambda job: (job.status.start_time or job.metadata.creation_timestamp, job.name))
         for job in ended[: max(len(ended) - limit, 0)]:
-            plan.add(_delete(view.cron, job), f"delete Job {job.name}: {limit} that are {condition} are kept")
+            plan.add(
+                _delete(view.cron, job), f"delete Job {job.name}: the history limit for {condition} Jobs is {limit}"
+            )
 
 
 def _last(cron_job: CronJob, ours: Sequence[Job]) -> str:

@@ -1,4 +1,5 @@
-"""DaemonSet: one pod on each node that it is for (`daemonset_nodes`), whether nodes come, go, are labelled or tainted.
+"""DaemonSet: keeps one pod on each eligible node (`daemonset_nodes`) as nodes are added, removed, labelled or
+tainted.
 
 RollingUpdate replaces pods of older templates: with `maxUnavailable` it deletes them, at most that many at a time, and
 new ones take their place; with `maxSurge` the new pod comes first, and the old one goes when that is available. An old
@@ -44,7 +45,9 @@ GATHER_S: Final = 0.0002
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A DaemonSet with its pods, its revisions and all nodes.
+
+    Attributes:
     daemon_set: what to keep.
     nodes: all of them.
     pods, revisions: of its namespace, those that it controls and those without a controller that its selector matches.
@@ -102,7 +105,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
     nodes, lost = _by_node(view, pods, history.hash)
     state = _Round(ds, history.hash, nodes, available, now, plan)
     surge, unavailable = _limits(state)
-    state.remove(lost, "the node that it is for does not exist")
+    state.remove(lost, "its node does not exist")
     for node in nodes:
         _keep_one(state, node, surges=surge > 0)
     if ds.spec.update_strategy.type == "RollingUpdate":
@@ -147,7 +150,7 @@ def _limits(state: _Round) -> tuple[int, int]:
 def _keep_one(state: _Round, node: _Node, *, surges: bool) -> None:
     """Make sure that a node has a pod if it should, and no more than it may have."""
     if node.place is Place.EXCLUDED:
-        state.remove(node.pods, f"node {node.name} must not run it")
+        state.remove(node.pods, f"node {node.name} is not eligible")
         return
     for pod in node.pods:
         if pod.finished and not pod.deleting:
@@ -156,12 +159,15 @@ def _keep_one(state: _Round, node: _Node, *, surges: bool) -> None:
     if running == 0 and node.place is Place.WANTED and (surges or not node.pods):
         state.missing.append(node.name)
     if surges:  # one of each template may be there
-        state.remove((*node.new[1:], *node.old[1:]), f"node {node.name} has another of the same template")
+        state.remove((*node.new[1:], *node.old[1:]), f"node {node.name} has another pod with the same template")
         if node.new and node.old and (not node.old[0].ready or node.new[0].uid in state.available):
-            state.remove(node.old[:1], "a newer one has taken its place")
+            state.remove(node.old[:1], "an updated pod has replaced it")
     elif running > 1:
         first = min((*node.new, *node.old), key=node.pods.index)
-        state.remove((pod for pod in node.pods if pod.active and pod is not first), f"node {node.name} has another")
+        state.remove(
+            (pod for pod in node.pods if pod.active and pod is not first),
+            f"node {node.name} has another pod of this DaemonSet",
+        )
 
 
 def _remove_finished(state: _Round, node: _Node, pod: Pod) -> None:
@@ -197,9 +203,9 @@ def _replace(state: _Round, most: int) -> None:
         elif old.uid in state.available:
             serving.append(old)
         else:
-            state.remove((old,), "its template is an older one, and it is not available")
+            state.remove((old,), "it is outdated and unavailable")
             unavailable += 1
-    state.remove(serving[: max(most - unavailable, 0)], "its template is an older one")
+    state.remove(serving[: max(most - unavailable, 0)], "it is outdated")
 
 
 def _surge(state: _Round, most: int) -> None:
@@ -227,7 +233,7 @@ def _write_pods(state: _Round, failure: Failure | None) -> None:
     refused = failure is not None and failure.verb == "create"
     template = template_of(ds.spec.template)
     for node in state.missing[: 1 if refused else BURST]:
-        plan.add(create_pod(ds, daemon_pod(ds, template, state.digest, node)), f"create the pod of node {node}")
+        plan.add(create_pod(ds, daemon_pod(ds, template, state.digest, node)), f"create a pod on node {node}")
     for pod, reason in list(state.surplus.values())[:BURST]:
         plan.add(delete_pod(ds, pod), f"delete pod {pod.name}: {reason}")
 

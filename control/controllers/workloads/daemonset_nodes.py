@@ -1,4 +1,4 @@
-"""Which nodes a DaemonSet is for, and how its pods are tied to them.
+"""Decides which nodes are eligible for a DaemonSet, and pins its pods to them.
 
 Its pods go through the scheduler, as all do: each has an affinity to the one node that it is for, and tolerates the
 taints that nodes get while they have a problem. A node that a template's selector, affinity and tolerations admit

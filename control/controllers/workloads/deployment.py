@@ -54,7 +54,9 @@ NAME = "deployment-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A Deployment and its ReplicaSets.
+
+    Attributes:
     deployment: the desired state.
     replica_sets: of its namespace, those that it controls and those without a controller that its selector matches.
     occupant: whatever ReplicaSet has the name that the current template's ReplicaSet would get.
@@ -168,7 +170,7 @@ def _recreate(current: _Round, view: View) -> None:
         return
     waiting = sum(count for uid, count in view.old_pods.items() if current.new is None or uid != current.new.uid)
     if waiting:
-        current.plan.reasons.append(f"wait for {waiting} pods of older templates to end")
+        current.plan.reasons.append(f"wait for {waiting} old pods to terminate")
         _adjust_new(current)
         return
     new = _ensure_new(current, view)
@@ -216,7 +218,7 @@ def _ensure_new(current: _Round, view: View) -> ReplicaSet | None:
     name, digest = rollout.child_name(deployment)
     if view.occupant is not None:
         current.draft.collision_count = (deployment.status.collision_count or 0) + 1
-        current.plan.reasons.append(f"the name {name} is taken by another ReplicaSet: choose the next one")
+        current.plan.reasons.append(f"the name {name} is used by another ReplicaSet: increment collisionCount")
         return None
     size = rollout.new_replicas(deployment, 0, current.total)
     number = _next_revision(current)
@@ -231,7 +233,7 @@ def _ensure_new(current: _Round, view: View) -> ReplicaSet | None:
                 reference(deployment), WARNING, "ReplicaSetCreateError", f'Failed to create new replica set "{name}": '
             ),
         ),
-        f"create ReplicaSet {name} with {size} pods: no other has the present template",
+        f"create ReplicaSet {name} with {size} pods: no ReplicaSet has the current template",
     )
     current.draft.created = name
     _write_revision(deployment, number, current.plan)

@@ -35,7 +35,9 @@ SCALED = (ReplicaSet, StatefulSet, ReplicationController)  # kinds that own pods
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A PodDisruptionBudget, its pods and the scale of their controllers.
+
+    Attributes:
     pods: of the budget's namespace, those that it selects.
     scales: by the uid of each controller of a pod, how many pods it wants; one without a number is absent.
     owners: the uid that counts for each pod, by the pod's uid (a Deployment's in place of its ReplicaSet's).
@@ -89,7 +91,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
             uid=budget.uid,
             revision=budget.metadata.resource_version,
         ),
-        f"{healthy} of {expected} pods are healthy, {desired} must be: {allowed} may go",
+        f"{healthy} of {expected} pods are healthy and {desired} are required: {allowed} disruptions are allowed",
     )
     return plan.result()
 

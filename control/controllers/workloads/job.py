@@ -75,7 +75,9 @@ SUCCESS_CRITERIA_MET, FAILURE_TARGET = "SuccessCriteriaMet", "FailureTarget"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A Job and its pods.
+
+    Attributes:
     job: what to run; None when there is none of that name any more.
     pods: of its namespace, those that it controls and those without a controller that its selector matches.
     orphans: those that wait to be counted by a Job of that name that is gone.
@@ -121,7 +123,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         return NOTHING
     over = view.pods if job is None or job.status.finished else ()
     for pod in (*view.orphans, *(one for one in over if job is not None and controlled_by(one, job) and tracked(one))):
-        plan.add(_untrack(pod), f"let pod {pod.name} go: its Job is over")
+        plan.add(_untrack(pod), f"remove the finalizer of pod {pod.name}: its Job has finished or was deleted")
     if job is None or job.status.finished:
         return plan.result()
     candidates = (pod for pod in view.pods if controlled_by(pod, job) or pod.active)
@@ -254,9 +256,7 @@ def _manage(state: _Round) -> None:
         for pod in gone[:BURST]:
             if tracked(pod):
                 plan.add(_untrack(pod))  # not a failure: it is not counted
-            plan.add(
-                delete_pod(job, pod), f"delete pod {pod.name}: {len(state.active)} are active, {wanted} are wanted"
-            )
+            plan.add(delete_pod(job, pod), f"delete pod {pod.name}: {len(state.active)} active, {wanted} desired")
         return
     held = len(state.terminating) if policies.replaces_only_failed(job) else 0
     missing = wanted - held - len(state.active)
@@ -265,12 +265,12 @@ def _manage(state: _Round) -> None:
     if job.spec.backoff_limit_per_index is None:
         wait = policies.pause(*policies.failures_in_a_row(state.pods, job), state.now)
         if wait > 0:
-            plan.reasons.append(f"create no pod for {wait:.1f} s: the last ones failed")
+            plan.reasons.append(f"back off for {wait:.1f} s: the last pods failed")
             plan.again(wait)
             return
     pending = sum(pod.status.phase == "Pending" for pod in state.active)
     count = creatable(job, missing, pending, state.failure, plan)
-    plan.reasons.append(f"create {count} of {missing} missing pods: {wanted} are wanted")
+    plan.reasons.append(f"create {count} of {missing} missing pods: {wanted} desired")
     if not indexed(job):
         plan.intents.extend([create_pod(job, pod_document(job))] * count)
         return
@@ -337,7 +337,7 @@ def _count(state: _Round, ending: Ending | None) -> tuple[UncountedTerminatedPod
     kept = [[uid for uid in uids if uid in held] for uids in (succeeded, failed)]
     counted = (len(succeeded) - len(kept[0]), len(failed) - len(kept[1]))
     for uid in (*kept[0], *kept[1]):
-        plan.add(_untrack(held[uid]), f"pod {held[uid].name} is written down as ended")
+        plan.add(_untrack(held[uid]), f"pod {held[uid].name} is counted as finished")
     written = job_indexes.parse(job.status.completed_indexes, job.spec.completions or 0)
     known = {*succeeded, *failed}
     retried = {pod.uid for pod in state.retried.values()} if ending is None and not job.deleting else set()
@@ -348,7 +348,7 @@ def _count(state: _Round, ending: Ending | None) -> tuple[UncountedTerminatedPod
             if not indexed(job):
                 kept[0].append(uid)
             elif (index := index_of(pod)) in written or index not in state.succeeded_indexes:
-                plan.add(_untrack(pod), f"pod {pod.name} is written down as succeeded")
+                plan.add(_untrack(pod), f"pod {pod.name} is counted as succeeded")
             continue
         has_failed = policies.failed(pod, job)
         if has_failed and uid in retried:
@@ -358,7 +358,7 @@ def _count(state: _Round, ending: Ending | None) -> tuple[UncountedTerminatedPod
         elif has_failed or (ending is not None and ending.type == FAILURE_TARGET):
             kept[1].append(uid)
         elif ending is not None or job.deleting:
-            plan.add(_untrack(pod), f"pod {pod.name} is not waited for")
+            plan.add(_untrack(pod), f"stop tracking pod {pod.name}: its Job is ending")
     return UncountedTerminatedPods(succeeded=tuple(kept[0]), failed=tuple(kept[1])), counted
 
 

@@ -22,7 +22,7 @@ def parse(text: str | None, limit: int) -> set[int]:
     """As `spans`, as a set. Raises ValueError: there are too many."""
     ranges = spans(text, limit)
     if sum(map(len, ranges)) > INDEX_LIMIT:
-        raise ValueError(f"the status names more than {INDEX_LIMIT} indexes")
+        raise ValueError(f"the status lists more than {INDEX_LIMIT} indexes")
     return set().union(*ranges)
 
 

@@ -1,4 +1,4 @@
-"""What an ended pod means for its Job: failure policy, success policy, and the pause before the next try.
+"""Applies a Job's failure policy, success policy and back-off to its finished pods.
 
 All are read from the pods that exist, and nothing is kept in memory: a new leader reaches the same decisions. Deleting
 a Job's failed pods by hand shortens the pause, but never changes the counts, which are in the status. Source of the

@@ -47,7 +47,9 @@ MEASURE_S: Final = 10.0  # for all of an autoscaler's metrics: one that hangs mu
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """An autoscaler with its target's scale, its measurements and its history.
+
+    Attributes:
     scale: the target's; None: `problem` says why it could not be read.
     measured: for each metric.
     history: what earlier rounds left; None: this is the first.
@@ -176,7 +178,9 @@ async def _no_adapters(_group: str, _versions: Sequence[str], _path: str) -> Non
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Attributes:
+    """The metric sources that this controller needs.
+
+    Attributes:
     metrics_cache: what agents measure.
     prometheus: where custom and external metrics are asked for; None: there are none.
     ask_adapters: reaches servers that APIServices name for custom or external metrics.
@@ -315,7 +319,7 @@ class HorizontalPodAutoscalerController(Controller[NamespacedName, View]):
         except UnusableMetricError as error:
             return Measurement(problem=str(error))
         except TimeoutError:
-            return Measurement(problem=f"the metric was not answered within {MEASURE_S:g} s")
+            return Measurement(problem=f"the metric query timed out after {MEASURE_S:g} s")
         return Measurement(problem=f"unknown metric source type {metric.type!r}")
 
 

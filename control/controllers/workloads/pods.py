@@ -1,4 +1,4 @@
-"""What all controllers that keep pods have in common: making one from a template, its state, and which to delete first.
+"""Pod helpers for all workload controllers: creating a pod from a template, its readiness, and the order of deletion.
 
 A pod counts while it is active: not finished, not being deleted. Source of the rules: k8s.io/kubernetes/pkg/controller.
 """
@@ -34,7 +34,8 @@ def creatable(owner: KubeObject, missing: int, pending: int, failure: Failure | 
     """
     if missing > 0 and pending >= PENDING_LIMIT:
         message = (
-            f"{PENDING_LIMIT} pods are Pending: more are created when these start. Add nodes, or ask for fewer pods"
+            f"{PENDING_LIMIT} pods are Pending, and no more are created until they start. Add nodes, or request fewer "
+            "pods"
         )
         plan.add(RecordEvent(reference(owner), WARNING, "TooManyPendingPods", message), message)
     burst = 1 if failure is not None and failure.verb == "create" else BURST

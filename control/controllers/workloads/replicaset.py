@@ -50,7 +50,9 @@ NAME = "replicaset-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A ReplicaSet or ReplicationController and its pods.
+
+    Attributes:
     replica_set: what to keep.
     pods: of its namespace, those that it controls and those without a controller that its selector matches.
     states: how many pods it has in each state, when nothing is to be decided about single ones; then `pods` is empty.
@@ -91,7 +93,7 @@ def _create(view: View, missing: int, states: Mapping[PodState, int], plan: Plan
     rs = view.replica_set
     pending = sum(number for state, number in states.items() if state.active and state.pending)
     count = creatable(rs, missing, pending, view.failure, plan)
-    plan.reasons.append(f"create {count} of {missing} missing pods: {rs.spec.replicas} are wanted")
+    plan.reasons.append(f"create {count} of {missing} missing pods: {rs.spec.replicas} desired")
     plan.intents.extend([create_pod(rs, pod_document(rs, template_of(rs.spec.template)))] * count)
 
 
@@ -99,7 +101,7 @@ def _delete(view: View, active: Sequence[Pod], surplus: int, plan: Plan) -> None
     rs = view.replica_set
     ranked = sorted(active, key=lambda pod: deletion_rank(pod, view.pods_by_node))
     for pod in ranked[: min(surplus, BURST)]:
-        plan.add(delete_pod(rs, pod), f"delete pod {pod.name}: {len(active)} run where {rs.spec.replicas} are wanted")
+        plan.add(delete_pod(rs, pod), f"delete pod {pod.name}: {len(active)} active, {rs.spec.replicas} desired")
 
 
 def _status(view: View, states: Mapping[PodState, int], now: dt.datetime, plan: Plan) -> None:

@@ -31,7 +31,7 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - the pro
         return NOTHING
     hard = {**dict.fromkeys(reported), **wanted}  # a merge patch: null removes a name
     update = UpdateStatus(ResourceQuota, quota.name, {"hard": hard}, quota.namespace, quota.uid)
-    return Result((update,), None, (f"the status of quota {quota.name} tells other bounds than its spec",))
+    return Result((update,), None, (f"status.hard of quota {quota.name} differs from spec.hard",))
 
 
 class ResourceQuotaController(Controller[NamespacedName, View]):

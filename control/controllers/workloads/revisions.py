@@ -28,7 +28,9 @@ Document = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """Attributes:
+    """The ControllerRevisions of one owner, and which of them is current.
+
+    Attributes:
     name, hash: of the revision that has the present template.
     collisions: how often its name was taken by something else.
     revisions: those that are stored.
@@ -81,7 +83,7 @@ def record(
             patch = {"revision": newest + 1}
             plan.add(
                 Patch(ControllerRevision, current.name, patch, current.namespace, uid=current.uid),
-                f"revision {current.revision} is the present one again",
+                f"revision {current.revision} is current again",
             )
         digest = current.metadata.labels.get(HASH_LABEL, current.name)
         return History(current.name, digest, owner.status.collision_count or 0, tuple(owned))

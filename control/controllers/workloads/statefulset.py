@@ -53,7 +53,9 @@ NAME: Final = "statefulset-controller"
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """Attributes:
+    """A StatefulSet with its pods, revisions and claims.
+
+    Attributes:
     stateful_set: what to keep.
     pods, revisions: of its namespace, those that it controls and those without a controller that its selector matches.
     claims: those that have the names of its pods' claims.
@@ -158,7 +160,7 @@ def _create(state: _Round, ordinal: int) -> None:
         return  # the next round goes on
     leaving = create_claims(sts, ordinal, state.claims, plan)
     if leaving:
-        plan.reasons.append(f"pod {sts.name}-{ordinal} waits for its old claim {leaving} to go")
+        plan.reasons.append(f"pod {sts.name}-{ordinal} waits for its old claim {leaving} to be deleted")
         return
     template, revision = template_of(sts.spec.template), state.history.name
     if state.rolling is not None and ordinal - sts.spec.ordinals.start < state.rolling.partition:
@@ -198,9 +200,9 @@ def _scale_down(state: _Round) -> bool:
         if pod.deleting or ordinal in state.handing_over:
             continue
         if state.ordered and ordinal not in state.available and not state.available.issuperset(surplus[1:]):
-            state.plan.reasons.append(f"keep pod {pod.name} until it, or all before it, are available")
+            state.plan.reasons.append(f"keep pod {pod.name} until it is available, or all its predecessors are")
             continue
-        state.plan.add(delete_pod(state.sts, pod), f"delete pod {pod.name}: {state.sts.spec.replicas} are wanted")
+        state.plan.add(delete_pod(state.sts, pod), f"delete pod {pod.name}: {state.sts.spec.replicas} replicas desired")
     return not surplus
 
 
@@ -225,7 +227,7 @@ def _update(state: _Round, stable: bool) -> None:
         unavailable = len(wanted) - sum(ordinal in wanted for ordinal in state.available)
         chosen += [pod for pod in old if pod.ready][: max(most - unavailable, 0)]
     for pod in chosen:
-        state.plan.add(delete_pod(sts, pod), f"replace pod {pod.name}: its template is not {state.history.name}")
+        state.plan.add(delete_pod(sts, pod), f"replace pod {pod.name}: its revision is not {state.history.name}")
 
 
 def _may_recover(pod: Pod, state: _Round, ready_revisions: set[str | None]) -> bool:

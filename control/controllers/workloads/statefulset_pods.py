@@ -146,7 +146,7 @@ def keep_claims(sts: StatefulSet, pods: Mapping[int, Pod], present: Claims, plan
         if patch := owners | _growth(claim, template):
             _, failed = _events(sts, "update", f"Claim {claim.name} in StatefulSet {sts.name}")
             change = Patch(PersistentVolumeClaim, claim.name, patch, claim.namespace, uid=claim.uid, failed=failed)
-            plan.add(change, f"claim {claim.name} follows its StatefulSet")
+            plan.add(change, f"update claim {claim.name} to match its StatefulSet")
     return handed_over
 
 

@@ -1,5 +1,4 @@
-"""The families of everything that is neither a pod nor makes any: nodes, namespaces, services, volumes, configuration.
-Pure.
+"""The metric families of nodes, namespaces, Services, volumes and configuration objects. Pure functions.
 
 Of ConfigMaps and Secrets only their names and types are exported, never what they hold.
 """
@@ -66,14 +65,16 @@ NODES: Final = KindFamilies(
     "Node",
     named_cluster("node"),
     (
-        Family("kube_node_info", "What a node runs.", info(_node_info)),
+        Family("kube_node_info", "Software versions and addresses of the node.", info(_node_info)),
         created("kube_node"),
-        Family("kube_node_role", "Its roles.", _roles),
-        Family("kube_node_spec_unschedulable", "Whether new pods keep away.", value("spec", "unschedulable", absent=0)),
-        Family("kube_node_spec_taint", "Its taints.", _taints),
-        Family("kube_node_status_condition", "Its conditions.", conditions()),
-        Family("kube_node_status_capacity", "What it has.", resources("status", "capacity")),
-        Family("kube_node_status_allocatable", "What pods may be promised of it.", resources("status", "allocatable")),
+        Family("kube_node_role", "Roles of the node.", _roles),
+        Family(
+            "kube_node_spec_unschedulable", "Whether the node is cordoned.", value("spec", "unschedulable", absent=0)
+        ),
+        Family("kube_node_spec_taint", "Taints of the node.", _taints),
+        Family("kube_node_status_condition", "Conditions of the node.", conditions()),
+        Family("kube_node_status_capacity", "Resource capacity of the node.", resources("status", "capacity")),
+        Family("kube_node_status_allocatable", "Resources allocatable to pods.", resources("status", "allocatable")),
     ),
 )
 
@@ -82,8 +83,8 @@ NAMESPACES: Final = KindFamilies(
     named_cluster("namespace"),
     (
         created("kube_namespace"),
-        Family("kube_namespace_status_phase", "Its phase.", state("phase", ("Active", "Terminating"), "status", "phase")),
-        Family("kube_namespace_status_condition", "Its conditions.", conditions()),
+        Family("kube_namespace_status_phase", "Namespace phase.", state("phase", ("Active", "Terminating"), "status", "phase")),
+        Family("kube_namespace_status_condition", "Namespace conditions.", conditions()),
     ),
 )  # fmt: skip
 
@@ -109,15 +110,15 @@ SERVICES: Final = KindFamilies(
     "Service",
     lambda document: {**named("service")(document), "uid": document["metadata"].get("uid", "")},
     (
-        Family("kube_service_info", "Its addresses.", info(_service_info)),
+        Family("kube_service_info", "Addresses of the Service.", info(_service_info)),
         created("kube_service"),
-        Family("kube_service_spec_type", "Its type.", info(lambda d: {"type": d["spec"].get("type", "")})),
+        Family("kube_service_spec_type", "Type of the Service.", info(lambda d: {"type": d["spec"].get("type", "")})),
         Family(
             "kube_service_spec_external_ip",
-            "Its addresses outside.",
+            "External IPs of the Service.",
             lambda d: (({"external_ip": ip}, 1.0) for ip in d["spec"].get("externalIPs") or ()),
         ),
-        Family("kube_service_status_load_balancer_ingress", "Where a load balancer answers.", _ingress_points),
+        Family("kube_service_status_load_balancer_ingress", "Load balancer addresses of the Service.", _ingress_points),
     ),
 )
 
@@ -128,7 +129,7 @@ def _endpoint_count(field: str) -> Family:
     def series(document: Document) -> Iterable[Sample]:
         yield {}, float(sum(len(subset.get(field) or ()) for subset in document.get("subsets") or ()))
 
-    help_text = "Addresses that take requests." if field == "addresses" else "Addresses that are not ready."
+    help_text = "Number of ready addresses." if field == "addresses" else "Number of addresses that are not ready."
     return Family(f"kube_endpoint_{what}", help_text, series)
 
 
@@ -154,11 +155,11 @@ ENDPOINTS: Final = KindFamilies(
     "Endpoints",
     named("endpoint"),
     (
-        Family("kube_endpoint_info", "A Service's backends.", info()),
+        Family("kube_endpoint_info", "Information about the Endpoints object.", info()),
         created("kube_endpoint"),
         _endpoint_count("addresses"),
         _endpoint_count("notReadyAddresses"),
-        Family("kube_endpoint_address", "Each address and port.", _endpoint_addresses),
+        Family("kube_endpoint_address", "Addresses and ports of the Endpoints object.", _endpoint_addresses),
     ),
 )
 
@@ -183,10 +184,10 @@ INGRESSES: Final = KindFamilies(
     "Ingress",
     named("ingress"),
     (
-        Family("kube_ingress_info", "Who serves it.",
+        Family("kube_ingress_info", "Class of the Ingress.",
                info(lambda d: {"ingressclass": d["spec"].get("ingressClassName") or "_default"})),
         created("kube_ingress"),
-        Family("kube_ingress_path", "Where its paths lead.", _paths),
+        Family("kube_ingress_path", "Hosts, paths and backends of the Ingress.", _paths),
     ),
 )  # fmt: skip
 
@@ -195,9 +196,9 @@ NETWORK_POLICIES: Final = KindFamilies(
     named("networkpolicy"),
     (
         created("kube_networkpolicy"),
-        Family("kube_networkpolicy_spec_ingress_rules", "Rules for what comes in.",
+        Family("kube_networkpolicy_spec_ingress_rules", "Number of ingress rules.",
                lambda d: (({}, float(len(d["spec"].get("ingress") or ()))),)),
-        Family("kube_networkpolicy_spec_egress_rules", "Rules for what goes out.",
+        Family("kube_networkpolicy_spec_egress_rules", "Number of egress rules.",
                lambda d: (({}, float(len(d["spec"].get("egress") or ()))),)),
     ),
 )  # fmt: skip
@@ -223,13 +224,13 @@ CLAIMS: Final = KindFamilies(
     "PersistentVolumeClaim",
     named("persistentvolumeclaim"),
     (
-        Family("kube_persistentvolumeclaim_info", "What it is bound to.", info(_claim_info)),
+        Family("kube_persistentvolumeclaim_info", "Storage class and volume of the claim.", info(_claim_info)),
         created("kube_persistentvolumeclaim"),
-        Family("kube_persistentvolumeclaim_status_phase", "Its phase.",
+        Family("kube_persistentvolumeclaim_status_phase", "Phase of the claim.",
                state("phase", ("Lost", "Bound", "Pending"), "status", "phase")),
-        Family("kube_persistentvolumeclaim_status_condition", "Its conditions.", conditions()),
-        Family("kube_persistentvolumeclaim_resource_requests_storage_bytes", "Bytes that it asks for.", _claimed),
-        Family("kube_persistentvolumeclaim_access_mode", "How it may be used.",
+        Family("kube_persistentvolumeclaim_status_condition", "Conditions of the claim.", conditions()),
+        Family("kube_persistentvolumeclaim_resource_requests_storage_bytes", "Requested storage in bytes.", _claimed),
+        Family("kube_persistentvolumeclaim_access_mode", "Access modes of the claim.",
                lambda d: (({"access_mode": mode}, 1.0) for mode in d["spec"].get("accessModes") or ())),
     ),
 )  # fmt: skip
@@ -251,7 +252,7 @@ VOLUMES: Final = KindFamilies(
     (
         Family(
             "kube_persistentvolume_info",
-            "What it is.",
+            "Information about the PersistentVolume.",
             info(
                 lambda d: {
                     "storageclass": d["spec"].get("storageClassName", ""),
@@ -261,10 +262,10 @@ VOLUMES: Final = KindFamilies(
             ),
         ),
         created("kube_persistentvolume"),
-        Family("kube_persistentvolume_status_phase", "Its phase.",
+        Family("kube_persistentvolume_status_phase", "Phase of the volume.",
                state("phase", ("Pending", "Available", "Bound", "Released", "Failed"), "status", "phase")),
-        Family("kube_persistentvolume_capacity_bytes", "Bytes that it holds.", _volume_capacity),
-        Family("kube_persistentvolume_claim_ref", "Whose it is.", _volume_claim),
+        Family("kube_persistentvolume_capacity_bytes", "Capacity of the volume in bytes.", _volume_capacity),
+        Family("kube_persistentvolume_claim_ref", "The claim that the volume is bound to.", _volume_claim),
     ),
 )  # fmt: skip
 
@@ -274,7 +275,7 @@ STORAGE_CLASSES: Final = KindFamilies(
     (
         Family(
             "kube_storageclass_info",
-            "How its volumes are made.",
+            "Provisioner and policies of the StorageClass.",
             info(
                 lambda d: {
                     "provisioner": d.get("provisioner", ""),
@@ -292,15 +293,15 @@ STORAGE_CLASSES: Final = KindFamilies(
 CONFIG_MAPS: Final = KindFamilies(
     "ConfigMap",
     named("configmap"),
-    (Family("kube_configmap_info", "A ConfigMap.", info()), created("kube_configmap")),
+    (Family("kube_configmap_info", "Information about the ConfigMap.", info()), created("kube_configmap")),
 )
 
 SECRETS: Final = KindFamilies(
     "Secret",
     named("secret"),
     (
-        Family("kube_secret_info", "A Secret.", info()),
-        Family("kube_secret_type", "Its type.", info(lambda d: {"type": d.get("type", "")})),
+        Family("kube_secret_info", "Information about the Secret.", info()),
+        Family("kube_secret_type", "Type of the Secret.", info(lambda d: {"type": d.get("type", "")})),
         created("kube_secret"),
     ),
 )
@@ -308,7 +309,10 @@ SECRETS: Final = KindFamilies(
 ACCOUNTS: Final = KindFamilies(
     "ServiceAccount",
     lambda d: {**named("serviceaccount")(d), "uid": d["metadata"].get("uid", "")},
-    (Family("kube_serviceaccount_info", "A service account.", info()), created("kube_serviceaccount")),
+    (
+        Family("kube_serviceaccount_info", "Information about the service account.", info()),
+        created("kube_serviceaccount"),
+    ),
 )
 
 
@@ -321,7 +325,7 @@ def _quota(document: Document) -> Iterable[Sample]:
 QUOTAS: Final = KindFamilies(
     "ResourceQuota",
     named("resourcequota"),
-    (Family("kube_resourcequota", "What a namespace may use, and uses.", _quota), created("kube_resourcequota")),
+    (Family("kube_resourcequota", "Limits and usage of the quota.", _quota), created("kube_resourcequota")),
 )
 
 
@@ -335,7 +339,7 @@ def _limits(document: Document) -> Iterable[Sample]:
 LIMIT_RANGES: Final = KindFamilies(
     "LimitRange",
     named("limitrange"),
-    (Family("kube_limitrange", "Bounds and defaults.", _limits), created("kube_limitrange")),
+    (Family("kube_limitrange", "Limits and defaults of the LimitRange.", _limits), created("kube_limitrange")),
 )
 
 
@@ -348,9 +352,9 @@ LEASES: Final = KindFamilies(
     "Lease",
     lambda d: {"lease": d["metadata"]["name"], "namespace": d["metadata"]["namespace"]},
     (
-        Family("kube_lease_owner", "Who holds it.",
+        Family("kube_lease_owner", "Holder of the Lease.",
                info(lambda d: {"lease_holder": d.get("spec", {}).get("holderIdentity", "")})),
-        Family("kube_lease_renew_time", "When it was renewed last.", _renewed),
+        Family("kube_lease_renew_time", "Time of the last renewal, as a Unix timestamp.", _renewed),
     ),
 )  # fmt: skip
 
@@ -365,7 +369,7 @@ CERTIFICATE_REQUESTS: Final = KindFamilies(
     "CertificateSigningRequest",
     named_cluster("certificatesigningrequest"),
     (
-        Family("kube_certificatesigningrequest_condition", "Approved, denied, or neither yet.", _requests),
+        Family("kube_certificatesigningrequest_condition", "Approval conditions of the request.", _requests),
         created("kube_certificatesigningrequest"),
     ),
 )

@@ -1,4 +1,4 @@
-"""From the store to the page of state: incremental, off the hot path, and nothing at all while nobody asks.
+"""Renders the state metrics page from the store. It works incrementally, and only while the page is being scraped.
 
 The page is made of what this member has applied; any member will do. Each object's lines are kept with the revision
 that they were made from, so a page costs the objects that changed since the one before and the joining of the rest; at
@@ -25,8 +25,8 @@ log = logging.getLogger(__name__)
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 EVERY: Final[tuple[KindFamilies, ...]] = (PODS, *workloads.EVERY, *cluster.EVERY)
 # Documents rendered at once, some milliseconds; between portions other threads get the interpreter.
-PORTION: Final = 100
-KEPT_S: Final = 600.0  # without a request; a Prometheus asks every minute or more often
+BATCH_SIZE: Final = 100
+CACHE_TTL_S: Final = 600.0  # without a request; a Prometheus asks every minute or more often
 
 
 class Stored(Protocol):
@@ -41,7 +41,7 @@ class Stored(Protocol):
 
 
 @dataclass(slots=True)
-class _Kept:
+class _CachedSeries:
     """The objects of one kind: by key the revision and its lines by family."""
 
     lines: dict[str, tuple[int, tuple[str, ...]]] = field(default_factory=dict)
@@ -64,7 +64,7 @@ class Collector:
         self._present = present
         self._revision = revision
         self._kinds = kinds
-        self._kept: Mapping[str, _Kept] = {}
+        self._kept: Mapping[str, _CachedSeries] = {}
         self._page: tuple[int, bytes] | None = None
         self._making = asyncio.Lock()
         self._forgetting: asyncio.TimerHandle | None = None
@@ -76,10 +76,10 @@ class Collector:
             self._forget_later()
             if self._page is None or self._page[0] != revision:
                 parts: list[bytes] = []
-                kept: dict[str, _Kept] = {}
+                kept: dict[str, _CachedSeries] = {}
                 for described in self._kinds:
                     stored = self._present(described.kind)
-                    before = self._kept.get(described.kind) or _Kept()
+                    before = self._kept.get(described.kind) or _CachedSeries()
                     kept[described.kind] = after = await _rendered(described, stored, before)
                     every = [lines for _, lines in after.lines.values()]
                     for index in range(len(described.families)):
@@ -96,12 +96,12 @@ class Collector:
     def _forget_later(self) -> None:
         if self._forgetting is not None:
             self._forgetting.cancel()
-        self._forgetting = asyncio.get_running_loop().call_later(KEPT_S, self.forget)
+        self._forgetting = asyncio.get_running_loop().call_later(CACHE_TTL_S, self.forget)
 
 
-async def _rendered(described: KindFamilies, stored: Sequence[Stored], before: _Kept) -> _Kept:
+async def _rendered(described: KindFamilies, stored: Sequence[Stored], before: _CachedSeries) -> _CachedSeries:
     """The lines of all objects: those kept, and those of objects that changed."""
-    after = _Kept()
+    after = _CachedSeries()
     changed: list[Stored] = []
     for kv in stored:
         known = before.lines.get(kv.key)
@@ -109,8 +109,8 @@ async def _rendered(described: KindFamilies, stored: Sequence[Stored], before: _
             after.lines[kv.key] = known
         else:
             changed.append(kv)
-    for start in range(0, len(changed), PORTION):
-        after.lines.update(await asyncio.to_thread(_lines, described, changed[start : start + PORTION]))
+    for start in range(0, len(changed), BATCH_SIZE):
+        after.lines.update(await asyncio.to_thread(_lines, described, changed[start : start + BATCH_SIZE]))
     return after
 
 
@@ -121,7 +121,7 @@ def _lines(described: KindFamilies, stored: Sequence[Stored]) -> dict[str, tuple
             found[kv.key] = kv.mod_revision, described.render(msgspec.json.decode(kv.value))
         except Exception:
             # One odd object must not break the page for all others; it just gets no lines.
-            log.exception("no series of %s", kv.key)
+            log.exception("cannot render the state metrics of %s", kv.key)
             found[kv.key] = kv.mod_revision, ("",) * len(described.families)
     return found
 

@@ -211,20 +211,18 @@ def named_cluster(label: str) -> Callable[[Document], Labels]:
 
 def created(prefix: str) -> Family:
     """When an object was made."""
-    return Family(
-        f"{prefix}_created", "When it was made, in seconds since 1970.", time("metadata", "creationTimestamp")
-    )
+    return Family(f"{prefix}_created", "Creation time, as a Unix timestamp.", time("metadata", "creationTimestamp"))
 
 
 def generation(prefix: str) -> tuple[Family, Family]:
     """The generation of the spec, and the one that its controller has observed."""
     return (
         Family(
-            f"{prefix}_metadata_generation", "The generation of what is requested.", value("metadata", "generation")
+            f"{prefix}_metadata_generation", "The metadata.generation of the object.", value("metadata", "generation")
         ),
         Family(
             f"{prefix}_status_observed_generation",
-            "The generation that its controller acts on.",
+            "The generation last observed by the object's controller.",
             value("status", "observedGeneration"),
         ),
     )

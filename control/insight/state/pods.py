@@ -162,26 +162,40 @@ def _exit_code(status: Document) -> int | None:
 
 
 def _containers(prefix: str, where: str, specs: str) -> tuple[Family, ...]:
-    what = "An init container" if "init" in prefix else "A container"
+    what = "the init container" if "init" in prefix else "the container"
     return (
-        Family(f"{prefix}_info", f"{what}: its image and identity.", _container_info(where, specs)),
-        Family(f"{prefix}_status_waiting", f"{what} waits.", _each(where, _is("waiting"))),
-        Family(f"{prefix}_status_waiting_reason", "What it waits for.", _why(where, "state", "waiting")),
-        Family(f"{prefix}_status_running", f"{what} runs.", _each(where, _is("running"))),
-        Family(f"{prefix}_status_terminated", f"{what} has ended.", _each(where, _is("terminated"))),
-        Family(f"{prefix}_status_terminated_reason", "Why it has ended.", _why(where, "state", "terminated")),
-        Family(f"{prefix}_status_last_terminated_reason", "Why it ended last.", _why(where, "lastState", "terminated")),
-        Family(f"{prefix}_status_last_terminated_exitcode", "How it ended last.", _each(where, _exit_code)),
-        Family(f"{prefix}_status_ready", f"{what} is ready.", _each(where, lambda status: status.get("ready", False))),
+        Family(f"{prefix}_info", f"Image and ID of {what}.", _container_info(where, specs)),
+        Family(f"{prefix}_status_waiting", f"Whether {what} is waiting.", _each(where, _is("waiting"))),
+        Family(f"{prefix}_status_waiting_reason", f"Reason why {what} is waiting.", _why(where, "state", "waiting")),
+        Family(f"{prefix}_status_running", f"Whether {what} is running.", _each(where, _is("running"))),
+        Family(f"{prefix}_status_terminated", f"Whether {what} has terminated.", _each(where, _is("terminated"))),
+        Family(
+            f"{prefix}_status_terminated_reason", f"Reason why {what} terminated.", _why(where, "state", "terminated")
+        ),
+        Family(
+            f"{prefix}_status_last_terminated_reason",
+            "Reason of the previous termination.",
+            _why(where, "lastState", "terminated"),
+        ),
+        Family(
+            f"{prefix}_status_last_terminated_exitcode",
+            "Exit code of the previous termination.",
+            _each(where, _exit_code),
+        ),
+        Family(
+            f"{prefix}_status_ready",
+            f"Whether {what} is ready.",
+            _each(where, lambda status: status.get("ready", False)),
+        ),
         Family(
             f"{prefix}_status_restarts_total",
-            f"{what}'s restarts.",
+            f"Number of restarts of {what}.",
             _each(where, lambda status: status.get("restartCount", 0)),
             COUNTER,
         ),
-        Family(f"{prefix}_state_started", "When it was started, in seconds since 1970.", _each(where, _started)),
-        Family(f"{prefix}_resource_requests", "What it is promised.", _resources(specs, "requests")),
-        Family(f"{prefix}_resource_limits", "What it may use at most.", _resources(specs, "limits")),
+        Family(f"{prefix}_state_started", "Start time, as a Unix timestamp.", _each(where, _started)),
+        Family(f"{prefix}_resource_requests", f"Resource requests of {what}.", _resources(specs, "requests")),
+        Family(f"{prefix}_resource_limits", f"Resource limits of {what}.", _resources(specs, "limits")),
     )
 
 
@@ -189,21 +203,21 @@ PODS: Final = KindFamilies(
     "Pod",
     _labels,
     (
-        Family("kube_pod_info", "Where a pod is and whose it is.", info(_info)),
+        Family("kube_pod_info", "Node, addresses and creator of the pod.", info(_info)),
         created("kube_pod"),
-        Family("kube_pod_start_time", "When its node took it up.", time("status", "startTime")),
-        Family("kube_pod_completion_time", "When its last container ended.", _completion),
-        Family("kube_pod_deletion_timestamp", "When it shall be gone.", time("metadata", "deletionTimestamp")),
-        Family("kube_pod_owner", "Who owns it.", owners),
-        Family("kube_pod_restart_policy", "When its containers are started again.",
+        Family("kube_pod_start_time", "Start time, as a Unix timestamp.", time("status", "startTime")),
+        Family("kube_pod_completion_time", "Completion time, as a Unix timestamp.", _completion),
+        Family("kube_pod_deletion_timestamp", "Deletion deadline, as a Unix timestamp.", time("metadata", "deletionTimestamp")),
+        Family("kube_pod_owner", "Owners of the pod.", owners),
+        Family("kube_pod_restart_policy", "Restart policy of the pod.",
                info(lambda d: {"type": d["spec"].get("restartPolicy", "")})),
-        Family("kube_pod_status_phase", "Its phase.", state("phase", PHASES, "status", "phase")),
-        Family("kube_pod_status_ready", "Whether it is ready.", _condition("Ready")),
-        Family("kube_pod_status_scheduled", "Whether it has a node.", _condition("PodScheduled")),
-        Family("kube_pod_status_unschedulable", "No node will do.", _unschedulable),
-        Family("kube_pod_status_reason", "Why it is as it is.", _reason),
-        Family("kube_pod_status_qos_class", "Its class of service.", state("qos_class", QOS, "status", "qosClass")),
-        Family("kube_pod_spec_volumes_persistentvolumeclaims_info", "Its volumes that are claims.", _claims),
+        Family("kube_pod_status_phase", "Phase of the pod.", state("phase", PHASES, "status", "phase")),
+        Family("kube_pod_status_ready", "Whether the pod is ready.", _condition("Ready")),
+        Family("kube_pod_status_scheduled", "Whether the pod is scheduled.", _condition("PodScheduled")),
+        Family("kube_pod_status_unschedulable", "Whether the pod is unschedulable.", _unschedulable),
+        Family("kube_pod_status_reason", "Status reason of the pod.", _reason),
+        Family("kube_pod_status_qos_class", "QoS class of the pod.", state("qos_class", QOS, "status", "qosClass")),
+        Family("kube_pod_spec_volumes_persistentvolumeclaims_info", "Claims that the pod uses.", _claims),
         *_containers("kube_pod_container", "containerStatuses", "containers"),
         *_containers("kube_pod_init_container", "initContainerStatuses", "initContainers"),
     ),

@@ -1,16 +1,16 @@
-"""Why is it so? One sentence with the cause and what to do, and what that rests on.
+"""Answers `steer why`: one sentence with the cause and the remedy, and the findings that support it.
 
     answer(view, resource, namespace, name)
-        not there           absent.py, deletion.py      deleted by whom, or never made
-        being deleted       deletion.py                 what holds it
+        does not exist      absent.py, deletion.py      who deleted it, or that it was never created
+        being deleted       deletion.py                 what blocks the deletion
         pods                pods.py, containers.py, placement.py
         since when          since.py                    what changed before it broke
-        what makes pods     workloads.py, jobs.py, autoscalers.py, refusals.py
-        the way to pods     services.py, connections.py, ingresses.py
+        workloads            workloads.py, jobs.py, autoscalers.py, refusals.py
+        networking           services.py, connections.py, ingresses.py
         volumes, nodes      claims.py, nodes.py, podnetwork.py
         anything else       anything.py                 conditions and events
 
-Rules are functions from a `View` to explanations; the gravest becomes the sentence, the others are listed below it.
+Rules are functions from a `View` to explanations; the most severe becomes the sentence, the others are listed below it.
 A rule must say what it knows and nothing more: an answer that is wrong costs more than "I don't know".
 """
 
@@ -36,7 +36,7 @@ from control.insight.why import (
     workloads,
 )
 from control.insight.why import since as changed
-from control.insight.why.explanation import Explanation, Grade, gravest
+from control.insight.why.explanation import Explanation, Grade, by_severity
 from control.insight.why.view import View
 from control.registry import Resource
 from control.views import PersistentVolume, PersistentVolumeClaim, PodDisruptionBudget
@@ -82,7 +82,7 @@ def answer(view: View, resource: Resource, namespace: str, name: str, *, since: 
         found = [one]
     else:
         found = list(_requested(view, resource, document, since, client))
-        found += gravest(_examine(view, resource, document)) or [Explanation(grade=Grade.FINE, state="is there")]
+        found += by_severity(_examine(view, resource, document)) or [Explanation(grade=Grade.FINE, state="exists")]
         state = STATES[found[0].grade]
         notes = list(_notes(view, resource, document))
     return _answer(view, resource, namespace, name, state, found, notes)
@@ -98,7 +98,7 @@ def refused(view: View, resource: Resource, namespace: str, name: str, verb: str
     return Answer(
         object=about,
         state="wrong",
-        answer=f"It is refused because {cause}{f'; {remedy}' if remedy else ''}.",
+        answer=f"The request is rejected because {cause}{f'; {remedy}' if remedy else ''}.",
         cause=cause,
         remedy=remedy,
         findings=(Finding(text=message),),
@@ -118,7 +118,7 @@ def _requested(view: View, resource: Resource, document: Document, since: int, c
 
 
 def _examine(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
-    yield from deletion.held(view, resource, document)
+    yield from deletion.terminating(view, resource, document)
     for kind, examine in EXAMINERS.items():
         if (resource.api_version, resource.kind) == (kind.API_VERSION, kind.KIND):
             yield from examine(view, kind.from_dict(document))

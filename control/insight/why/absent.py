@@ -1,4 +1,4 @@
-"""Why an object is not there: deleted, never made, of another name, or elsewhere."""
+"""Explains why an object does not exist: it was deleted, never created, has another name, or is in another namespace."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
         return "wrong", Explanation(
             grade=Grade.WRONG,
             state=state,
-            cause=f"there is no namespace {namespace}",
-            remedy=f"create it, or name another with -n: steer create namespace {namespace}",
+            cause=f"namespace {namespace} does not exist",
+            remedy=f"choose another namespace with -n, or create it: steer create namespace {namespace}",
         )
     if namespace:
         elsewhere = [one["metadata"]["namespace"] for one in view.list(kind) if one["metadata"]["name"] == name]
@@ -33,7 +33,7 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
                 grade=Grade.WRONG,
                 state=state,
                 cause=f"it is in namespace {listed(elsewhere)}",
-                remedy=f"ask there: -n {elsewhere[0]}",
+                remedy=f"try again with -n {elsewhere[0]}",
             )
     there = [one["metadata"]["name"] for one in view.list(kind, namespace)]
     near = get_close_matches(name, there, 3, 0.6)
@@ -50,5 +50,7 @@ def examine(view: View, resource: Resource, namespace: str, name: str) -> tuple[
         ]
         remedy = f"did you mean {listed(others)}?" if others else ""
     if not remedy:
-        findings.append(Finding(text="history does not know it either: it was never made, or went longer ago"))
+        findings.append(
+            Finding(text="it is not in the history: it was never created, or was deleted before the history begins")
+        )
     return "unknown", Explanation(grade=Grade.WRONG, state=state, remedy=remedy, findings=tuple(findings))

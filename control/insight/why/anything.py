@@ -1,4 +1,4 @@
-"""Why an object of any kind is as it is, from what all kinds have: conditions, events, references."""
+"""Explains an object of any kind from its conditions, its events and the pods that refer to it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from steersman.types.meta import PartialObject
 
 Document = dict[str, Any]
 # Conditions that are bad when they are True; all others are bad when they are False.
-BAD: Final = (
+PROBLEM_CONDITIONS: Final = (
     "Fail",
     "Pressure",
     "Stalled",
@@ -35,7 +35,7 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
     wrong = [one for one in conditions_of(document.get("status")) if _is_bad(one)]
     warned = warnings(view, about)
     for one in wrong[:3]:
-        message = str(one.get("message") or one.get("reason") or "it does not say why")
+        message = str(one.get("message") or one.get("reason") or "the condition has no message")
         yield Explanation(
             grade=Grade.WRONG,
             state=f"has the condition {one['type']}={one['status']}",
@@ -57,11 +57,11 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
             findings.append(_users(view, resource, document))
         if (changed := author(view, resource, about.namespace, about.name)) is not None:
             findings.append(changed)
-        yield Explanation(grade=Grade.FINE, state="shows nothing wrong", findings=tuple(findings))
+        yield Explanation(grade=Grade.FINE, state="has no known problems", findings=tuple(findings))
 
 
 def _is_bad(condition: Document) -> bool:
-    bad = any(sign in str(condition.get("type")) for sign in BAD)
+    bad = any(sign in str(condition.get("type")) for sign in PROBLEM_CONDITIONS)
     return bool(condition.get("status") == ("True" if bad else "False"))
 
 

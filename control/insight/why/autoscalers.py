@@ -22,16 +22,20 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
     able, active, limited = (conditions.get(one) for one in ("AbleToScale", "ScalingActive", "ScalingLimited"))
     status = autoscaler.status
     if able is None and active is None:
-        yield Explanation(grade=Grade.WAITING, state="has not decided yet", cause="it measures every 15 s")
+        yield Explanation(
+            grade=Grade.WAITING,
+            state="has not made a scaling decision yet",
+            cause="metrics are evaluated only every 15 s",
+        )
         return
     if able is not None and able.status == "False" and able.reason == "FailedGetScale":
         kind = f"{target.api_version}/{target.kind}" if target.api_version else target.kind
         missing = view.is_missing(kind, autoscaler.namespace, target.name)
         yield Explanation(
             grade=Grade.WRONG,
-            state="does not scale",
+            state="cannot scale",
             cause=f"its target {what} does not exist" if missing else able.message,
-            remedy=f"correct scaleTargetRef: steer edit {label('hpa', autoscaler.name)}",
+            remedy=f"fix scaleTargetRef: steer edit {label('hpa', autoscaler.name)}",
             findings=findings,
         )
         return
@@ -44,8 +48,10 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
         yield Explanation(
             grade=Grade.PAST,
             state=f"keeps {what} at {count} pods",
-            cause=f"it wants {'more' if bound == 'maxReplicas' else 'fewer'}, and its {bound} is {count}",
-            remedy=f"change {bound} if that is not meant: steer edit {label('hpa', autoscaler.name)}",
+            cause=(
+                f"the metrics call for {'more' if bound == 'maxReplicas' else 'fewer'} pods, but its {bound} is {count}"
+            ),
+            remedy=f"if this is not intended, change {bound}: steer edit {label('hpa', autoscaler.name)}",
             findings=findings,
         )
         return
@@ -55,7 +61,10 @@ def examine(view: View, autoscaler: HorizontalPodAutoscaler) -> Iterator[Explana
         yield Explanation(grade=Grade.WAITING, state=state, cause=able.message, findings=findings)
         return
     yield Explanation(
-        grade=Grade.FINE, state=state, cause="what it measures is as near to its target as it gets", findings=findings
+        grade=Grade.FINE,
+        state=state,
+        cause="this number brings the metrics closest to their targets",
+        findings=findings,
     )
 
 
@@ -63,13 +72,13 @@ def _inactive(
     view: View, autoscaler: HorizontalPodAutoscaler, active: Condition, findings: tuple[Finding, ...]
 ) -> Explanation:
     target = autoscaler.spec.scale_target_ref
-    state, what = "does not scale", label(target.kind, target.name)
+    state, what = "cannot scale", label(target.kind, target.name)
     if active.reason == "ScalingDisabled":
         return Explanation(
             grade=Grade.PAST,
             state=state,
-            cause=f"the replicas of {target.kind} {target.name} are 0, which switches it off",
-            remedy=f"start one: steer scale {what} --replicas 1",
+            cause=f"{target.kind} {target.name} is scaled to 0, which disables autoscaling",
+            remedy=f"scale it up: steer scale {what} --replicas 1",
             findings=findings,
         )
     if "missing request for" in active.message or active.reason == "FailedGetResourceMetric":
@@ -89,29 +98,32 @@ def _inactive(
                 return Explanation(
                     grade=Grade.WRONG,
                     state=state,
-                    cause=f"container {listed(dict.fromkeys(bare))} requests no {resource}, of which it could take a part",
-                    remedy=f"set it: steer set resources {what} --requests {resource}=…",
+                    cause=(
+                        f"container {listed(dict.fromkeys(bare))} has no {resource} request, so its utilization "
+                        "cannot be computed"
+                    ),
+                    remedy=f"set a request: steer set resources {what} --requests {resource}=…",
                     findings=findings,
                 )
         if not any(pod.ready for pod in found):
             return Explanation(
                 grade=Grade.WRONG,
                 state=state,
-                cause=f"no pod of {target.kind} {target.name} is ready, so nothing can be measured",
-                remedy=f"ask why: steer why {what}",
+                cause=f"no pod of {target.kind} {target.name} is ready, so there are no metrics",
+                remedy=f"find out why: steer why {what}",
                 findings=findings,
             )
     remedies = {
-        "FailedGetPodsMetric": "see whether a Prometheus is configured for the cluster (docs/operating/monitoring.md)",
-        "FailedGetObjectMetric": "see whether a Prometheus is configured for the cluster (docs/operating/monitoring.md)",
-        "FailedGetExternalMetric": "see whether a Prometheus is configured for the cluster (docs/operating/monitoring.md)",
-        "AmbiguousSelector": "delete all but one of them",
+        "FailedGetPodsMetric": "check that Prometheus is configured for the cluster (docs/operating/monitoring.md)",
+        "FailedGetObjectMetric": "check that Prometheus is configured for the cluster (docs/operating/monitoring.md)",
+        "FailedGetExternalMetric": "check that Prometheus is configured for the cluster (docs/operating/monitoring.md)",
+        "AmbiguousSelector": "keep only one autoscaler for these pods",
     }
     return Explanation(
         grade=Grade.WRONG,
         state=state,
         cause=active.message,
-        remedy=remedies.get(active.reason, "wait for the next measurement, within 15 s"),
+        remedy=remedies.get(active.reason, "wait for the next evaluation, within 15 s"),
         findings=(*findings, *warnings(view, autoscaler)),
     )
 
@@ -124,6 +136,8 @@ def _finding_of(condition: Condition) -> Finding:
 def _measured(autoscaler: HorizontalPodAutoscaler) -> Finding:
     spec, status = autoscaler.spec, autoscaler.status
     return Finding(
-        text=f"{status.current_replicas} pods now, {status.desired_replicas} wanted, "
-        f"{spec.min_replicas} to {spec.max_replicas} allowed"
+        text=(
+            f"replicas: {status.current_replicas} current, {status.desired_replicas} desired, {spec.min_replicas} to "
+            f"{spec.max_replicas} allowed"
+        )
     )

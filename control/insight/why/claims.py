@@ -1,4 +1,4 @@
-"""Why a claim has no volume, and why a volume is kept."""
+"""Explains why a PersistentVolumeClaim is not bound, and why a PersistentVolume is retained."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from steersman.answers import Finding
 from steersman.references import claim_names
 from steersman.types import Node, Pod
 
-STATE: Final = "has no volume"
+STATE: Final = "is not bound"
 
 
 def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | None:
@@ -24,12 +24,12 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
         if claim is None:
             if view.is_missing(PersistentVolumeClaim, namespace, name):
                 there = [one.name for one in view.list(PersistentVolumeClaim, namespace)]
-                hint = f" (there is {listed(there)})" if there else ""
+                hint = f" (existing claims: {listed(there)})" if there else ""
                 return Explanation(
                     grade=Grade.WRONG,
                     state=STATE,
                     cause=f"PersistentVolumeClaim {name} does not exist in namespace {namespace}{hint}",
-                    remedy="create it, or correct the claim's name in the pod",
+                    remedy="create it, or fix the claim name in the pod",
                 )
             continue
         found = next((one for one in examine(view, claim) if one.grade < Grade.PAST), None)
@@ -47,12 +47,12 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> tuple[st
             continue
         cause, node = f"the volume of its claim {name} is on node {place}", view.get(Node, "", place)
         if node is None:
-            return f"{cause}, which is not in the cluster", f"bring {place} back, or replace the claim"
+            return f"{cause}, which is not in the cluster", f"rejoin node {place}, or replace the claim"
         if node.spec.unschedulable:
-            return f"{cause}, which is cordoned", f"let pods go there again: steer uncordon {place}"
+            return f"{cause}, which is cordoned", f"uncordon the node: steer uncordon {place}"
         if not node.ready:
-            return f"{cause}, which is not Ready", f"bring the node back: steer why node/{place}"
-        return f"{cause}, which does not take the pod", f"the scheduler's other reasons apply to {place}"
+            return f"{cause}, which is not Ready", f"check the node: steer why node/{place}"
+        return f"{cause}, where the pod cannot be scheduled", f"see the scheduler's other reasons for node {place}"
     return None
 
 
@@ -76,19 +76,19 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     if claim.status.phase == "Lost":
         yield Explanation(
             grade=Grade.WRONG,
-            state="lost its volume",
+            state="has lost its volume",
             cause=f"PersistentVolume {claim.spec.volume_name} was deleted",
-            remedy="its data is gone with it: make a new claim",
+            remedy="its data is lost, so create a new claim",
         )
     elif problem := next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None):
-        state = "has lost its data" if problem.type == DATA_MISSING else "can't be written to"
+        state = "has lost its data" if problem.type == DATA_MISSING else "is not writable"
         cause = f"PersistentVolumeClaim {claim.name} {state}. {problem.message}"
         yield Explanation(grade=Grade.WRONG, state=state, cause=cause, findings=_users(view, claim))
     elif claim.status.phase == "Bound":
         volume = view.get(PersistentVolume, "", claim.spec.volume_name)
         place = f" on node {node}" if volume is not None and (node := _only_node(volume)) else ""
         yield Explanation(
-            grade=Grade.FINE, state=f"has volume {claim.spec.volume_name}{place}", findings=_users(view, claim)
+            grade=Grade.FINE, state=f"is bound to volume {claim.spec.volume_name}{place}", findings=_users(view, claim)
         )
     else:
         yield _unbound(view, claim)
@@ -104,8 +104,10 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
         return Explanation(
             grade=Grade.WRONG,
             state=STATE,
-            cause=f"{subject} names the storage class {name}, which does not exist",
-            remedy=f"use one that is there: {listed(classes)}" if classes else "create it, or a volume that fits",
+            cause=f"{subject} uses StorageClass {name}, which does not exist",
+            remedy=f"use an existing class: {listed(classes)}"
+            if classes
+            else "create the class, or a matching PersistentVolume",
             findings=notes,
         )
     if storage_class is not None and storage_class.volume_binding_mode == WAIT:
@@ -114,16 +116,16 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
             return Explanation(
                 grade=Grade.WAITING,
                 state=STATE,
-                cause=f"{subject} gets its volume when the first pod uses it, and none does yet",
-                remedy="nothing is wrong: start the pod",
+                cause=f"{subject} waits for its first consumer, and no pod uses it yet",
+                remedy="this is normal: create a pod that uses the claim",
                 findings=notes,
             )
     if storage_class is None or storage_class.provisioner == NO_PROVISIONER:
         return Explanation(
             grade=Grade.WRONG,
             state=STATE,
-            cause=f"no free PersistentVolume suits {subject}, and nothing makes one for it",
-            remedy="create a volume that fits, or name a storage class that makes them",
+            cause=f"no available PersistentVolume matches {subject}, and no provisioner creates one",
+            remedy="create a matching volume, or use a StorageClass with a provisioner",
             findings=notes,
         )
     failed = next((one for one in notes if one.text.startswith("ProvisioningFailed")), None)
@@ -131,16 +133,18 @@ def _unbound(view: View, claim: PersistentVolumeClaim) -> Explanation:
         return Explanation(
             grade=Grade.WRONG,
             state=STATE,
-            cause=f"no volume can be made for {subject}: {failed.text.partition(': ')[2]}",
-            remedy=f"correct the claim, or storage class {name}",
+            cause=f"provisioning failed for {subject}: {failed.text.partition(': ')[2]}",
+            remedy=f"fix the claim or StorageClass {name}",
             findings=notes,
         )
     who = "the cluster" if storage_class.provisioner == PROVISIONER else storage_class.provisioner
     return Explanation(
         grade=Grade.WAITING,
         state=STATE,
-        cause=f"{who} has not made a volume for {subject} yet",
-        remedy="" if storage_class.provisioner == PROVISIONER else f"if it lasts, see whether the driver {who} runs",
+        cause=f"{who} has not provisioned a volume for {subject} yet",
+        remedy=""
+        if storage_class.provisioner == PROVISIONER
+        else f"if this persists, check that the driver {who} is running",
         findings=notes,
     )
 
@@ -153,7 +157,7 @@ def _unfit(view: View, claim: PersistentVolumeClaim) -> tuple[Finding, ...]:
         if held is not None and held.uid:
             continue
         if why := unfit(volume, claim):
-            found.append(Finding(text=f"PersistentVolume {volume.name} does not suit: {why}"))
+            found.append(Finding(text=f"PersistentVolume {volume.name} does not match: {why}"))
     return tuple(found[:3])
 
 
@@ -170,14 +174,17 @@ def examine_volume(view: View, volume: PersistentVolume) -> Iterator[Explanation
         case "Released":
             yield Explanation(
                 grade=Grade.WAITING,
-                state="is kept with its data",
-                cause=f"its claim {claim} is gone and its reclaim policy is {volume.spec.persistent_volume_reclaim_policy}",
-                remedy="delete it, or remove spec.claimRef so that another claim can have it",
+                state="is retained with its data",
+                cause=(
+                    f"its claim {claim} was deleted and its reclaim policy is "
+                    f"{volume.spec.persistent_volume_reclaim_policy}"
+                ),
+                remedy="delete it, or remove spec.claimRef so that another claim can bind to it",
                 findings=warnings(view, volume),
             )
         case "Bound":
-            yield Explanation(grade=Grade.FINE, state=f"belongs to claim {claim}")
+            yield Explanation(grade=Grade.FINE, state=f"is bound to claim {claim}")
         case "Failed":
             yield Explanation(grade=Grade.WRONG, state="failed", findings=warnings(view, volume))
         case _:
-            yield Explanation(grade=Grade.FINE, state="is free: no claim has taken it")
+            yield Explanation(grade=Grade.FINE, state="is available and not bound to a claim")

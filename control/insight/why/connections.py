@@ -1,4 +1,4 @@
-"""Whether NetworkPolicies let connections through, and which one does not."""
+"""Explains whether NetworkPolicies allow connections to a Service, and which policy blocks them."""
 
 from __future__ import annotations
 
@@ -12,34 +12,34 @@ from steersman.selectors import from_labels
 from steersman.types import Namespace, Pod, Service
 from steersman.types.networking import NetworkPolicy
 
-BARRED = "does not answer"
+UNREACHABLE = "is unreachable"
 
 
-def barred(view: View, service: Service, pods: Sequence[Pod]) -> Iterator[Explanation]:
+def blocked(view: View, service: Service, pods: Sequence[Pod]) -> Iterator[Explanation]:
     """Policies that let nobody, or not everybody, reach the ports of a Service."""
     if not pods:
         return
     pod = pods[0]
     for port in service.spec.ports:
         number = _number(pod, port.target_port or port.port)
-        selecting, opening = _opening(view, pod, port.protocol, number)
+        selecting, opening = _ingress_rules_for_port(view, pod, port.protocol, number)
         if not selecting:
             continue
         names = listed(policy.key.partition("/")[2] for policy in selecting)
         if not opening:
             yield Explanation(
                 grade=Grade.WRONG,
-                state=BARRED,
-                cause=f"NetworkPolicy {names} lets nobody reach port {number} of its pods",
-                remedy="allow it in a NetworkPolicy (spec.ingress), or delete the one that forbids it",
+                state=UNREACHABLE,
+                cause=f"NetworkPolicy {names} blocks all traffic to port {number} of its pods",
+                remedy="allow the traffic in spec.ingress of a NetworkPolicy, or delete the policy that blocks it",
             )
         elif all(rule.peers is not None for rule in opening):
             who = listed(_peer(peer) for rule in opening for peer in rule.peers or ())
             yield Explanation(
                 grade=Grade.PAST,
-                state="answers some clients only",
-                cause=f"NetworkPolicy {names} lets only {who} reach port {number} of its pods",
-                remedy="ask about one client: --from pod/NAME",
+                state="is reachable only for some clients",
+                cause=f"NetworkPolicy {names} allows only {who} to reach port {number} of its pods",
+                remedy="check a specific client with --from pod/NAME",
             )
 
 
@@ -52,9 +52,9 @@ def reaches(view: View, service: Service, client: str) -> Iterator[Explanation]:
         there = [pod.name for pod in view.list(Pod, namespace)]
         yield Explanation(
             grade=Grade.WRONG,
-            state=f"has no client {client}",
-            cause=f"there is no pod {name} in namespace {namespace}",
-            remedy=f"name one that is there: {listed(there)}",
+            state=f"cannot be checked from {client}",
+            cause=f"pod {name} does not exist in namespace {namespace}",
+            remedy=f"use an existing pod: {listed(there)}",
         )
         return
     pods = view.list(Pod, service.namespace, from_labels(service.spec.selector)) if service.spec.selector else ()
@@ -71,21 +71,23 @@ def _between(view: View, client: Pod, service: Service, pods: Sequence[Pod]) -> 
             )
             finding = Finding(text=f"pod {client.name} to pod {pod.name}, port {number}: {decision}")
             if decision.allowed:
-                state = f"lets pod {client.name} in"
+                state = f"accepts connections from pod {client.name}"
                 yield Explanation(grade=Grade.FINE, state=state, findings=(finding,))
                 continue
             name = decision.policy.partition("/")[2]
-            side = "leave" if decision.direction == rules.EGRESS else "come in"
+            side = "outgoing" if decision.direction == rules.EGRESS else "incoming"
             yield Explanation(
                 grade=Grade.WRONG,
-                state=f"does not answer pod {client.name}",
-                cause=f"NetworkPolicy {name} does not let its connections to port {number} {side}",
-                remedy=f"add a rule for them to spec.{decision.direction.lower()}: steer edit networkpolicy/{name}",
+                state=f"is unreachable from pod {client.name}",
+                cause=f"NetworkPolicy {name} blocks the {side} connections to port {number}",
+                remedy=f"add a rule to spec.{decision.direction.lower()}: steer edit networkpolicy/{name}",
                 findings=(finding,),
             )
 
 
-def _opening(view: View, pod: Pod, protocol: str, port: int) -> tuple[list[rules.Policy], list[rules.Rule]]:
+def _ingress_rules_for_port(
+    view: View, pod: Pod, protocol: str, port: int
+) -> tuple[list[rules.Policy], list[rules.Rule]]:
     """The policies that keep others from a pod, and their rules that open a port of it."""
     selecting = [
         policy
@@ -124,8 +126,8 @@ def _number(pod: Pod, port: int | str) -> int:
 def _peer(peer: rules.Group | rules.Block) -> str:
     """Whom a rule names, in words."""
     if isinstance(peer, rules.Block):
-        return f"addresses of {peer.cidr}"
+        return f"addresses in {peer.cidr}"
     who = f"pods with {peer.pods}" if peer.pods else "pods"
     if peer.namespace:
-        return f"{who} of namespace {peer.namespace}"
-    return f"{who} of namespaces with {peer.namespaces}" if peer.namespaces else f"{who} of any namespace"
+        return f"{who} in namespace {peer.namespace}"
+    return f"{who} in namespaces with {peer.namespaces}" if peer.namespaces else f"{who} in any namespace"

@@ -1,4 +1,4 @@
-"""What is the matter with a pod's containers: images that can't be pulled, commands that end, probes that fail."""
+"""Explains problems of a pod's containers: failed image pulls, crashes and failing probes."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from steersman.answers import Finding, LogReference
 from steersman.types import Event, Node, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, Probe
 
-IMAGE: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
+PULL_FAILURES: Final = frozenset(("ErrImagePull", "ImagePullBackOff"))
 STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))  # nothing is wrong yet
-REPEATED: Final = frozenset(("BackOff", "Failed"))  # events that say what the container's status says, too
+REDUNDANT_EVENTS: Final = frozenset(("BackOff", "Failed"))  # events that say what the container's status says, too
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
 
 
@@ -68,14 +68,14 @@ class _Container:
         if state.waiting is not None:
             reason, message = state.waiting.reason, state.waiting.message
             if reason == "CrashLoopBackOff" and last is not None:
-                return self.ended(last, "keeps crashing" if last.exit_code else "keeps ending", Grade.WRONG)
+                return self.ended(last, "keeps crashing" if last.exit_code else "keeps exiting", Grade.WRONG)
             return None if reason in STARTING else self.not_started(reason, message)
         if state.terminated is not None:
             ended = state.terminated
             if ended.exit_code == 0 and (self.first or self.pod.spec.restart_policy != "Always"):
                 return None
             grade = Grade.WAITING if self.pod.spec.restart_policy == "Always" else Grade.WRONG
-            return self.ended(ended, "ended" if self.pod.finished else "restarts", grade)
+            return self.ended(ended, "has terminated" if self.pod.finished else "is restarting", grade)
         if state.running is not None and not self.status.ready and not self.first:
             return self.not_ready()
         if self.status.restart_count and last is not None:
@@ -83,29 +83,36 @@ class _Container:
         return None
 
     def _restarted(self, last: ContainerStateTerminated) -> str:
-        return f"runs, but restarted {several(self.status.restart_count, 'time')}, last {self.view.age(last.finished_at)} ago,"
+        return (
+            f"is running, but restarted {several(self.status.restart_count, 'time')}, most recently "
+            f"{self.view.age(last.finished_at)} ago,"
+        )
 
     # --- it does not start ---
 
     def not_started(self, reason: str, message: str) -> Explanation:
-        quote = Finding(text=f"{self.what} waits: {reason}: {message}")
-        if reason in IMAGE:
+        quote = Finding(text=f"{self.what} is waiting: {reason}: {message}")
+        if reason in PULL_FAILURES:
             cause, remedy = self._image(message)
         elif reason == "InvalidImageName":
-            cause = f'"{self.container.image}" is no valid image name'
-            remedy = f"correct it: {self._set_image()} (names are in lower case, as registry/name:tag)"
+            cause = f'"{self.container.image}" is not a valid image name'
+            remedy = f"use a lower-case name of the form registry/name:tag: {self._set_image()}"
         elif reason == "ErrImageNeverPull":
             cause = (
                 f"image {self.container.image} is neither on the node nor in the cluster, and imagePullPolicy is Never"
             )
-            remedy = "load it with `steer image load`, or let it be pulled: imagePullPolicy: IfNotPresent"
+            remedy = "load it with `steer image load`, or set imagePullPolicy: IfNotPresent"
         else:
             cause, remedy = missing(self.view, self.pod, message, self.place)
             if not cause:
                 cause = f"{self.what} can't be started: {message or reason}"
-                remedy = how_to_fix(self.place, "what the message names")
+                remedy = how_to_fix(self.place, "the field that the message names")
         return Explanation(
-            grade=Grade.WRONG, state="does not start", cause=cause, remedy=remedy, findings=(quote, *self._newest(2))
+            grade=Grade.WRONG,
+            state="cannot start",
+            cause=cause,
+            remedy=remedy,
+            findings=(quote, *self._recent_warnings(2)),
         )
 
     def _image(self, message: str) -> tuple[str, str]:
@@ -113,40 +120,43 @@ class _Container:
         image = self.container.image
         text = message.lower()
         runtime_message = message.rpartition("ErrImagePull: ")[2] or message
-        alike = self._alike(image)
+        alike = self._similar_image(image)
         hint = f" (did you mean {alike}?)" if alike else ""
         if (advice := pull_advice(runtime_message, image, self.pod.spec.node_name, hint)) is not None:
             return advice
         if any(sign in text for sign in ("http 404", "manifest_unknown", "manifest unknown", "name_unknown")):
             return (
                 f"the registry has no image {image}{hint}",
-                f"correct its name or tag: {self._set_image(alike)}, or push the image there",
+                f"push the image, or fix its name or tag: {self._set_image(alike)}",
             )
         if any(sign in text for sign in ("http 401", "http 403", "unauthorized", "denied")):
             secrets = [one.name for one in self.pod.spec.image_pull_secrets]
             absent = [name for name in secrets if self.view.is_missing("Secret", self.pod.namespace, name)]
             if absent:
                 return f"its pull secret {absent[0]} does not exist in namespace {self.pod.namespace}", (
-                    f"create it there: steer create secret docker-registry {absent[0]} …"
+                    f"create it: steer create secret docker-registry {absent[0]} …"
                 )
             return (
-                f"the registry does not hand out image {image}: it is private, or does not exist{hint}",
+                f"the registry denies access to image {image}: it is private, or does not exist{hint}",
                 (
                     "check its name; for a private image, add a docker-registry Secret to imagePullSecrets"
                     " (in a lab, `docker login` is enough)"
                 ),
             )
         if "(http 5" in text:
-            return f"the registry of {image} fails: {runtime_message}", "check the registry; the node keeps retrying"
+            return (
+                f"the registry of {image} returns an error: {runtime_message}",
+                "check the registry; the node keeps retrying",
+            )
         return (
             f"image {image} can't be pulled: {runtime_message}",
-            f"fix what the message names, or use another image: {self._set_image()}",
+            f"fix this error, or use another image: {self._set_image()}",
         )
 
     def _set_image(self, image: str = "") -> str:
         return f"steer set image {self.place} {self.container.name}={image or 'IMAGE'}"
 
-    def _alike(self, image: str) -> str:
+    def _similar_image(self, image: str) -> str:
         """An image that the cluster has and whose name is nearly the same."""
         known = {name for node in self.view.list(Node) for one in node.status.images for name in one.names}
         short = {_short_image(name): name for name in known if "@" not in name}
@@ -158,7 +168,7 @@ class _Container:
     def ended(self, ended: ContainerStateTerminated, state: str, grade: Grade) -> Explanation:
         cause, remedy = self._end(ended)
         message = ended.message if ended.message is not UNSET else ""
-        text = f"{self.what} ended with exit code {ended.exit_code} ({ended.reason})"
+        text = f"{self.what} exited with code {ended.exit_code} ({ended.reason})"
         findings = [Finding(text=f"{text}: {message.strip()}" if message else text, time=ended.finished_at or "")]
         if self.status.restart_count:
             findings.append(Finding(text=f"it was restarted {several(self.status.restart_count, 'time')}"))
@@ -170,7 +180,7 @@ class _Container:
             state=state,
             cause=cause,
             remedy=remedy,
-            findings=(*findings, *self._newest(2)),
+            findings=(*findings, *self._recent_warnings(2)),
             log=log if started else None,
         )
 
@@ -179,30 +189,28 @@ class _Container:
         code, container = ended.exit_code, self.container
         if ended.reason == "OOMKilled":
             limit = container.resources.limits.get("memory")
-            what = f"its limit of {limit}" if limit else "its node has"
+            what = f"its limit of {limit}" if limit else "its node had available"
             return (
-                f"{self.what} used more memory than {what}",
-                f"{how_to_fix(self.place, 'the limit')}, or make it use less",
+                f"{self.what} was OOM-killed: it used more memory than {what}",
+                f"{how_to_fix(self.place, 'the memory limit')}, or reduce its memory use",
             )
         if killed := self._killed():
             return killed
         if ended.reason == "StartError":
             message = ended.message if ended.message is not UNSET else ""
-            return f"{self.what} can't be started: {_last_words(message)}", how_to_fix(self.place, "its command")
+            return f"{self.what} can't be started: {_runtime_error(message)}", how_to_fix(self.place, "its command")
         if code == 0:
             return (
-                f"the command of {self.what} ends by itself, without an error",
-                "give it one that goes on running, or make it a Job if it is meant to end",
+                f"the command of {self.what} exits with code 0",
+                "use a command that keeps running, or a Job if it is meant to finish",
             )
         if code == 127:
-            return f"{self.what} names a command that is not in its image", how_to_fix(self.place, "command and args")
+            return f"the command of {self.what} was not found in its image", how_to_fix(self.place, "command and args")
         if code == 126:
-            return f"the command of {self.what} is no program that may be run", how_to_fix(
-                self.place, "command and args"
-            )
+            return f"the command of {self.what} is not executable", how_to_fix(self.place, "command and args")
         if code in SIGNALS:
-            return f"{self.what} was ended by {SIGNALS[code]}", "look at its output for the reason"
-        return f"{self.what} ends with exit code {code}", "look at its output: the reason is the program's own"
+            return f"{self.what} was terminated by {SIGNALS[code]}", "check its logs"
+        return f"{self.what} exits with code {code}", "check its logs"
 
     def _killed(self) -> tuple[str, str] | None:
         """Whether a probe caused it to be killed."""
@@ -219,7 +227,7 @@ class _Container:
         kind = "readiness" if started else "startup"
         probe = self.container.readiness_probe if started else self.container.startup_probe
         if probe is None:
-            return Explanation(grade=Grade.WAITING, state="is not ready yet", findings=self._newest(2))
+            return Explanation(grade=Grade.WAITING, state="is not ready yet", findings=self._recent_warnings(2))
         cause, remedy = self._failed_probe(kind)
         failing = self._unhealthy(kind) is not None
         return Explanation(
@@ -227,7 +235,7 @@ class _Container:
             state="is not ready",
             cause=cause,
             remedy=remedy,
-            findings=self._newest(3),
+            findings=self._recent_warnings(3),
         )
 
     def _failed_probe(self, kind: str) -> tuple[str, str]:
@@ -246,22 +254,22 @@ class _Container:
         declared = [port.container_port for port in self.container.ports]
         port = probe_port(probe)
         if "statuscode: 404" in words:
-            return cause, how_to_fix(self.place, "the probe's path to one that the program answers")
+            return cause, how_to_fix(self.place, "the probe's path to one that the application serves")
         if "connection refused" in words and declared and isinstance(port, int) and port not in declared:
             return cause, how_to_fix(
-                self.place, f"the probe's port: the container declares {listed(map(str, declared))}"
+                self.place, f"the probe's port to one that the container declares: {listed(map(str, declared))}"
             )
         if "connection refused" in words:
-            return cause, how_to_fix(self.place, f"the probe's port {port} if the program listens on another")
-        return cause, "look at the container's output, or " + how_to_fix(self.place, "the probe")
+            return cause, how_to_fix(self.place, f"the probe's port if the application does not listen on {port}")
+        return cause, "check the container's logs, or " + how_to_fix(self.place, "the probe")
 
     def _unhealthy(self, kind: str) -> Event | None:
         begin = f"{kind} probe"
         found = (one for one in reversed(self.events) if one.reason == "Unhealthy")
         return next((one for one in found if one.message.lower().startswith(begin)), None)
 
-    def _newest(self, most: int) -> tuple[Finding, ...]:
-        warnings = [one for one in self.events if one.type == "Warning" and one.reason not in REPEATED]
+    def _recent_warnings(self, most: int) -> tuple[Finding, ...]:
+        warnings = [one for one in self.events if one.type == "Warning" and one.reason not in REDUNDANT_EVENTS]
         return tuple(finding_of(one) for one in reversed(warnings[-most:]))
 
 
@@ -270,9 +278,9 @@ def action(probe: Probe) -> str:
     if probe.http_get is not None:
         return f"GET {probe.http_get.path} on port {probe.http_get.port}"
     if probe.tcp_socket is not None:
-        return f"a connection to port {probe.tcp_socket.port}"
+        return f"TCP connection to port {probe.tcp_socket.port}"
     if probe.grpc is not None:
-        return f"gRPC health on port {probe.grpc.port}"
+        return f"gRPC health check on port {probe.grpc.port}"
     return f"`{' '.join(probe.exec.command)}`" if probe.exec is not None else ""
 
 
@@ -282,7 +290,7 @@ def probe_port(probe: Probe) -> int | str | None:
     return handler.port if handler is not None else None
 
 
-def _last_words(message: str) -> str:
+def _runtime_error(message: str) -> str:
     """The part of a runtime's long message that says what was wrong."""
     return message.strip().rpartition("runc create failed: ")[2].rpartition("process: ")[2].strip() or message
 

@@ -1,4 +1,4 @@
-"""Why an object is gone, by whom, and why one that is deleted is still there."""
+"""Explains who deleted an object and why, or what keeps an object in the terminating state."""
 
 from __future__ import annotations
 
@@ -20,13 +20,16 @@ from steersman.references import claim_names
 from steersman.types import Node, Pod
 
 Document = dict[str, Any]
-MARK: Final = b'"deletionTimestamp":'
+DELETION_MARK: Final = b'"deletionTimestamp":'
 # Who removes the finalizers that every cluster knows, and when.
-HOLDERS: Final = {
-    "kubernetes.io/pv-protection": ("a claim still has it", "delete the claim first"),
-    "batch.kubernetes.io/job-tracking": ("its Job has not counted it yet", "nothing is wrong if the Job is there"),
-    "foregroundDeletion": ("what it owns is deleted first", ""),
-    "orphan": ("what it owns is being released", ""),
+KNOWN_FINALIZERS: Final = {
+    "kubernetes.io/pv-protection": ("it is still bound to a claim", "delete the claim first"),
+    "batch.kubernetes.io/job-tracking": (
+        "its Job has not counted it yet",
+        "this resolves itself if the Job still exists",
+    ),
+    "foregroundDeletion": ("its dependents are deleted first", ""),
+    "orphan": ("its dependents are being orphaned", ""),
 }
 
 
@@ -34,7 +37,7 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
     """Why an object is not there any more; `writes` are its own, newest first, starting with its removal."""
     first_write = 0  # the write that asked for the removal: the first that marked the object, or the removal itself
     for number, write in enumerate(writes[1:], 1):
-        if MARK not in write.kv.value or write.deleted:
+        if DELETION_MARK not in write.kv.value or write.deleted:
             break
         first_write = number
     write = writes[first_write]
@@ -50,9 +53,9 @@ def gone(view: View, resource: Resource, namespace: str, name: str, writes: Sequ
         cause = begun.text
     remedy = ""
     if successor := _successor(view, resource, namespace, last, write.time):
-        remedy = f"{successor} took its place"
+        remedy = f"{successor} replaced it"
     elif is_person(write.cause.actor) and not _is_owned(last):
-        remedy = f"bring it back: steer undo {write.kv.mod_revision}"
+        remedy = f"restore it: steer undo {write.kv.mod_revision}"
     findings = [finding] if finding is not None else []
     if disruption is not None:
         findings.append(Finding(text=f"{disruption.get('reason')}: {disruption.get('message', '')}"))
@@ -80,27 +83,27 @@ def _successor(view: View, resource: Resource, namespace: str, last: Document, r
     return f"{resource.kind} {newest['name']}" if newest is not None else ""
 
 
-def held(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
+def terminating(view: View, resource: Resource, document: Document) -> Iterator[Explanation]:
     """Why an object that is deleted is still there."""
     metadata = document["metadata"]
     if not metadata.get("deletionTimestamp"):
         return
     namespace, name = metadata.get("namespace", ""), metadata["name"]
     writes = view.writes(resource, namespace, name)
-    marked = [write for write in writes if MARK in write.kv.value]
+    marked = [write for write in writes if DELETION_MARK in write.kv.value]
     findings = []
     if marked:
         finding = story(view, resource, namespace, name, marked[-1].kv.mod_revision)
         findings += [finding] if finding is not None else []
-    grade, cause, remedy = _holder(view, resource, document)
-    since = f"has been going for {view.age(marked[-1].time)}" if marked else "is being deleted"
+    grade, cause, remedy = _blocker(view, resource, document)
+    since = f"has been terminating for {view.age(marked[-1].time)}" if marked else "is terminating"
     yield Explanation(grade=grade, state=since, cause=cause, remedy=remedy, findings=tuple(findings))
 
 
-def _holder(view: View, resource: Resource, document: Document) -> tuple[Grade, str, str]:
+def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade, str, str]:
     metadata = document["metadata"]
     if resource.kind == "Namespace":
-        return _content(document)
+        return _namespace_blocker(document)
     finalizers = metadata.get("finalizers") or []
     for finalizer in finalizers:
         if finalizer == "kubernetes.io/pvc-protection":
@@ -113,39 +116,46 @@ def _holder(view: View, resource: Resource, document: Document) -> tuple[Grade, 
                 return (
                     Grade.WRONG,
                     f"pod {listed(users)} still uses it",
-                    f"delete the pod first: {label('pod', users[0])}",
+                    f"delete the pod first: steer delete {label('pod', users[0])}",
                 )
-        elif finalizer in HOLDERS:
-            return Grade.WAITING, *HOLDERS[finalizer]
+        elif finalizer in KNOWN_FINALIZERS:
+            return Grade.WAITING, *KNOWN_FINALIZERS[finalizer]
         else:
             name = label(resource.singular, metadata["name"])
             patch = """'{"metadata":{"finalizers":null}}'"""
             return (
                 Grade.WRONG,
                 f"its finalizer {finalizer} has not been removed",
-                f"see whether the program that does so runs, or remove it: steer patch {name} --type merge -p {patch}",
+                (
+                    f"check that the finalizer's controller is running, or remove all finalizers: steer patch {name} "
+                    f"--type merge -p {patch}"
+                ),
             )
     if resource.kind == "Pod":
-        return _stopping(view, Pod.from_dict(document))
+        return _pod_blocker(view, Pod.from_dict(document))
     return Grade.WAITING, "", ""
 
 
-def _stopping(view: View, pod: Pod) -> tuple[Grade, str, str]:
+def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, str]:
     """A pod that its node has to stop."""
     node = view.get(Node, "", pod.spec.node_name) if pod.spec.node_name else None
     if pod.spec.node_name and node is None and view.is_missing(Node, "", pod.spec.node_name):
-        return Grade.WAITING, f"its node {pod.spec.node_name} is gone", "it is removed within a minute"
+        return (
+            Grade.WAITING,
+            f"its node {pod.spec.node_name} no longer exists",
+            "the pod will be removed within a minute",
+        )
     if node is not None and not node.ready:
         return (
             Grade.WRONG,
-            f"node {node.name} is not heard from, and only it can say that the pod has ended",
-            f"bring the node back, or, if it is off for good: steer delete pod {pod.name} --force",
+            f"node {node.name} is not ready and cannot confirm that the pod has stopped",
+            f"restore the node or, if it is permanently shut down, run: steer delete pod {pod.name} --force",
         )
     grace = pod.metadata.deletion_grace_period_seconds or 0
-    return Grade.WAITING, f"its containers have {grace} s to end before they are killed", ""
+    return Grade.WAITING, f"its containers have a grace period of {grace} s before they are killed", ""
 
 
-def _content(document: Document) -> tuple[Grade, str, str]:
+def _namespace_blocker(document: Document) -> tuple[Grade, str, str]:
     """A namespace, which goes after all that is in it."""
     conditions = {one["type"]: one for one in conditions_of(document.get("status")) if one.get("status") == "True"}
     for kind, grade in (
@@ -156,6 +166,6 @@ def _content(document: Document) -> tuple[Grade, str, str]:
     ):
         if kind in conditions:
             message = str(conditions[kind].get("message", ""))
-            remedy = "ask why of these objects" if grade is Grade.WRONG else ""
+            remedy = "run steer why on these objects" if grade is Grade.WRONG else ""
             return grade, message[:1].lower() + message[1:], remedy
-    return Grade.WAITING, "what is in it is deleted first", ""
+    return Grade.WAITING, "its objects are deleted first", ""

@@ -1,4 +1,4 @@
-"""What rules find: explanations, of which the gravest becomes the answer's sentence."""
+"""The explanations that rules produce, and helpers for their wording. The most severe one becomes the answer."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from steersman.types import Event, KubeObject
 
 
 class Grade(IntEnum):
-    """How much an explanation matters, the gravest first."""
+    """How much an explanation matters, the most severe first."""
 
     WRONG = 0  # it stays so until somebody acts
     WAITING = 1  # something goes on, or may
@@ -59,8 +59,8 @@ def itself(subject: str, cause: str) -> str:
     return f"it {cause[len(subject) + 1 :]}" if cause.startswith(f"{subject} ") else cause
 
 
-def gravest(found: Iterable[Explanation]) -> list[Explanation]:
-    """The explanations, the gravest first, otherwise as they came."""
+def by_severity(found: Iterable[Explanation]) -> list[Explanation]:
+    """The explanations, the most severe first, otherwise as they came."""
     return sorted(found, key=lambda one: one.grade)
 
 

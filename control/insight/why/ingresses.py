@@ -1,4 +1,4 @@
-"""Why an Ingress does not answer."""
+"""Explains why an Ingress is unreachable."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from steersman.answers import Finding
 from steersman.types.meta import PartialObject
 
 Document = dict[str, Any]
-DEAD: Final = "does not answer"
+UNREACHABLE: Final = "is unreachable"
 
 
 def examine(view: View, ingress: Document) -> Iterator[Explanation]:
@@ -29,16 +29,16 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     if not served(spec.get("ingressClassName"), annotations, controllers):
         ours = [one for one, controller in controllers.items() if controller == CONTROLLER] or sorted(ADOPTED)
         if not chosen:
-            cause = "it names no class, and others than this cluster's own serve Ingresses"
+            cause = "it has no ingressClassName, and the cluster has other Ingress controllers"
         elif chosen in controllers:
-            cause = f"its class {chosen} is served by {controllers[chosen]}, not by the cluster itself"
+            cause = f"its class {chosen} belongs to the controller {controllers[chosen]}, not to the built-in one"
         else:
             cause = f"its class {chosen} does not exist"
         yield Explanation(
             grade=Grade.WRONG,
             state="may not be served" if chosen in controllers else "is not served",
             cause=cause,
-            remedy=f"see whether that controller runs, or set ingressClassName: {ours[0]}",
+            remedy=f"check that a controller for it is running, or set ingressClassName: {ours[0]}",
         )
     routes = []
     for host, path, backend in _backends(spec):
@@ -47,18 +47,18 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
         wanted = str(port.get("name") or port.get("number") or "")
         routes.append(f"{host or '*'}{path} -> {service.get('name')}:{wanted}")
         if service and (trouble := services.of(view, namespace, service["name"], wanted)) is not None:
-            yield trouble.behind(DEAD, Finding(text=f"{host or '*'}{path} leads to Service {service['name']}"))
+            yield trouble.behind(UNREACHABLE, Finding(text=f"{host or '*'}{path} routes to Service {service['name']}"))
     for one in spec.get("tls") or ():
         secret = one.get("secretName")
         if secret and view.is_missing("Secret", namespace, secret):
             yield Explanation(
                 grade=Grade.WRONG,
-                state="has no certificate of its own",
+                state="has no TLS certificate",
                 cause=f"Secret {secret} does not exist in namespace {namespace}",
                 remedy=f"create it: steer create secret tls {secret} --cert FILE --key FILE",
             )
     hosts = [rule["host"] for rule in spec.get("rules") or () if rule.get("host")]
-    hint = Finding(text=f"it answers requests for {listed(hosts)} only: others get 404") if hosts else None
+    hint = Finding(text=f"it serves only requests for {listed(hosts)}; other hosts return 404") if hosts else None
     addresses = [
         one.get("ip") or one.get("hostname")
         for one in (ingress.get("status") or {}).get("loadBalancer", {}).get("ingress") or ()

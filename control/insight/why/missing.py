@@ -1,4 +1,4 @@
-"""What a node's message says is not there: a ConfigMap, a Secret, a claim, or a key; where else it is, and how to fix it."""
+"""Explains a node's message about a missing ConfigMap, Secret, claim or key, and suggests a fix."""
 
 from __future__ import annotations
 
@@ -24,14 +24,17 @@ def missing(view: View, pod: Pod, message: str, place: str) -> tuple[str, str]:
         others = [one["metadata"]["namespace"] for one in view.list(kind) if one["metadata"]["name"] == name]
         near = get_close_matches(name, [one["metadata"]["name"] for one in view.list(kind, pod.namespace)], 1)
         if others:
-            return f"{cause}, only in {listed(others)}", "create it there too: pods see their own namespace alone"
+            return (
+                f"{cause}, only in {listed(others)}",
+                "create it in the pod's namespace: pods cannot use objects from other namespaces",
+            )
         if near:
-            return f"{cause} (there is {near[0]})", f"create it, or {how_to_fix(place, 'the name')}"
+            return f"{cause} (did you mean {near[0]}?)", f"create it, or {how_to_fix(place, 'the name')}"
         return cause, f"create it, or {how_to_fix(place, 'the name')}"
     if found := _NO_KEY.search(message):
         key, kind, namespace, name = found.groups()
         return f"{kind} {name} has no key {key}{_keys(view, kind, namespace, name)}", (
-            f"add the key, or {how_to_fix(place, 'its name')}"
+            f"add the key, or {how_to_fix(place, 'the key name')}"
         )
     if found := _NO_CONFIG_KEY.search(message):
         return f"a {_KINDS[found[1].lower()]} that it mounts has no key {found[2]}", (
@@ -42,10 +45,14 @@ def missing(view: View, pod: Pod, message: str, place: str) -> tuple[str, str]:
 
 def _keys(view: View, kind: str, namespace: str, name: str) -> str:
     config_map = view.get(ConfigMap, namespace, name) if kind.lower() == "configmap" else None
-    return f" (it has {listed(sorted(config_map.data), 5)})" if config_map is not None and config_map.data else ""
+    return f" (its keys: {listed(sorted(config_map.data), 5)})" if config_map is not None and config_map.data else ""
 
 
 def how_to_fix(place: str, what: str) -> str:
     """How to change a field of a pod: most can't be changed while it is there."""
-    how = "in its manifest, then steer replace --force -f FILE" if place.startswith("pod/") else f"steer edit {place}"
-    return f"correct {what} ({how})"
+    how = (
+        "edit the manifest, then run steer replace --force -f FILE"
+        if place.startswith("pod/")
+        else f"steer edit {place}"
+    )
+    return f"change {what} ({how})"

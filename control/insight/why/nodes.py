@@ -1,4 +1,4 @@
-"""Why a node is not ready, takes no pods, or can't be drained."""
+"""Explains why a node is not ready, accepts no pods, or cannot be drained."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import Node, Pod
 
-PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process numbers"}
+PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 
 
 def examine(view: View, node: Node) -> Iterator[Explanation]:
@@ -21,16 +21,19 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
     pods = [pod for pod in view.list(Pod) if pod.spec.node_name == node.name and not pod.finished]
     ready = node.condition("Ready")
     if ready is None or ready.status != "True":
-        message = ready.message if ready is not None else "it has never said how it is"
+        message = ready.message if ready is not None else "the node has never reported its status"
         silent = ready is None or ready.status == "Unknown"
         since = f" for {view.age(ready.last_transition_time)}" if ready is not None else ""
         yield Explanation(
             grade=Grade.WRONG,
             state=f"has not been ready{since}",
-            cause="its agent has not been heard from" if silent else message,
-            remedy="see whether the host is up, steer-node runs there (systemctl status steer-node), and reaches the members"
+            cause="its agent has stopped sending heartbeats" if silent else message,
+            remedy=(
+                "check that the host is up, that steer-node is running (systemctl status steer-node), and that it "
+                "can reach the control plane"
+            )
             if silent
-            else "see the agent's log on the host",
+            else "check the agent's log on the host",
             findings=(Finding(text=message), *warnings(view, node)),
         )
     if problem := podnetwork.of_node(node):
@@ -40,21 +43,21 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
         if condition is not None and condition.status == "True":
             yield Explanation(
                 grade=Grade.WRONG,
-                state="takes no more pods",
-                cause=f"it is short of {what}: {condition.message}",
-                remedy="free some on the host, or move pods away",
+                state="accepts no new pods",
+                cause=f"it is low on {what}: {condition.message}",
+                remedy=f"free {what} on the host, or move pods to other nodes",
             )
     if node.spec.unschedulable:
         changed = change_of(view, node, "spec.unschedulable")
-        kept = [one for pod in pods if (one := _kept(view, pod)) is not None]
+        blocked = [one for pod in pods if (one := _blocking_budget(view, pod)) is not None]
         yield Explanation(
-            grade=Grade.WRONG if kept else Grade.PAST,
-            state=f"is cordoned, and {several(len(pods), 'pod')} are still on it" if kept else "takes no new pods",
-            cause=kept[0].text if kept else "it is cordoned",
-            remedy="make the pods it protects healthy elsewhere, or start one more of them"
-            if kept
-            else f"let it take pods again: steer uncordon {node.name}",
-            findings=(*([changed] if changed is not None else []), *kept[1:3]),
+            grade=Grade.WRONG if blocked else Grade.PAST,
+            state=f"is cordoned, but still runs {several(len(pods), 'pod')}" if blocked else "accepts no new pods",
+            cause=blocked[0].text if blocked else "it is cordoned",
+            remedy="make the budget's other pods healthy, or add a replica"
+            if blocked
+            else f"uncordon it: steer uncordon {node.name}",
+            findings=(*([changed] if changed is not None else []), *blocked[1:3]),
         )
     taints = [f"{one.key}:{one.effect}" for one in node.spec.taints]
     findings = [Finding(text=f"taints: {listed(taints)}")] if taints else []
@@ -64,15 +67,17 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
         yield Explanation(grade=Grade.FINE, state=state, findings=tuple(findings))
 
 
-def _kept(view: View, pod: Pod) -> Finding | None:
+def _blocking_budget(view: View, pod: Pod) -> Finding | None:
     """The disruption budget that keeps a pod from being evicted; None: none does."""
     for budget in view.list(PodDisruptionBudget, pod.namespace):
         if from_label_selector(budget.spec.selector).matches(pod.metadata.labels):
             status = budget.status
             if status.disruptions_allowed <= 0:
                 return Finding(
-                    text=f"PodDisruptionBudget {budget.name} keeps pod {pod.name} there: it needs "
-                    f"{status.desired_healthy} healthy pods and has {status.current_healthy}"
+                    text=(
+                        f"PodDisruptionBudget {budget.name} blocks the eviction of pod {pod.name}: it needs "
+                        f"{several(status.desired_healthy, 'healthy pod')} and has {status.current_healthy}"
+                    )
                 )
     return None
 
@@ -83,21 +88,21 @@ def examine_budget(view: View, budget: PodDisruptionBudget) -> Iterator[Explanat
     if not status.expected_pods:
         yield Explanation(
             grade=Grade.PAST,
-            state="protects nothing",
-            cause="no pod has the labels that it selects",
-            remedy="correct its selector",
+            state="protects no pods",
+            cause="no pod matches its selector",
+            remedy="fix the selector",
             findings=warnings(view, budget),
         )
         return
     numbers = f"it needs {several(status.desired_healthy, 'healthy pod')} and has {status.current_healthy}"
     if status.disruptions_allowed > 0:
-        state = f"allows {several(status.disruptions_allowed, 'eviction')} now"
+        state = f"currently allows {several(status.disruptions_allowed, 'eviction')}"
         yield Explanation(grade=Grade.FINE, state=state, findings=(Finding(text=numbers),))
         return
     healthy = status.current_healthy >= status.expected_pods
     yield Explanation(
         grade=Grade.WRONG,
-        state="allows no eviction, so its pods can't be drained,",
+        state="allows no evictions, which blocks node drains,",
         cause=numbers,
-        remedy="run more pods than it needs, or lower minAvailable" if healthy else "make the other pods healthy first",
+        remedy="add replicas, or lower minAvailable" if healthy else "fix the unhealthy pods first",
     )

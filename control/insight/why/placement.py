@@ -1,4 +1,4 @@
-"""Why a pod has no node, or why it has this one: the scheduler's own rules, applied again.
+"""Explains why a pod is not scheduled, or why it is on its node, by running the scheduler's rules again.
 
 Decisions of the scheduler are pure, so nothing of them is kept. For a pod that waits they are made on the present
 state; for one that has a node, on the state just before it got it, as far as history reaches.
@@ -41,40 +41,40 @@ STATE: Final = "is pending"
 PROFILE: Final = Profile()
 # What each score stands for, in the reader's words.
 SCORES: Final = {
-    "TaintToleration": "others have taints that it should rather avoid",
-    "NodeAffinity": "it is preferred by the pod's node affinity",
-    "PodTopologySpread": "fewer pods of its kind are there",
-    "InterPodAffinity": "the pods that it prefers to be near to are there, or those that it avoids are not",
-    "NodeResourcesFit": "it had the most CPU and memory left",
-    "NodeResourcesBalancedAllocation": "its CPU and memory are used most evenly",
+    "TaintToleration": "other nodes have PreferNoSchedule taints",
+    "NodeAffinity": "it best matched the pod's preferred node affinity",
+    "PodTopologySpread": "it had the fewest matching pods (topology spread)",
+    "InterPodAffinity": "it best matched the pod's preferred pod affinity and anti-affinity",
+    "NodeResourcesFit": "it had the most free CPU and memory",
+    "NodeResourcesBalancedAllocation": "its CPU and memory requests were the most balanced",
 }
 
 
 # --- pods that wait -------------------------------------------------------------------------------------------------
 
 
-def pending(view: View, pod: Pod, mended_at: str) -> Explanation:
+def pending(view: View, pod: Pod, place_of: str) -> Explanation:
     """Why a pod has no node."""
     if gates := [str(one.get("name")) for one in pod.spec.scheduling_gates]:
         return Explanation(
             grade=Grade.WAITING,
             state=STATE,
             cause=f"it has the scheduling gate {listed(gates)}",
-            remedy="whoever set it must remove it",
+            remedy="the controller or user that added the gate must remove it",
         )
     if pod.spec.scheduler_name != PROFILE.name:
         return Explanation(
             grade=Grade.WRONG,
             state=STATE,
-            cause=f"it waits for a scheduler called {pod.spec.scheduler_name}, which is not the cluster's own",
-            remedy="start that scheduler, or leave out schedulerName",
+            cause=f"it is assigned to the scheduler {pod.spec.scheduler_name}, not to the built-in one",
+            remedy="start that scheduler, or remove schedulerName",
         )
     scheduled = pod.condition("PodScheduled")
-    nodes = table(view)
+    nodes = node_table(view)
     hidden = {"nodes", "pods"} & view.hidden.keys()
     if hidden:  # then the scheduler's own words must do
         message = scheduled.message if scheduled is not None else ""
-        cause = f"the scheduler says: {message.rstrip('.')}" if message else ""
+        cause = f"the scheduler reports: {message.rstrip('.')}" if message else ""
         return Explanation(grade=Grade.WRONG if cause else Grade.WAITING, state=STATE, cause=cause)
     info = pod_info(pod)
     decision = place(nodes, info, PROFILE, FilterCache())
@@ -82,21 +82,21 @@ def pending(view: View, pod: Pod, mended_at: str) -> Explanation:
         return Explanation(
             grade=Grade.WAITING,
             state=STATE,
-            cause=f"pods of lower priority are leaving node {pod.status.nominated_node_name} for it",
+            cause=f"it is waiting for preempted pods to terminate on node {pod.status.nominated_node_name}",
         )
     if decision.node:
         cause = (
-            "the scheduler has not decided about it yet"
+            "the scheduler has not processed it yet"
             if scheduled is None
-            else f"there is room now on {decision.node}"
+            else f"the scheduler has not retried since it began to fit on {decision.node}"
         )
         return Explanation(grade=Grade.WAITING, state=STATE, cause=cause, remedy="wait a few seconds")
     if not decision.nodes:
         return Explanation(
-            grade=Grade.WRONG, state=STATE, cause="the cluster has no node", remedy="add one (steer token create)"
+            grade=Grade.WRONG, state=STATE, cause="the cluster has no nodes", remedy="add a node (steer token create)"
         )
     ranked = sorted(decision.refused, key=lambda one: (not one.of_pod, -one.count))
-    cause, remedy = _refused(view, nodes, info, ranked[0], mended_at)
+    cause, remedy = _refused(view, nodes, info, ranked[0], place_of)
     return Explanation(
         grade=Grade.WRONG,
         state=STATE,
@@ -117,16 +117,16 @@ def _refused(view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, 
     """The reason that keeps a pod from most nodes, and what to do about it."""
     match refused.plugin:
         case "NodeResourcesFit":
-            return _room(nodes, pod, refused, place_of)
+            return _insufficient_resources(nodes, pod, refused, place_of)
         case "NodeUnschedulable":
             names = nodes.named(nodes.unschedulable & nodes.alive)
-            return f"node {listed(names)} is cordoned", f"let pods go there again: steer uncordon {names[0]}"
+            return f"node {listed(names)} is cordoned", f"uncordon it: steer uncordon {names[0]}"
         case "TaintToleration":
             return _taint(view, nodes, pod, refused)
         case "NodeAffinity":
             return _labels(nodes, pod, place_of)
         case "NodeName":
-            return f"it names node {pod.node_name}, which does not exist", f"correct nodeName in {place_of}"
+            return f"its nodeName is {pod.node_name}, and that node does not exist", f"fix nodeName in {place_of}"
         case "NodePorts":
             return _ports(nodes, pod)
         case "VolumeBinding":
@@ -134,36 +134,36 @@ def _refused(view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, 
             if found is not None and found.cause:
                 return found.cause, found.remedy
             tied = claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims])
-            return tied or (refused.reason, "look at its claims: steer why pvc/NAME")
+            return tied or (refused.reason, "check its claims: steer why pvc/NAME")
         case "InterPodAffinity" | "PodTopologySpread":
             rule = "anti-affinity" if "anti-affinity" in refused.reason else "affinity"
             rule = "topology spread" if refused.plugin == "PodTopologySpread" else rule
             return (
-                f"no node is left that its pod {rule} rules allow ({several(nodes.count, 'node')} in all)",
-                f"run fewer pods of its kind, add nodes, or only prefer the rule instead of requiring it in {place_of}",
+                f"no node satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})",
+                f"run fewer replicas, add nodes, or make the rule preferred instead of required in {place_of}",
             )
     return refused.reason, ""
 
 
-def _room(nodes: NodeTable, pod: PodInfo, refused: RefusalCount, place_of: str) -> tuple[str, str]:
+def _insufficient_resources(nodes: NodeTable, pod: PodInfo, refused: RefusalCount, place_of: str) -> tuple[str, str]:
     resource = refused.reason.removeprefix("Insufficient ")
     if refused.reason == "Too many pods":
-        return "every node has as many pods as it may have", "delete some, or add a node"
+        return "every node has reached its pod limit", "delete some pods, or add a node"
     requested, alive = pod.requests[resource], nodes.alive
     row = nodes.resources[resource]
     largest = int(nodes.allocatable[row][alive].max(initial=0))
     free = int(np.where(alive, nodes.free(resource), 0).max(initial=0))
     text = quantity.render(resource, requested)
     if not largest:
-        return f"it requests {text} {resource}, which no node has", f"correct the requests in {place_of}"
+        return f"it requests {text} {resource}, and no node provides that resource", f"fix the requests in {place_of}"
     if requested > largest:
         most = quantity.render(resource, largest)
         return f"it requests {text} {resource}, and the largest node has {most}", (
-            f"request less in {place_of}, or add a larger node"
+            f"lower the request in {place_of}, or add a larger node"
         )
     left = quantity.render(resource, max(free, 0))
-    return f"it requests {text} {resource}, and no node has more than {left} of it left", (
-        f"request less in {place_of}, stop other pods, or add a node"
+    return f"it requests {text} {resource}, and no node has more than {left} free", (
+        f"lower the request in {place_of}, delete other pods, or add a node"
     )
 
 
@@ -171,11 +171,11 @@ def _taint(view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount) ->
     key = refused.reason.partition("{")[2].partition(":")[0]
     names = [node.name for node in view.list(Node) if any(taint.key == key for taint in node.spec.taints)]
     if key in ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"):
-        return f"node {listed(names)} is not ready", f"look at it: steer why node/{names[0]}"
+        return f"node {listed(names)} is not ready", f"check the node: steer why node/{names[0]}"
     del nodes, pod
     return (
-        f"node {listed(names)} has the taint {key}, which it does not tolerate",
-        f"add a toleration for it to the pod, or remove the taint: steer taint node {names[0]} {key}-",
+        f"node {listed(names)} has the taint {key}, which the pod does not tolerate",
+        f"add a toleration to the pod, or remove the taint: steer taint node {names[0]} {key}-",
     )
 
 
@@ -184,13 +184,15 @@ def _labels(nodes: NodeTable, pod: PodInfo, place_of: str) -> tuple[str, str]:
         column, values = nodes.codes(key)
         if value not in values:
             there = [one for one in values if one]
-            hint = f" (there is {listed(f'{key}={one}' for one in there)})" if there and (column >= 0).any() else ""
-            return f"no node has the label {key}={value}{hint}", (
-                f"correct nodeSelector in {place_of}, or label a node: steer label node NAME {key}={value}"
+            hint = (
+                f" (existing values: {listed(f'{key}={one}' for one in there)})"
+                if there and (column >= 0).any()
+                else ""
             )
-    return "no node has the labels that its node selector and affinity ask for", (
-        f"correct them in {place_of}, or label a node"
-    )
+            return f"no node has the label {key}={value}{hint}", (
+                f"fix nodeSelector in {place_of}, or label a node: steer label node NAME {key}={value}"
+            )
+    return "no node matches its node selector and node affinity", (f"fix them in {place_of}, or label a node")
 
 
 def _ports(nodes: NodeTable, pod: PodInfo) -> tuple[str, str]:
@@ -201,8 +203,8 @@ def _ports(nodes: NodeTable, pod: PodInfo) -> tuple[str, str]:
         for uid, ports in by_pod.items()
         if uid != pod.uid and clash(pod.ports, ports)
     ]
-    return f"its host port {wanted} is taken on every node, by {listed(holders)}", (
-        "leave out hostPort and reach it by a Service, or run no more of these pods than there are nodes"
+    return f"its host port {wanted} is in use on every node, by {listed(holders)}", (
+        "replace hostPort with a Service, or run at most one of these pods per node"
     )
 
 
@@ -219,23 +221,21 @@ def chosen(view: View, pod: Pod) -> Finding | None:
     if first is None:
         return None
     if first.kv.create_revision == first.kv.mod_revision:
-        return Finding(
-            text=f"it is on {node} because {writer(first.cause.actor)} made it for that node (spec.nodeName)"
-        )
+        return Finding(text=f"it is on {node} because {writer(first.cause.actor)} created it with spec.nodeName")
     if first is writes[-1]:
-        return Finding(text=f"why it is on {node} is longer ago than history is kept")
+        return Finding(text=f"it was scheduled to {node} before the history begins")
     if first.cause.actor != "scheduler":
-        return Finding(text=f"{writer(first.cause.actor)} put it on {node}")
+        return Finding(text=f"{writer(first.cause.actor)} bound it to {node}")
     try:
         reason = _reason(view.at(first.kv.mod_revision - 1), pod, node)
     except CompactedError:
-        reason = "for reasons that are longer ago than history is kept"
+        reason = "the reason is no longer in the history"
     return Finding(text=f"the scheduler chose {node}: {reason}", revision=first.kv.mod_revision) if reason else None
 
 
 def _reason(view: View, pod: Pod, node: str) -> str:
     """Why the scheduler takes a node, on the state that a view shows; "" when that can't be determined."""
-    nodes = table(view)
+    nodes = node_table(view)
     if node not in nodes.rows or "nodes" in view.hidden or "pods" in view.hidden:
         return ""
     info = msgspec.structs.replace(pod_info(pod), node_name="")  # as it was before it had one
@@ -251,20 +251,20 @@ def _reason(view: View, pod: Pod, node: str) -> str:
         return ""  # something that history does not show was different
     others = [other for other in np.flatnonzero(left) if other != row]
     if not others:
-        return f"it was the only one that suited ({'; '.join(lost)})" if lost else "it was the only one"
+        return f"it was the only feasible node ({'; '.join(lost)})" if lost else "it was the only node"
     total = rate(nodes, info, PROFILE, left)
     rival = max(others, key=lambda other: float(total[other]))
     if total[row] - total[rival] < 0.5:  # of some hundred: as good as equal
-        return f"it suited as well as {listed(nodes.names[other] for other in others)}"
+        return f"it had the same score as {listed(nodes.names[other] for other in others)}"
     margins = {}
     for score in PROFILE.scores:
         rated = np.broadcast_to(score.rate(info, nodes, left), left.shape)
         margins[score.name] = score.weight * float(rated[row] - rated[rival])
     best = max(margins, key=lambda name: margins[name])
-    return f"of {several(len(others) + 1, 'node')} that suited, {SCORES.get(best, best)}"
+    return f"of {several(len(others) + 1, 'feasible node')}, {SCORES.get(best, best)}"
 
 
-def table(view: View) -> NodeTable:
+def node_table(view: View) -> NodeTable:
     """The nodes and the pods on them, as the scheduler sees them."""
     nodes = NodeTable()
     nodes.volumes = VolumeLookup(

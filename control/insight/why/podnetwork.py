@@ -1,4 +1,6 @@
-"""What a node's condition PodNetworkProblem means for the node, its pods, and the workloads and Services of those pods."""
+"""Explains the effect of a node's PodNetworkProblem condition on the node, its pods, and their workloads and
+Services.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ from steersman.answers import Finding
 from steersman.types import Node, Pod
 
 CONDITION: Final = "PodNetworkProblem"
-EXAMINED: Final = 20  # nodes of one workload or Service
+MAX_EXAMINED_NODES: Final = 20  # nodes of one workload or Service
 
 
 def of_node(node: Node) -> Explanation | None:
@@ -33,7 +35,7 @@ def of_node(node: Node) -> Explanation | None:
 def of_pods(view: View, pods: Sequence[Pod], state: str) -> Iterator[Explanation]:
     """One explanation, if any of the pods is on a node with a broken pod network."""
     names = sorted({pod.spec.node_name for pod in pods if not pod.finished and not pod.spec.host_network} - {""})
-    nodes = (view.get(Node, "", name) for name in names[:EXAMINED])
+    nodes = (view.get(Node, "", name) for name in names[:MAX_EXAMINED_NODES])
     broken = {node.name: problem for node in nodes if node is not None and (problem := of_node(node))}
     if broken:
         name, problem = next(iter(broken.items()))

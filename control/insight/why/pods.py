@@ -1,4 +1,4 @@
-"""Why a pod is as it is: without a node, not started, not ready, ended, or healthy; and where it can be fixed."""
+"""Explains the state of a pod (pending, not started, not ready, terminated or healthy), and which object to edit."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ from typing import Final
 
 from control import views
 from control.insight.why import claims, containers, placement, podnetwork
-from control.insight.why.explanation import Explanation, Grade, finding_of, gravest, label, warnings
+from control.insight.why.explanation import Explanation, Grade, by_severity, finding_of, label, several, warnings
 from control.insight.why.missing import missing
 from control.insight.why.view import View
 from steersman.answers import Finding
 from steersman.references import claim_names
 from steersman.types import KubeObject, Node, Pod
 
-EXAMINED: Final = 10  # of many pods in trouble: the others have the same problem
+MAX_EXAMINED_PODS: Final = 10  # of many pods in trouble: the others have the same problem
 # What ended a pod, by the reason in its condition DisruptionTarget.
 DISRUPTIONS: Final = {
-    "PreemptionByScheduler": "a pod of higher priority needed its place",
-    "EvictionByEvictionAPI": "it was evicted, as `drain` does",
-    "DeletionByTaintManager": "its node got a taint that it does not tolerate",
-    "DeletionByPodGC": "its node is gone",
-    "TerminationByKubelet": "its node ran short of something",
+    "PreemptionByScheduler": "it was preempted by a pod with higher priority",
+    "EvictionByEvictionAPI": "it was evicted through the Eviction API, for example by a drain",
+    "DeletionByTaintManager": "its node got a NoExecute taint that it does not tolerate",
+    "DeletionByPodGC": "its node no longer exists",
+    "TerminationByKubelet": "its node was low on resources",
 }
 
 
@@ -43,7 +43,7 @@ def examine(view: View, pod: Pod) -> Iterator[Explanation]:
     """Why a pod is as it is."""
     place = place_of(view, pod)
     if pod.status.phase == "Succeeded":
-        yield Explanation(grade=Grade.FINE, state="did its work and ended without an error")
+        yield Explanation(grade=Grade.FINE, state="completed successfully")
         return
     if pod.status.phase == "Failed" and pod.status.reason:
         yield _ended_by_node(view, pod)
@@ -53,7 +53,7 @@ def examine(view: View, pod: Pod) -> Iterator[Explanation]:
         assert waiting is not None
         yield placement.pending(view, waiting, place)
         return
-    silent = _silent(view, pod)
+    silent = _node_unreachable(view, pod)
     if silent is not None:
         yield silent
         return
@@ -65,16 +65,16 @@ def examine(view: View, pod: Pod) -> Iterator[Explanation]:
     if pod.ready:
         since = pod.condition("Ready")
         age = view.age(since.last_transition_time) if since is not None else ""
-        yield Explanation(grade=Grade.FINE, state=f"runs on {pod.spec.node_name} and has been ready for {age}")
+        yield Explanation(grade=Grade.FINE, state=f"is running on {pod.spec.node_name} and has been ready for {age}")
 
 
 def _ended_by_node(view: View, pod: Pod) -> Explanation:
     """A pod that its node terminated, or never started."""
     message = pod.status.message or pod.status.reason
     remedies = {
-        "Evicted": "write less to the node's disk, or request what the pod needs",
-        "DeadlineExceeded": "raise activeDeadlineSeconds, or make it faster",
-        "NodePorts": "leave out hostPort, or let the scheduler choose the node",
+        "Evicted": "reduce its disk usage, or set resource requests that cover its needs",
+        "DeadlineExceeded": "increase activeDeadlineSeconds, or make the pod finish sooner",
+        "NodePorts": "remove hostPort, or let the scheduler choose the node",
     }
     state = "was evicted" if pod.status.reason == "Evicted" else "failed"
     return Explanation(
@@ -86,7 +86,7 @@ def _ended_by_node(view: View, pod: Pod) -> Explanation:
     )
 
 
-def _silent(view: View, pod: Pod) -> Explanation | None:
+def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     """A pod whose node is not heard from."""
     ready = pod.condition("Ready")
     if ready is None or ready.reason != views.NODE_NOT_READY:
@@ -101,9 +101,9 @@ def _silent(view: View, pod: Pod) -> Explanation | None:
     )
     return Explanation(
         grade=Grade.WRONG,
-        state="counts as not ready",
-        cause=f"its node {name} has not been heard from{since}",
-        remedy=f"bring the node back, or remove it: steer delete node {name}",
+        state="is marked as not ready",
+        cause=f"its node {name} has sent no heartbeat{since}",
+        remedy=f"restore the node, or delete it: steer delete node {name}",
         findings=(Finding(text=ready.message),),
     )
 
@@ -117,19 +117,19 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
         cause, remedy = missing(view, pod, failed.message, place)
         return Explanation(
             grade=Grade.WRONG,
-            state="does not start",
+            state="cannot start",
             cause=cause or f"a volume can't be mounted: {failed.message}",
             remedy=remedy,
             findings=(finding_of(failed),),
         )
     if trouble := claims.of_pod(view, pod.namespace, sorted(claim_names(pod))):
-        return trouble.behind("does not start")
+        return trouble.behind("cannot start")
     sandbox = next((one for one in reversed(events) if one.reason == "FailedCreatePodSandBox"), None)
     if sandbox is not None and not running:
         return Explanation(
             grade=Grade.WRONG,
-            state="does not start",
-            cause=f"its node can't set it up: {sandbox.message.partition(': ')[2] or sandbox.message}",
+            state="cannot start",
+            cause=f"its node can't create the pod sandbox: {sandbox.message.partition(': ')[2] or sandbox.message}",
             findings=(finding_of(sandbox),),
         )
     condition = pod.condition("Ready")
@@ -138,13 +138,13 @@ def _not_ready(view: View, pod: Pod, place: str) -> Explanation:
         return Explanation(
             grade=Grade.WAITING,
             state="is not ready",
-            cause=f"its readiness gate {', '.join(gates)} is not open",
-            remedy="whoever sets this condition has to: see whether it runs",
+            cause=f"its readiness gate {', '.join(gates)} is not True",
+            remedy="check that the controller that sets this condition is running",
             findings=(Finding(text=condition.message),),
         )
     doing = events[-1] if events else None
     begun = view.age(pod.status.start_time or pod.metadata.creation_timestamp)
-    what = f"the containers of pod {pod.name} " + ("are being started" if not running else "have just started")
+    what = f"the containers of pod {pod.name} " + ("are starting" if not running else "have just started")
     if doing is not None and doing.reason == "Pulling":
         what = f"the image of pod {pod.name} is being pulled: {doing.message.partition(' image ')[2]}"
     return Explanation(
@@ -164,19 +164,19 @@ def notes(view: View, pod: Pod) -> Iterator[Finding]:
 
 
 def in_trouble(view: View, pods: Sequence[Pod]) -> Explanation | None:
-    """The gravest explanation among pods that are not ready, with how many it holds for."""
+    """The most severe explanation among pods that are not ready, with how many it holds for."""
     unready = [pod for pod in pods if not pod.ready and pod.status.phase != "Succeeded"]
     found = []
-    for pod in unready[:EXAMINED]:
-        first = next(iter(gravest(examine(view, pod))), None)
+    for pod in unready[:MAX_EXAMINED_PODS]:
+        first = next(iter(by_severity(examine(view, pod))), None)
         if first is not None and first.grade < Grade.PAST:
             found.append((pod, first))
     if not found:
         return None
     pod, worst = min(found, key=lambda one: one[1].grade)
     same = sum(one.cause == worst.cause for _, one in found)
-    count = "so is 1 other" if same == 2 else f"so are {same - 1} others" if same > 2 else ""
-    text = f"Pod {pod.name} {worst.state}" + (f", {count}" if count else "")
+    others = f" (same cause in {several(same - 1, 'other pod')})" if same > 1 else ""
+    text = f"Pod {pod.name} {worst.state}{others}"
     finding = Finding(text=text, object=label("pod", pod.name), findings=worst.findings)
     return Explanation(
         grade=worst.grade,

@@ -31,12 +31,12 @@ def pull_advice(message: str, image: str, node: str, hint: str = "") -> tuple[st
             )
         case Cause.CLUSTER:
             return (
-                f"node {node} gets no answer from the cluster's own registry, which is asked before {registry}",
+                f"node {node} gets no response from the cluster's built-in registry, which is tried before {registry}",
                 "check the members with `steer cluster status`, and that nodes can reach their HTTPS port (6443)",
             )
         case Cause.PROXY:
             return (
-                f"node {node} can't reach {registry} through its proxy",
+                f"node {node} can't reach {registry} through its HTTP proxy",
                 "check HTTPS_PROXY, with its username and password, and NO_PROXY in the node agent's environment",
             )
         case Cause.DNS:

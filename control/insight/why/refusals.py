@@ -1,4 +1,4 @@
-"""Why a write was refused: the right, quota, policy, webhook or rule behind a refusal's message, and what to do.
+"""Explains why a request was rejected: the RBAC rule, quota, policy or webhook behind the error, and what to do.
 
 The API's messages are Kubernetes', and say which rule refused. What they leave out is looked up here: which role would allow it,
 what fills a quota, whether a webhook's server runs.
@@ -17,7 +17,7 @@ from control.insight.why.view import View
 Document = dict[str, Any]
 Reason = tuple[str, str]  # cause, remedy
 Read = Callable[[View, str, "re.Match[str]"], Reason]
-SMALLEST: Final = ("view", "edit", "admin", "cluster-admin")  # roles that every cluster has, the weakest first
+DEFAULT_ROLES: Final = ("view", "edit", "admin", "cluster-admin")  # roles that every cluster has, the weakest first
 
 
 def reason(view: View, namespace: str, message: str) -> Reason:
@@ -25,32 +25,32 @@ def reason(view: View, namespace: str, message: str) -> Reason:
     for pattern, read in _READERS:
         if found := pattern.search(message):
             return read(view, namespace, found)
-    return f"the API says: {message}", ""
+    return f"the API server returned: {message}", ""
 
 
-def _right(view: View, namespace: str, found: re.Match[str]) -> Reason:
+def _rbac(view: View, namespace: str, found: re.Match[str]) -> Reason:
     """RBAC: which role would do."""
     user, verb, resource, group = found["user"], found["verb"], found["resource"], found["group"]
     namespace = found["namespace"] or ""
     what = f"{resource}.{group}" if group else resource
-    place = f"in namespace {namespace}" if namespace else "in the whole cluster"
+    place = f"in namespace {namespace}" if namespace else "at cluster scope"
     account = user.removeprefix("system:serviceaccount:")
     who = f"service account {account.replace(':', '/')}" if account != user else f"user {user}"
-    cause = f"{who} has no role that lets it {verb} {what} {place}"
+    cause = f"{who} has no role that allows it to {verb} {what} {place}"
     role = _role(view, verb, group, resource)
     if not role and "clusterroles.rbac.authorization.k8s.io" in view.hidden:
         usual = "view" if verb in ("get", "list", "watch") else "edit"
-        return cause, f"ask an administrator for a role that does, such as {usual}"
+        return cause, f"ask an administrator for a role that allows this, such as {usual}"
     if not role:
-        return cause, f"make a role for it: steer create role NAME --verb {verb} --resource {what}, and bind it"
+        return cause, f"create a role and bind it: steer create role NAME --verb {verb} --resource {what}"
     subject = f"--serviceaccount {account}" if account != user else f"--user {user}"
     kind = f"rolebinding NAME -n {namespace}" if namespace else "clusterrolebinding NAME"
-    return cause, f"an administrator can give it the role {role}: steer create {kind} --clusterrole {role} {subject}"
+    return cause, f"an administrator can grant the role {role}: steer create {kind} --clusterrole {role} {subject}"
 
 
 def _role(view: View, verb: str, group: str, resource: str) -> str:
     """The weakest of the usual roles that allows something."""
-    for name in SMALLEST:
+    for name in DEFAULT_ROLES:
         role = view.get("ClusterRole", "", name) or {}
         for rule in role.get("rules") or ():
             wanted = (("verbs", verb), ("apiGroups", group), ("resources", resource))
@@ -61,34 +61,37 @@ def _role(view: View, verb: str, group: str, resource: str) -> str:
 
 def _quota(_view: View, namespace: str, found: re.Match[str]) -> Reason:
     return (
-        f"ResourceQuota {found['quota']} of namespace {namespace} is used up: it asks for {found['asked']}, "
-        f"{found['used']} is in use, and {found['most']} is the most"
-    ), f"delete something, ask for less, or have the quota raised: steer edit quota/{found['quota']}"
+        f"ResourceQuota {found['quota']} in namespace {namespace} is exceeded: requested {found['asked']}, used "
+        f"{found['used']}, limit {found['most']}"
+    ), f"delete objects, request less, or raise the quota: steer edit quota/{found['quota']}"
 
 
 def _unspecified(_view: View, namespace: str, found: re.Match[str]) -> Reason:
     return (
-        f"ResourceQuota {found['quota']} of namespace {namespace} wants to know {found['what']}"
-    ), "set these for every container (resources), or give the namespace a LimitRange with defaults"
+        f"ResourceQuota {found['quota']} in namespace {namespace} requires {found['what']}"
+    ), "set these in the resources of every container, or add a LimitRange with defaults to the namespace"
 
 
 def _account(view: View, _namespace: str, found: re.Match[str]) -> Reason:
     namespace, _, name = found["account"].partition("/")
     there = [one["metadata"]["name"] for one in view.list("ServiceAccount", namespace)]
-    return f"service account {name} does not exist in namespace {namespace} (there is {listed(there)})", (
+    return f"service account {name} does not exist in namespace {namespace} (existing accounts: {listed(there)})", (
         f"create it: steer create serviceaccount {name} -n {namespace}"
     )
 
 
 def _denied(_view: View, _namespace: str, found: re.Match[str]) -> Reason:
-    why = found["why"].lstrip(": ") or "it does not say why"
-    return f"the webhook {found['hook']} denies it: {why}", "change what it objects to, or ask whoever runs it"
+    why = found["why"].lstrip(": ") or "no reason was given"
+    return (
+        f"the webhook {found['hook']} denies it: {why}",
+        "change the object as the message says, or contact the webhook's owner",
+    )
 
 
 def _failed(view: View, _namespace: str, found: re.Match[str]) -> Reason:
     """A webhook that does not answer: where it is, and why its Service does not."""
     name = found["hook"]
-    cause = f"the webhook {name} has to be asked and does not answer"
+    cause = f"the call to the webhook {name} fails"
     for document, hook in _hooks(view):
         if hook.get("name") != name:
             continue
@@ -96,8 +99,8 @@ def _failed(view: View, _namespace: str, found: re.Match[str]) -> Reason:
         trouble = services.of(view, service.get("namespace", ""), service.get("name", "")) if service else None
         because = f" because {trouble.cause}" if trouble is not None and trouble.cause else f": {found['why']}"
         what = f"{document['kind'].lower()}/{document['metadata']['name']}"
-        return f"{cause}{because}", f"bring its server back, or delete {what} if it is gone for good"
-    return f"{cause}: {found['why']}", "bring its server back"
+        return f"{cause}{because}", f"restore the webhook's server, or delete {what} if it is no longer needed"
+    return f"{cause}: {found['why']}", "restore the webhook's server"
 
 
 def _hooks(view: View) -> Iterator[tuple[Document, Document]]:
@@ -107,22 +110,25 @@ def _hooks(view: View) -> Iterator[tuple[Document, Document]]:
 
 
 def _policy(_view: View, _namespace: str, found: re.Match[str]) -> Reason:
-    return f"{found['kind']} {found['policy']} denies it: {found['why']}", "change what the policy objects to"
+    return (
+        f"{found['kind']} {found['policy']} denies it: {found['why']}",
+        "change the object so that it complies with the policy",
+    )
 
 
 def _security(_view: View, namespace: str, found: re.Match[str]) -> Reason:
     return (
-        (f"namespace {namespace} takes only pods of the security level {found['level']}: {found['why']}"),
+        (f"namespace {namespace} enforces the Pod Security level {found['level']}: {found['why']}"),
         "change the pod's securityContext as the message says, or the namespace's label pod-security.kubernetes.io/enforce",
     )
 
 
 def _invalid(_view: View, _namespace: str, found: re.Match[str]) -> Reason:
-    return f"it is not valid: {found['why']}", "correct these fields: `steer explain` tells what they mean"
+    return f"the object is invalid: {found['why']}", "fix these fields (`steer explain` describes them)"
 
 
 def _limit(_view: View, namespace: str, found: re.Match[str]) -> Reason:
-    return f"a LimitRange of namespace {namespace} forbids it: {found['why']}", "set resources within these limits"
+    return f"a LimitRange in namespace {namespace} forbids it: {found['why']}", "set resources within these limits"
 
 
 _READERS: Final[tuple[tuple[re.Pattern[str], Read], ...]] = (
@@ -131,7 +137,7 @@ _READERS: Final[tuple[tuple[re.Pattern[str], Read], ...]] = (
             r'User "(?P<user>[^"]+)" cannot (?P<verb>\w+) resource "(?P<resource>[^"]+)" in API group "(?P<group>[^"]*)"'
             r'(?: in the namespace "(?P<namespace>[^"]+)"| at the cluster scope)'
         ),
-        _right,
+        _rbac,
     ),
     (
         re.compile(

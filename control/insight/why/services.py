@@ -1,4 +1,4 @@
-"""Why a Service does not answer: no pods behind it, none ready, the wrong port, or a policy in between."""
+"""Explains why a Service is unreachable: no matching pods, no ready pods, a wrong port, or a NetworkPolicy."""
 
 from __future__ import annotations
 
@@ -13,107 +13,114 @@ from steersman.selectors import from_labels
 from steersman.types import EndpointSlice, Pod, Service
 from steersman.types.core import ContainerPort, ServicePort
 
-DEAD: Final = "does not answer"
-MAKERS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
+UNREACHABLE: Final = "is unreachable"
+WORKLOAD_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
 
 
 def examine(view: View, service: Service) -> Iterator[Explanation]:
     """Why a Service answers, or not."""
     spec = service.spec
     if spec.type == "ExternalName":
-        yield Explanation(grade=Grade.FINE, state=f"is another name of {spec.external_name}, outside the cluster")
+        yield Explanation(grade=Grade.FINE, state=f"is a DNS alias for {spec.external_name}")
         return
     if not spec.selector:
-        yield _by_hand(view, service)
+        yield _without_selector(view, service)
         return
     found = view.list(Pod, service.namespace, from_labels(spec.selector))
     running = [pod for pod in found if not pod.finished and not pod.deleting]
     if not running:
-        yield _nobody(view, service)
+        yield _no_matching_pods(view, service)
         return
     ready = [pod for pod in running if pod.ready]
     if not ready and not spec.publish_not_ready_addresses:
         trouble = pods.in_trouble(view, running)
         reason = f"none of its {several(len(running), 'pod')} is ready"
         if trouble is None:
-            yield Explanation(grade=Grade.WAITING, state=DEAD, cause=reason)
+            yield Explanation(grade=Grade.WAITING, state=UNREACHABLE, cause=reason)
         else:
-            yield trouble.behind(DEAD, Finding(text=reason))
-        yield from podnetwork.of_pods(view, running, DEAD)
+            yield trouble.behind(UNREACHABLE, Finding(text=reason))
+        yield from podnetwork.of_pods(view, running, UNREACHABLE)
         return
-    yield from podnetwork.of_pods(view, running, "may not answer")
+    yield from podnetwork.of_pods(view, running, "may be unreachable")
     wrong = [one for port in spec.ports if (one := _port(view, service, port, ready or running)) is not None]
     yield from wrong
     if not wrong:
-        yield from connections.barred(view, service, ready or running)
+        yield from connections.blocked(view, service, ready or running)
         if spec.type == "LoadBalancer" and not service.status.load_balancer.ingress:
             yield Explanation(
                 grade=Grade.WRONG,
-                state="has no address outside the cluster yet",
-                cause="none could be given to it",
-                remedy="see docs/operating/network.md on addresses for load balancers",
+                state="has no external IP yet",
+                cause="no load balancer address could be assigned to it",
+                remedy="see docs/operating/network.md for how to configure load balancer addresses",
                 findings=warnings(view, service),
             )
     ports = listed(f"{port.port} -> {port.target_port or port.port}" for port in spec.ports)
     findings = (Finding(text=f"ports {ports}; pods {listed(pod.name for pod in ready)}"),)
-    yield Explanation(grade=Grade.FINE, state=f"leads to {several(len(ready), 'ready pod')}", findings=findings)
+    yield Explanation(grade=Grade.FINE, state=f"routes to {several(len(ready), 'ready pod')}", findings=findings)
 
 
-def _by_hand(view: View, service: Service) -> Explanation:
+def _without_selector(view: View, service: Service) -> Explanation:
     """A Service without a selector: somebody writes its endpoints."""
     slices = view.list(EndpointSlice, service.namespace, from_labels({"kubernetes.io/service-name": service.name}))
     count = sum(len(one.endpoints) for one in slices)
     if count:
-        return Explanation(grade=Grade.FINE, state=f"leads to {several(count, 'address')} that somebody wrote by hand")
+        return Explanation(grade=Grade.FINE, state=f"routes to {several(count, 'manually managed endpoint')}")
     return Explanation(
         grade=Grade.WRONG,
-        state=DEAD,
-        cause="it has no selector, so no pod is behind it",
-        remedy=f"give it the labels of its pods: steer set selector service {service.name} KEY=VALUE",
+        state=UNREACHABLE,
+        cause="it has no selector and no endpoints",
+        remedy=f"set a selector: steer set selector service {service.name} KEY=VALUE",
     )
 
 
-def _nobody(view: View, service: Service) -> Explanation:
+def _no_matching_pods(view: View, service: Service) -> Explanation:
     """No pod has the labels: which pods nearly do, what would make such pods, and which have them elsewhere."""
     wanted = service.spec.selector
     text = ",".join(f"{key}={value}" for key, value in wanted.items())
     selector = from_labels(wanted)
-    cause = f"no pod in namespace {service.namespace} has the labels {text}"
-    for kind in MAKERS:
-        for maker in view.list(kind, service.namespace):
-            template = maker["spec"].get("template", {}).get("metadata", {}).get("labels") or {}
+    cause = f"no pod in namespace {service.namespace} matches the selector {text}"
+    for kind in WORKLOAD_KINDS:
+        for workload in view.list(kind, service.namespace):
+            template = workload["spec"].get("template", {}).get("metadata", {}).get("labels") or {}
             if selector.matches(template):
-                name = maker["metadata"]["name"]
+                name = workload["metadata"]["name"]
                 command = f"steer why {label(kind, name)}"
-                wants = maker["spec"].get("replicas", 1)
-                why = f"{kind} {name} makes pods with the labels {text}, and has {'no' if wants == 0 else 'none'}"
-                remedy = f"start some: steer scale {label(kind, name)} --replicas 1" if wants == 0 else f"ask {command}"
-                return Explanation(grade=Grade.WRONG, state=DEAD, cause=why, remedy=remedy)
+                wants = workload["spec"].get("replicas", 1)
+                why = (
+                    f"{kind} {name}, which creates the pods with the labels {text}, "
+                    f"{'is scaled to 0' if wants == 0 else 'has no running pods'}"
+                )
+                remedy = (
+                    f"scale it up: steer scale {label(kind, name)} --replicas 1"
+                    if wants == 0
+                    else f"find out why: {command}"
+                )
+                return Explanation(grade=Grade.WRONG, state=UNREACHABLE, cause=why, remedy=remedy)
     near = _nearest(view.list(Pod, service.namespace), wanted)
     if near is not None:
         has = {key: near.metadata.labels.get(key, "") for key in wanted}
-        shown = ",".join(f"{key}={value}" if value else f"no {key}" for key, value in has.items())
+        actual = ",".join(f"{key}={value}" if value else f"no {key}" for key, value in has.items())
         proper = ",".join(f"{key}={value}" for key, value in has.items() if value)
         return Explanation(
             grade=Grade.WRONG,
-            state=DEAD,
-            cause=f"{cause} that it selects; pod {near.name} has {shown}",
-            remedy=f"correct the selector (steer set selector service {service.name} {proper}), or the pods' labels",
+            state=UNREACHABLE,
+            cause=f"{cause} (pod {near.name} has {actual})",
+            remedy=f"fix the selector (steer set selector service {service.name} {proper}), or the pods' labels",
         )
     elsewhere = sorted({pod.namespace for pod in view.list(Pod, "", selector)})
     if elsewhere:
         return Explanation(
             grade=Grade.WRONG,
-            state=DEAD,
-            cause=f"{cause} that it selects: such pods are in namespace {listed(elsewhere)}",
-            remedy="make the Service in the namespace of its pods: it sees no others",
+            state=UNREACHABLE,
+            cause=f"{cause} (matching pods are in namespace {listed(elsewhere)})",
+            remedy="create the Service in the namespace of its pods: it cannot select pods in other namespaces",
         )
     there = Finding(text=f"pods in the namespace: {listed(pod.name for pod in view.list(Pod, service.namespace))}")
     return Explanation(
         grade=Grade.WRONG,
-        state=DEAD,
-        cause=f"{cause} that it selects",
-        remedy="start the pods, or correct the selector",
+        state=UNREACHABLE,
+        cause=cause,
+        remedy="create the pods, or fix the selector",
         findings=(there,),
     )
 
@@ -142,9 +149,9 @@ def _port(view: View, service: Service, port: ServicePort, found: Sequence[Pod])
             return None
         return Explanation(
             grade=Grade.WRONG,
-            state=DEAD,
-            cause=f"its targetPort {target} is no name that its pods give to a port (they have {names})",
-            remedy=f"correct targetPort: steer edit service/{service.name}",
+            state=UNREACHABLE,
+            cause=f"its targetPort {target} is not a named port of its pods (they declare {names})",
+            remedy=f"fix targetPort: steer edit service/{service.name}",
         )
     listening = view.is_listening(found[0], target) if port.protocol == "TCP" else None
     if listening is None and (not numbers or target in numbers):
@@ -152,9 +159,9 @@ def _port(view: View, service: Service, port: ServicePort, found: Sequence[Pod])
     if listening is None:
         return Explanation(
             grade=Grade.WAITING,
-            state="probably does not answer",
-            cause=f"its port {port.port} leads to port {target}, and its pods declare {names}",
-            remedy=f"if nothing listens on {target}, correct targetPort: steer edit service/{service.name}",
+            state="is probably unreachable",
+            cause=f"its port {port.port} routes to port {target}, but its pods declare {names}",
+            remedy=f"if nothing listens on {target}, fix targetPort: steer edit service/{service.name}",
         )
     if listening:
         return None
@@ -162,16 +169,16 @@ def _port(view: View, service: Service, port: ServicePort, found: Sequence[Pod])
     if local:
         return Explanation(
             grade=Grade.WRONG,
-            state=DEAD,
-            cause=f"the program in pod {found[0].name} listens on port {target} for its own host alone (127.0.0.1)",
-            remedy="have it listen on 0.0.0.0",
+            state=UNREACHABLE,
+            cause=f"the application in pod {found[0].name} listens on port {target} only on localhost (127.0.0.1)",
+            remedy="configure it to listen on 0.0.0.0",
         )
-    hint = f"; they declare {names}" if numbers else ""
+    hint = f" (they declare {names})" if numbers else ""
     return Explanation(
         grade=Grade.WRONG,
-        state=DEAD,
-        cause=f"its port {port.port} leads to port {target}, where nothing listens in its pods{hint}",
-        remedy=f"correct targetPort: steer edit service/{service.name}",
+        state=UNREACHABLE,
+        cause=f"its port {port.port} routes to port {target}, on which its pods do not listen{hint}",
+        remedy=f"fix targetPort: steer edit service/{service.name}",
     )
 
 
@@ -189,16 +196,16 @@ def of(view: View, namespace: str, name: str, port: str = "") -> Explanation | N
         there = [one.name for one in view.list(Service, namespace)]
         return Explanation(
             grade=Grade.WRONG,
-            state=DEAD,
-            cause=f"Service {name} does not exist in namespace {namespace} (there is {listed(there)})",
-            remedy="create it, or correct the name",
+            state=UNREACHABLE,
+            cause=f"Service {name} does not exist in namespace {namespace} (existing Services: {listed(there)})",
+            remedy="create it, or fix the name",
         )
     known = {str(one.port) for one in service.spec.ports} | {one.name for one in service.spec.ports}
     if port and port not in known:
         return Explanation(
             grade=Grade.WRONG,
-            state=DEAD,
+            state=UNREACHABLE,
             cause=f"Service {name} has no port {port} (it has {listed(str(one.port) for one in service.spec.ports)})",
-            remedy="correct the port",
+            remedy="fix the port",
         )
     return next((one for one in examine(view, service) if one.grade < Grade.PAST), None)

@@ -1,6 +1,4 @@
-"""What changed since it worked: the writes of an object and of all that it depends on, and which of them came just
-before it broke.
-"""
+"""Finds the changes to an object and its dependencies since a revision, and the change that probably broke it."""
 
 from __future__ import annotations
 
@@ -22,8 +20,8 @@ from steersman.types import Pod
 Document = dict[str, Any]
 Place = tuple[Resource, str, str]  # kind, namespace, name
 # Rules of a namespace that may concern everything in it.
-RULES: Final = ("NetworkPolicy", "ResourceQuota", "LimitRange")
-SHOWN: Final = 20  # changes; more would be a list to search, not an answer
+NAMESPACE_POLICY_KINDS: Final = ("NetworkPolicy", "ResourceQuota", "LimitRange")
+MAX_CHANGES: Final = 20  # changes; more would be a list to search, not an answer
 
 
 def examine(view: View, resource: Resource, document: Document, revision: int) -> Explanation:
@@ -45,17 +43,15 @@ def examine(view: View, resource: Resource, document: Document, revision: int) -
     if suspect is not None and broke is not None:
         return Explanation(
             grade=Grade.WRONG,
-            state=f"has not worked for {view.age(broke[1])}",
+            state=f"has been unhealthy for {view.age(broke[1])}",
             cause=f"{'shortly before' if suspect.revision < broke[0] else 'at that time'}, {suspect.text}",
-            remedy=f"take that back: steer undo {suspect.revision}",
-            findings=changes[:SHOWN],
+            remedy=f"revert that change: steer undo {suspect.revision}",
+            findings=changes[:MAX_CHANGES],
         )
     if changes:
-        state = (
-            f"saw {several(len(changes), 'change')} to itself and what it depends on, the last by {writer(found[0][1])}"
-        )
-        return Explanation(grade=Grade.PAST, state=state, findings=changes[:SHOWN])
-    state = "was not changed, nor was anything that it names or that rules over it"
+        state = f"and its dependencies had {several(len(changes), 'change')}, the last by {writer(found[0][1])}"
+        return Explanation(grade=Grade.PAST, state=state, findings=changes[:MAX_CHANGES])
+    state = "has not changed, and neither have its dependencies or the policies of its namespace"
     return Explanation(grade=Grade.PAST, state=state)
 
 
@@ -85,7 +81,7 @@ def related(view: View, resource: Resource, document: Document, revision: int) -
             kind = view.resource(Pod)
             assert kind is not None
             yield from related(view, kind, {"apiVersion": "v1", "kind": "Pod", **one.to_dict()}, revision)
-    for kind_name in RULES if namespace else ():
+    for kind_name in NAMESPACE_POLICY_KINDS if namespace else ():
         rule = view.resource(kind_name)
         if rule is not None:
             present, past = view.list(kind_name, namespace), view.at(revision).list(kind_name, namespace)

@@ -1,4 +1,4 @@
-"""Where answers get their data: the state at one revision, as far as the caller may see it.
+"""The data source for answers: the state at one revision, limited to what the caller may read.
 
 `StateSource` reads a member's own state. It belongs to the event loop; a `View` in another thread reads through `LoopSource`,
 whose every read is a short turn of that loop. So a question about thousands of objects does not hold up other work.
@@ -20,12 +20,12 @@ from control.store.interface import Cause, CompactedError, FutureRevisionError, 
 
 R = TypeVar("R")
 PAGE: Final = 500  # objects of one read: a millisecond or two of the event loop
-SEARCHED: Final = 5_000  # revisions looked at in one turn, likewise
-TURN_S: Final = 10.0  # for one read; a loop that takes longer has ended
+REVISIONS_PER_SEARCH: Final = 5_000  # revisions looked at in one turn, likewise
+READ_TIMEOUT_S: Final = 10.0  # for one read; a loop that takes longer has ended
 
-May = Callable[[str, Resource, str, str], bool]  # verb, resource, namespace, name
-Wanted = Callable[[int, Cause], bool]  # a revision, and its cause
-Ask = Callable[[str, str, int, bool], Coroutine[Any, Any, bool | None]]  # namespace, pod, port, on its loopback
+IsAllowed = Callable[[str, Resource, str, str], bool]  # verb, resource, namespace, name
+RevisionFilter = Callable[[int, Cause], bool]  # a revision, and its cause
+PortProbe = Callable[[str, str, int, bool], Coroutine[Any, Any, bool | None]]  # namespace, pod, port, on its loopback
 
 
 class Written(NamedTuple):
@@ -72,7 +72,7 @@ class Source(Protocol):
         """Whether something in a pod listens on a port; None: unknown."""
         ...
 
-    def search(self, after: int, wanted: Wanted) -> tuple[int, Sequence[int]]:
+    def search(self, after: int, wanted: RevisionFilter) -> tuple[int, Sequence[int]]:
         """Which of the revisions after one are wanted, and where to go on (0: nowhere)."""
         ...
 
@@ -85,7 +85,7 @@ class StateSource:
     """A member's state."""
 
     def __init__(
-        self, history: History, index: Index | None, may: May, revision: int, newest: Callable[[], int]
+        self, history: History, index: Index | None, may: IsAllowed, revision: int, newest: Callable[[], int]
     ) -> None:
         self._history = history
         self._index = index
@@ -124,8 +124,8 @@ class StateSource:
     def is_listening(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:  # noqa: ARG002
         return None  # the state does not say
 
-    def search(self, after: int, wanted: Wanted) -> tuple[int, Sequence[int]]:
-        following, found = self._history.search(after, SEARCHED, wanted)
+    def search(self, after: int, wanted: RevisionFilter) -> tuple[int, Sequence[int]]:
+        following, found = self._history.search(after, REVISIONS_PER_SEARCH, wanted)
         return (following if following < self.revision else 0), [one for one in found if one <= self.revision]
 
     def at(self, revision: int) -> StateSource:
@@ -143,7 +143,7 @@ class LoopSource:
         ask: tries a port of a pod; None: that is not possible here.
     """
 
-    def __init__(self, source: Source, loop: asyncio.AbstractEventLoop, ask: Ask | None = None) -> None:
+    def __init__(self, source: Source, loop: asyncio.AbstractEventLoop, ask: PortProbe | None = None) -> None:
         self._source = source
         self._loop = loop
         self._ask = ask
@@ -167,9 +167,11 @@ class LoopSource:
     def is_listening(self, namespace: str, pod: str, port: int, local: bool) -> bool | None:
         if self._ask is None:
             return self._source.is_listening(namespace, pod, port, local)
-        return asyncio.run_coroutine_threadsafe(self._ask(namespace, pod, port, local), self._loop).result(TURN_S)
+        return asyncio.run_coroutine_threadsafe(self._ask(namespace, pod, port, local), self._loop).result(
+            READ_TIMEOUT_S
+        )
 
-    def search(self, after: int, wanted: Wanted) -> tuple[int, Sequence[int]]:
+    def search(self, after: int, wanted: RevisionFilter) -> tuple[int, Sequence[int]]:
         return self._turn(self._source.search, after, wanted)
 
     def at(self, revision: int) -> LoopSource:
@@ -185,4 +187,4 @@ class LoopSource:
                 answer.set_exception(error)
 
         self._loop.call_soon_threadsafe(turn)
-        return answer.result(TURN_S)
+        return answer.result(READ_TIMEOUT_S)

@@ -1,4 +1,4 @@
-"""Who did it: a write, and the writes that led to it, listed in order back to the first.
+"""Reconstructs who caused a write: the chain of writes that led to it, back to the first.
 
 Each write in the log names the revision that its author had observed. Writes that only reported something (a status) are
 passed over, so that what remains reads as a story: the agent removed a pod, because its ReplicaSet was scaled down, because
@@ -19,11 +19,15 @@ from steersman.answers import Finding
 from steersman.changes import ABSENT, Change, changes
 from steersman.clock import rfc3339
 
-LINKS: Final = 24  # followed; a story of this many steps goes round in circles
-FIELDS: Final = 2  # shown for each write
-VALUE: Final = 40  # characters of a value
+MAX_CHAIN_LENGTH: Final = 24  # followed; a story of this many steps goes round in circles
+FIELDS_PER_WRITE: Final = 2  # shown for each write
+MAX_VALUE_LENGTH: Final = 40  # characters of a value
 # What controllers note on objects: no news to people.
-NOTES: Final = ("status", "metadata.annotations[deployment.kubernetes.io/", "metadata.annotations[steersman.io/")
+BOOKKEEPING_PATHS: Final = (
+    "status",
+    "metadata.annotations[deployment.kubernetes.io/",
+    "metadata.annotations[steersman.io/",
+)
 
 
 def writer(actor: str) -> str:
@@ -44,7 +48,7 @@ def writer(actor: str) -> str:
         return name
     if actor.startswith("system:member:"):
         return f"member {actor.removeprefix('system:member:')}"
-    return f"the {actor.replace('-', ' ')}" if actor else "somebody"
+    return f"the {actor.replace('-', ' ')}" if actor else "an unknown client"
 
 
 def is_person(actor: str) -> bool:
@@ -55,10 +59,10 @@ def is_person(actor: str) -> bool:
 def fields(before: bytes, after: bytes) -> list[Change]:
     """What a write changed that is news to people."""
     found = changes(msgspec.json.decode(before), msgspec.json.decode(after))
-    return [one for one in found if not one.path.startswith(NOTES)]
+    return [one for one in found if not one.path.startswith(BOOKKEEPING_PATHS)]
 
 
-def deed(resource: Resource, name: str, writes: Sequence[PastWrite], number: int) -> str:
+def describe_write(resource: Resource, name: str, writes: Sequence[PastWrite], number: int) -> str:
     """What a write did: "scaled …"; "" if it only reported status. `writes` are the object's, newest first, `number` is
     its place.
     """
@@ -81,11 +85,11 @@ def deed(resource: Resource, name: str, writes: Sequence[PastWrite], number: int
 def summary(differences: Sequence[Change], *, secret: bool = False) -> str:
     """Changed fields in a few words."""
     texts = []
-    for one in differences[:FIELDS]:
+    for one in differences[:FIELDS_PER_WRITE]:
         values = [_short(one.before), _short(one.after)]
         shown = "" if secret or not all(values) else f": {values[0]} -> {values[1]}"
         texts.append(f"{one.path}{shown}")
-    left = len(differences) - FIELDS
+    left = len(differences) - FIELDS_PER_WRITE
     return ", ".join(texts) + (f" and {left} more" if left > 0 else "")
 
 
@@ -94,12 +98,12 @@ def _short(value: Any) -> str:
     if value is ABSENT or value is None:
         return "<none>"
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
-    return text if len(text) <= VALUE and not isinstance(value, dict | list) else ""
+    return text if len(text) <= MAX_VALUE_LENGTH and not isinstance(value, dict | list) else ""
 
 
 def finding(resource: Resource, namespace: str, name: str, writes: Sequence[PastWrite], number: int) -> Finding | None:
     """A write as a finding, without what led to it; None: it only reported status."""
-    text = deed(resource, name, writes, number)
+    text = describe_write(resource, name, writes, number)
     if not text:
         return None
     write = writes[number]
@@ -130,7 +134,7 @@ def story(view: View, resource: Resource, namespace: str, name: str, revision: i
 def behind(view: View, revision: int) -> list[Finding]:
     """The writes that led to one that had observed `revision`, nearest first."""
     steps: list[Finding] = []
-    for _ in range(LINKS):
+    for _ in range(MAX_CHAIN_LENGTH):
         written = view.written(revision)
         if written is None:
             break

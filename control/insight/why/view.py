@@ -1,4 +1,4 @@
-"""What answers are made from: objects, their events and their past, read when a rule asks for them.
+"""The view that rules read: objects, their events and their history, each loaded on first use.
 
 Whatever the caller may not see is as if it were not there, and is noted in `hidden`; so before a rule says that something
 is missing, it asks `is_missing`. `looked_at` notes the kinds that were read, for answers that have to say "I don't know".
@@ -12,7 +12,7 @@ from typing import Any, TypeVar, cast, overload
 
 import msgspec
 
-from control.insight.why.source import PAGE, Source, Wanted, Written
+from control.insight.why.source import PAGE, RevisionFilter, Source, Written
 from control.registry import Registry, Resource, human_duration
 from control.store.history import PastWrite
 from control.store.interface import KeyValue
@@ -114,7 +114,7 @@ class View:
         """What a revision was; None: it is forgotten."""
         return self._source.written(revision) if revision else None
 
-    def search(self, after: int, wanted: Wanted) -> Iterator[Written]:
+    def search(self, after: int, wanted: RevisionFilter) -> Iterator[Written]:
         """The wanted ones among all revisions after one, in their order, as far as they are remembered."""
         while True:
             after, found = self._source.search(after, wanted)

@@ -1,4 +1,4 @@
-"""Why a Deployment, ReplicaSet, StatefulSet or DaemonSet does not have the pods that it should have, or a rollout is stuck."""
+"""Explains why a Deployment, ReplicaSet, StatefulSet or DaemonSet lacks ready pods, or why its rollout is stuck."""
 
 from __future__ import annotations
 
@@ -36,47 +36,52 @@ def examine(view: View, workload: Replicated) -> Iterator[Explanation]:
     if isinstance(workload, Deployment) and workload.spec.paused:
         yield Explanation(
             grade=Grade.WRONG,
-            state="does not roll out its changes",
+            state="is not rolling out changes",
             cause="it is paused",
-            remedy=f"let it go on: steer rollout resume {label('deployment', workload.name)}",
+            remedy=f"resume it: steer rollout resume {label('deployment', workload.name)}",
         )
     if not wanted:
-        yield _none_wanted(view, workload)
+        yield _scaled_to_zero(view, workload)
         return
-    makers = _makers(view, workload)
-    own = {one.uid for one in makers}
+    owners = _pod_owners(view, workload)
+    own = {one.uid for one in owners}
     found = [
         pod for pod in _pods(view, workload) if (owner := pod.metadata.controller) is not None and owner.uid in own
     ]
-    refused = next((one for maker in makers if (one := refusal(view, maker, state)) is not None), None)
+    refused = next((one for maker in owners if (one := refusal(view, maker, state)) is not None), None)
     if refused is not None:
         yield refused
-    trouble = _newest(view, workload, makers, found, state)
+    trouble = _newest(view, workload, owners, found, state)
     if trouble is not None:
         yield trouble
     yield from podnetwork.of_pods(view, found, NO_NETWORK)
     if ready >= wanted:
-        yield Explanation(grade=Grade.FINE, state=f"has all of its {several(wanted, 'pod')} ready")
+        yield Explanation(grade=Grade.FINE, state=f"has {wanted} of {several(wanted, 'pod')} ready")
     elif refused is None and trouble is None:
         count = len([pod for pod in found if not pod.deleting])
-        yield Explanation(grade=Grade.WAITING, state=state, cause=f"{several(count, 'pod')} of them are there so far")
+        yield Explanation(
+            grade=Grade.WAITING,
+            state=state,
+            cause=f"{count} of its pods {'has' if count == 1 else 'have'} been created so far",
+        )
 
 
 def _newest(
-    view: View, workload: Replicated, makers: Sequence[KubeObject], found: Sequence[Pod], state: str
+    view: View, workload: Replicated, owners: Sequence[KubeObject], found: Sequence[Pod], state: str
 ) -> Explanation | None:
     """What keeps pods from being ready, those of the newest template first: these hold a rollout up."""
     fresh = found
-    if isinstance(workload, Deployment) and makers:
+    if isinstance(workload, Deployment) and owners:
         newest = max(
-            makers, key=lambda one: int(one.metadata.annotations.get("deployment.kubernetes.io/revision") or 0)
+            owners, key=lambda one: int(one.metadata.annotations.get("deployment.kubernetes.io/revision") or 0)
         )
         fresh = [
             pod for pod in found if pod.metadata.controller is not None and pod.metadata.controller.uid == newest.uid
         ]
         if len(fresh) < len(found):
             state = (
-                f"is stuck in a rollout: {workload.status.updated_replicas} of {workload.spec.replicas} pods are new,"
+                f"is stuck in a rollout, with {workload.status.updated_replicas} of {workload.spec.replicas} pods "
+                "updated,"
             )
     trouble = pods.in_trouble(view, fresh)
     if trouble is None and len(fresh) < len(found):
@@ -101,19 +106,19 @@ def change_of(view: View, obj: KubeObject, path: str) -> Finding | None:
     return None
 
 
-def _none_wanted(view: View, workload: Replicated) -> Explanation:
+def _scaled_to_zero(view: View, workload: Replicated) -> Explanation:
     changed = change_of(view, workload, "spec.replicas")
     scalers = [
         one.name
         for one in view.list(HorizontalPodAutoscaler, workload.namespace)
         if (one.spec.scale_target_ref.kind, one.spec.scale_target_ref.name) == (workload.KIND, workload.name)
     ]
-    hint = f" (its autoscaler {listed(scalers)} rests while that is so)" if scalers else ""
+    hint = f" (which disables its autoscaler {listed(scalers)})" if scalers else ""
     return Explanation(
         grade=Grade.PAST,
         state="runs no pods",
-        cause=f"its replicas are set to 0{hint}",
-        remedy=f"start some: steer scale {label(workload.KIND, workload.name)} --replicas 1",
+        cause=f"it is scaled to 0{hint}",
+        remedy=f"scale it up: steer scale {label(workload.KIND, workload.name)} --replicas 1",
         findings=(changed,) if changed is not None else (),
     )
 
@@ -136,11 +141,11 @@ def refusal(view: View, maker: Any, state: str) -> Explanation | None:
             return None
         message = events[-1].message
     cause, remedy = refusals.reason(view, maker.namespace, message)
-    text = f"{maker.KIND} {maker.name} can't make pods: {message}"
+    text = f"{maker.KIND} {maker.name} can't create pods: {message}"
     return Explanation(grade=Grade.WRONG, state=state, cause=cause, remedy=remedy, findings=(Finding(text=text),))
 
 
-def _makers(view: View, workload: Replicated) -> Sequence[Any]:
+def _pod_owners(view: View, workload: Replicated) -> Sequence[Any]:
     """Whatever makes the workload's pods: itself, or a Deployment's ReplicaSets."""
     if not isinstance(workload, Deployment):
         return (workload,)
@@ -163,9 +168,7 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
     wanted, ready = status.desired_number_scheduled, status.number_ready
     nodes = view.list(Node)
     state = f"has {ready} of {several(wanted, 'pod')} ready"
-    left_out = Finding(
-        text=f"{wanted} of {several(len(nodes), 'node')} suit its node selector, affinity and tolerations"
-    )
+    eligible = Finding(text=f"nodes that match its node selector, affinity and tolerations: {wanted} of {len(nodes)}")
     refused = refusal(view, workload, state)
     if refused is not None:
         yield refused
@@ -175,18 +178,20 @@ def examine_daemon_set(view: View, workload: DaemonSet) -> Iterator[Explanation]
         yield Explanation(
             grade=Grade.WRONG,
             state="runs no pods",
-            cause=f"no node has the labels {labels}" if labels else "no node suits its affinity and tolerations",
-            remedy=f"correct them (steer edit {label('daemonset', workload.name)}), or label a node",
+            cause=f"no node has the labels {labels}" if labels else "no node matches its affinity and tolerations",
+            remedy=f"fix its scheduling constraints (steer edit {label('daemonset', workload.name)}), or label a node",
         )
         return
     found = view.list(Pod, workload.namespace, from_label_selector(workload.spec.selector))
     trouble = pods.in_trouble(view, found)
     if trouble is not None:
-        yield trouble.behind(state, left_out)
+        yield trouble.behind(state, eligible)
     elif ready >= wanted:
         yield Explanation(
-            grade=Grade.FINE, state=f"has a ready pod on each of {several(wanted, 'node')}", findings=(left_out,)
+            grade=Grade.FINE,
+            state=f"has a ready pod on {wanted} of {several(wanted, 'eligible node')}",
+            findings=(eligible,),
         )
     elif refused is None:
-        yield Explanation(grade=Grade.WAITING, state=state, findings=(left_out, *warnings(view, workload)))
+        yield Explanation(grade=Grade.WAITING, state=state, findings=(eligible, *warnings(view, workload)))
     yield from podnetwork.of_pods(view, found, NO_NETWORK)

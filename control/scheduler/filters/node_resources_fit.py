@@ -1,4 +1,4 @@
-"""NodeResourcesFit: what the pod requests must be left of the node's allocatable, also one of its number of pods."""
+"""NodeResourcesFit: the pod's requests, and one pod slot, must fit in the node's free allocatable resources."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""VolumeBinding: a pod goes where its volumes are, or where those that it still waits for can be.
+"""VolumeBinding: the node must have access to the pod's bound volumes, and be able to bind its pending claims.
 
 What keeps a pod from every node is said without numbers, as Kubernetes does: it is the pod's claim that is not ready.
 """
@@ -22,8 +22,8 @@ from steersman.types.meta import LabelSelector
 
 NAME: Final = "VolumeBinding"
 CONFLICT: Final = "node(s) didn't match PersistentVolume's node affinity"
-NONE_THERE: Final = "node(s) didn't find available persistent volumes to bind"
-NO_ROOM: Final = "node(s) did not have enough free storage"
+NO_VOLUME: Final = "node(s) didn't find available persistent volumes to bind"
+NO_CAPACITY: Final = "node(s) did not have enough free storage"
 IMMEDIATE: Final = "pod has unbound immediate PersistentVolumeClaims"
 
 
@@ -38,8 +38,8 @@ def refuse(pod: PodInfo, nodes: NodeTable) -> Sequence[Refusal]:
         if volume is not None:
             refusals.append(Refusal(CONFLICT, ~_reachable(volume, nodes)))
         else:
-            refusals.append(Refusal(NONE_THERE, ~_can_have(claim, nodes)))
-            refusals.append(Refusal(NO_ROOM, ~_has_room(claim, nodes)))
+            refusals.append(Refusal(NO_VOLUME, ~_can_have(claim, nodes)))
+            refusals.append(Refusal(NO_CAPACITY, ~_has_capacity(claim, nodes)))
     return [one for one in refusals if one.nodes.any()]
 
 
@@ -98,7 +98,7 @@ def _in_topologies(storage_class: StorageClass, nodes: NodeTable) -> Mask:
     return found
 
 
-def _has_room(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
+def _has_capacity(claim: PersistentVolumeClaim, nodes: NodeTable) -> Mask:
     """The nodes for which a claim's driver, if it reports how much room it has (CSIStorageCapacity), has enough."""
     lookup = nodes.volumes
     storage_class = lookup.storage_class(claim.spec.storage_class_name)

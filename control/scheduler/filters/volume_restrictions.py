@@ -1,4 +1,4 @@
-"""VolumeRestrictions: what one pod (ReadWriteOncePod) or one node (ReadWriteOnce) may use is never in use at two places.
+"""VolumeRestrictions: a ReadWriteOncePod volume is used by only one pod, and a ReadWriteOnce volume by only one node.
 
 Kubernetes enforces the second rule when volumes are attached. Here the scheduler enforces it, so it holds for every source.
 """

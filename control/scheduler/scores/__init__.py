@@ -1,4 +1,4 @@
-"""What makes one node better than another, with Kubernetes' weights."""
+"""The score plug-ins, with Kubernetes' weights."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ async def test_a_report_another_scheduler_and_a_policy(control: ControlPlane, tm
         await client.create(POD)
         seen = await client.offers("mine")
         assert [one.pod.name for one in seen.pods] == ["batch"]
-        assert await client.bind([(seen.pods[0].pod, "nowhere")]) == ("there is no node nowhere",)
+        assert await client.bind([(seen.pods[0].pod, "nowhere")]) == ("node nowhere does not exist",)
 
         spec = {"source": SOURCE, "functions": described("names", SOURCE)}
         policy = {"apiVersion": "steersman.io/v1", "kind": "PythonPolicy", "metadata": {"name": "names"}, "spec": spec}

@@ -139,7 +139,7 @@ def test_plain_http_goes_through_http_proxy(mock, monkeypatch):
 def test_no_proxy_and_the_clusters_registry_go_directly(secure, certificates, monkeypatch):
     monkeypatch.setenv("SSL_CERT_FILE", str(certificates.ca))
     monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:1")
-    assert "through its proxy" in advice(named(secure))
+    assert "through its HTTP proxy" in advice(named(secure))
     with Client(Endpoint(f"https://{named(secure)}/v2", direct=True)) as client:
         assert client.resolve("app", "1") == IMAGE.digest
     monkeypatch.setenv("no_proxy", "other.test,.test")

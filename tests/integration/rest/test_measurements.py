@@ -168,7 +168,7 @@ async def test_external_series_come_with_their_labels(measured: Any) -> None:
         (f"{CUSTOM}/v1beta1/namespaces/default/pods/young/up", 404, "could not find the metric up for pods young"),
         (f"{CUSTOM}/v1beta1/pods/*/up", 404, "could not find the metric up for pods"),
         (f"{CUSTOM}/v1beta1/namespaces/default/pods/*/up?labelSelector=%3D%3D", 400, "selector"),
-        (f"{CUSTOM}/v1beta1/namespaces/default/pods/*/up?metricLabelSelector=a.b%2Fc%3Dd", 400, "name of a metric's label"),
+        (f"{CUSTOM}/v1beta1/namespaces/default/pods/*/up?metricLabelSelector=a.b%2Fc%3Dd", 400, "Prometheus label name"),
         (f"{EXTERNAL}/v1beta1/namespaces/default/nosuch", 404, "could not find the metric nosuch"),
         (f"{CUSTOM}/v1alpha1/namespaces/default/pods/*/up", 404, "could not find the requested resource"),
     ],
@@ -213,4 +213,4 @@ async def test_a_prometheus_that_is_dead_is_no_list_of_nothing(tmp_path_factory:
     (folder / "metrics.yaml").write_text(json.dumps({"prometheus": f"http://127.0.0.1:{port}", **RULES}))
     async with Cluster(folder, 1, autoscaler_metrics=folder / "metrics.yaml") as one:
         answer = await one.rest().get(f"{EXTERNAL}/v1beta1/namespaces/default/queue_messages")
-        assert (answer.status, f"127.0.0.1:{port} cannot be asked" in answer.message) == (503, True)
+        assert (answer.status, f"cannot query Prometheus at http://127.0.0.1:{port}" in answer.message) == (503, True)

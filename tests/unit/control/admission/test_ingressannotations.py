@@ -21,7 +21,7 @@ def written(name: str, value: str, *classes: dict, chosen: str = "nginx"):
 
 def test_a_snippet_is_refused_with_the_reason():
     refusal, _ = written("configuration-snippet", "deny all;", OURS)
-    assert "configuration-snippet is refused" in refusal.message
+    assert "configuration-snippet is not allowed" in refusal.message
 
 
 def test_what_is_not_served_is_a_warning():

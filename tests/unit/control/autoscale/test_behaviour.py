@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from control.autoscale.behaviour import (
     DEFAULT_DOWN,
     DEFAULT_UP,
-    Policy,
+    RateLimit,
     Recommendation,
     Rules,
     ScaleEvent,
@@ -35,7 +35,7 @@ def changed(*pairs: tuple[int, int]) -> list[ScaleEvent]:
     return [ScaleEvent(NOW - s(ago), pods) for ago, pods in pairs]
 
 
-def rules(*policies: Policy, window: float = 0, select: str = "Max") -> Rules:
+def rules(*policies: RateLimit, window: float = 0, select: str = "Max") -> Rules:
     return Rules(s(window), policies, select)  # type: ignore[arg-type]
 
 
@@ -65,12 +65,12 @@ def test_up_can_be_steadied_too() -> None:
 
 @pytest.mark.parametrize(("select", "replicas"), [("Max", 60), ("Min", 76), ("Disabled", 80)])
 def test_of_several_policies_one_is_selected(select: str, replicas: int) -> None:
-    down = rules(Policy("Pods", 4, s(60)), Policy("Percent", 25, s(60)), select=select)
+    down = rules(RateLimit("Pods", 4, s(60)), RateLimit("Percent", 25, s(60)), select=select)
     assert decide(80, 10, (1, 100), (), (), NOW, down=down).replicas == replicas
 
 
 def test_what_was_removed_in_the_period_counts() -> None:
-    down = rules(Policy("Pods", 5, s(60)))
+    down = rules(RateLimit("Pods", 5, s(60)))
     assert decide(15, 1, (1, 100), (), changed((30, -5)), NOW, down=down).replicas == 15
     assert decide(15, 1, (1, 100), (), changed((30, -3)), NOW, down=down).replicas == 13
     assert decide(15, 1, (1, 100), (), changed((61, -5)), NOW, down=down).replicas == 10

@@ -64,13 +64,13 @@ async def test_external_series_are_listed_but_those_that_are_no_numbers() -> Non
 @pytest.mark.parametrize(
     ("answer", "message"),
     [
-        (ConnectionRefusedError("refused"), "cannot be asked: refused"),
-        (TimeoutError(), "did not answer in time"),
-        (b"<html>", "cannot be read"),
-        ({"status": "error", "error": "parse error"}, "refused: parse error"),
-        ({"status": "success", "data": {"resultType": "matrix", "result": []}}, "is a matrix"),
-        ({"status": "success", "data": {"resultType": "vector", "result": [{"value": []}]}}, "cannot be read"),
-        ([], "cannot be read"),
+        (ConnectionRefusedError("refused"), "cannot query Prometheus at .*: refused"),
+        (TimeoutError(), "timed out"),
+        (b"<html>", "invalid response"),
+        ({"status": "error", "error": "parse error"}, "rejected the query: parse error"),
+        ({"status": "success", "data": {"resultType": "matrix", "result": []}}, "returns a matrix"),
+        ({"status": "success", "data": {"resultType": "vector", "result": [{"value": []}]}}, "invalid response"),
+        ([], "invalid response"),
     ],
 )
 async def test_a_server_that_is_dead_or_talks_nonsense_is_a_metric_without_a_value(answer: Any, message: str) -> None:
@@ -80,7 +80,7 @@ async def test_a_server_that_is_dead_or_talks_nonsense_is_a_metric_without_a_val
 
 async def test_a_metric_without_a_rule_is_named() -> None:
     prometheus = Prometheus(CONFIGURATION, Server(vector()))
-    with pytest.raises(UnusableMetricError, match="no rule for nosuch of pods"):
+    with pytest.raises(UnusableMetricError, match="no rule for the metric nosuch of pods"):
         await prometheus.of_objects("pods", "shop", ["a"], "nosuch")
     with pytest.raises(UnusableMetricError, match="no rule for the external metric nosuch"):
         await prometheus.external("shop", "nosuch")
@@ -114,7 +114,7 @@ def test_what_promql_cannot_say_is_refused(selector: str) -> None:
         ("prometheus: http://x\ncustom: [{name: a}]", "query"),
         ("prometheus: http://x\nrules: []", "rules"),
         ("[", "expected"),
-        ("prometheus: http://x\nexternal: [{name: a, query: b}, {name: a, query: c}]", "two rules for a"),
+        ("prometheus: http://x\nexternal: [{name: a, query: b}, {name: a, query: c}]", "duplicate rules for a"),
     ],
 )
 def test_a_configuration_that_cannot_be_used_is_refused_with_the_place(tmp_path: Path, text: str, message: str) -> None:

@@ -132,7 +132,10 @@ def test_what_is_not_served_is_named():
     found, problems = route(mirror_target="https://test.example", proxy_buffering="off", proxy_read_timeout="soon")
     assert service_of(found) == "web"
     assert problems == (
-        "annotation nginx.ingress.kubernetes.io/proxy-read-timeout: 'soon' is not a duration such as 60 or 60s; the value is ignored",
+        (
+            "annotation nginx.ingress.kubernetes.io/proxy-read-timeout: 'soon' is not a duration "
+            "such as 60 or 60s; the value is ignored"
+        ),
         "annotation nginx.ingress.kubernetes.io/mirror-target is not supported",
     )
 

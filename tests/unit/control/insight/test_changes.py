@@ -112,7 +112,7 @@ def test_a_new_namespace_is_not_deleted_with_what_others_put_into_it() -> None:
     revision = world.put("{apiVersion: v1, kind: Namespace, metadata: {name: shop}}")
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: c, namespace: shop}}", "user:bob")
     (found,) = undoing(world, revision)
-    assert found.step.conflicts == ("ConfigMap c in it is of another change",)
+    assert found.step.conflicts == ("it contains ConfigMap c, which was created by another change",)
 
 
 def test_a_trace_has_each_step_from_the_change_to_the_first_readiness() -> None:

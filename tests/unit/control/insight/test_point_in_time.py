@@ -31,7 +31,7 @@ def test_points_in_time_are_parsed(text: str, expected: object) -> None:
 
 @pytest.mark.parametrize(
     ("text", "message"),
-    [("yesterday", "10m, 1h30m"), ("", "10m, 1h30m"), ("0", "10m, 1h30m"), ("-5", "10m"), ("9" * 12 + "d", "beginning"),
+    [("yesterday", "10m, 1h30m"), ("", "10m, 1h30m"), ("0", "10m, 1h30m"), ("-5", "10m"), ("9" * 12 + "d", "too far in the past"),
      ("2026-02-01T00:00:00Z", "future")],
 )  # fmt: skip
 def test_an_invalid_point_in_time_is_refused_with_examples(text: str, message: str) -> None:

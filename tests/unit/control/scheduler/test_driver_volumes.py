@@ -106,7 +106,7 @@ def test_a_pod_goes_where_its_driver_has_room(
     refusals = volume_binding.refuse(pod("p", **uses("new")), nodes)
     refused = {name for one in refusals for name in nodes.named(one.nodes & nodes.alive)}
     assert sorted({"in-a", "in-b", "nowhere"} - refused) == reachable
-    assert {one.reason for one in refusals} <= {volume_binding.NO_ROOM}
+    assert {one.reason for one in refusals} <= {volume_binding.NO_CAPACITY}
 
 
 def test_a_volume_is_made_only_where_its_class_allows_it(node: Any, pod: Any, table: Any) -> None:

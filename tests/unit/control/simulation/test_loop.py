@@ -31,7 +31,7 @@ def test_an_hour_passes_at_once_and_in_order() -> None:
 
 def test_waiting_for_what_can_never_come_is_an_error() -> None:
     loop = SimulatedLoop(ManualClock())
-    with pytest.raises(RuntimeError, match="nothing will ever happen"):
+    with pytest.raises(RuntimeError, match="deadlocked"):
         loop.run_until_complete(asyncio.Event().wait())
     for task in asyncio.all_tasks(loop):
         task.cancel()

@@ -20,7 +20,7 @@ ROLE = {
 async def test_a_pod_that_waits_is_explained_and_one_that_is_gone_names_who_deleted_it(api: ApiUnderTest) -> None:
     await api.pod("web")
     answer = await api.client.why("pods", "web", "default")
-    assert (answer.state, answer.cause) == ("wrong", "the cluster has no node")
+    assert (answer.state, answer.cause) == ("wrong", "the cluster has no nodes")
     await api.client.delete("pods", "web", "default")
     answer = await api.client.why("pods", "web", "default")
     assert answer.state == "gone"
@@ -41,7 +41,7 @@ async def test_a_missing_right_names_the_role_that_would_do(api: ApiUnderTest) -
     await api.client.create(ROLE)
     guest = api.client_of(Caller("guest", frozenset((AUTHENTICATED,))))
     answer = await guest.why("configmaps", "", "default", verb="create")
-    assert "user guest has no role that lets it create configmaps in namespace default" in answer.cause
+    assert "user guest has no role that allows it to create configmaps in namespace default" in answer.cause
     refusal = str(answer.findings[0].text)
     answer = await api.client.why("configmaps", "", "default", refusal=refusal)
     assert "steer create rolebinding NAME -n default --clusterrole edit --user guest" in answer.remedy

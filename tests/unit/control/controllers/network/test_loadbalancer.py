@@ -43,7 +43,7 @@ def test_each_gets_an_address_of_its_own_while_there_are_some_and_then_one_with_
     written, events = given(now, *services)
     assert written == {"a": "192.0.2.1", "b": "192.0.2.2", "c": "192.0.2.1"}
     (complaint,) = events
-    assert complaint.startswith('Failed to allocate IP for "default/d": every address of --load-balancer-addresses ')
+    assert complaint.startswith('Failed to allocate IP for "default/d": every address in --load-balancer-addresses ')
 
 
 def test_what_was_given_stays_also_when_the_pool_is_another(now: Any) -> None:
@@ -55,7 +55,7 @@ def test_an_address_is_shared_on_request_where_ports_differ(now: Any) -> None:
     assert given(now, first, service("b", 443, loadBalancerIP="192.0.2.2")) == ({"b": "192.0.2.2"}, [])
     assert given(now, first, service("c", 80, loadBalancerIP="192.0.2.2")) == (
         {},
-        ['Failed to allocate IP for "default/c": default/a has port 80/TCP of 192.0.2.2'],
+        ['Failed to allocate IP for "default/c": default/a already uses port 80/TCP on 192.0.2.2'],
     )
 
 
@@ -65,7 +65,7 @@ def test_with_local_traffic_only_services_of_the_same_pods_share(now: Any) -> No
     assert given(now, first, service("b", 443, selector={"app": "web"}, **local))[0] == {"b": "192.0.2.1"}
     written, (event,) = given(now, first, service("c", 443, selector={"app": "db"}, **local))
     assert not written
-    assert "only Services of the same pods share one" in event
+    assert "only if they select the same pods" in event
 
 
 def test_an_address_that_the_pool_lacks_is_refused_by_name(now: Any) -> None:

@@ -77,7 +77,7 @@ def test_a_silent_node_is_unknown_tainted_and_its_pods_unready(pod: Any, now: An
         "type": "Ready",
         "status": "False",
         "reason": "NodeNotReady",
-        "message": "Node n1 is not heard from.",
+        "message": "Node n1 has stopped sending heartbeats.",
         "lastTransitionTime": "2026-01-01T12:00:00Z",
     }
     assert result.requeue_after == 5.0
@@ -157,7 +157,7 @@ def test_what_must_not_run_twice_or_has_no_replacement_stays_until_a_person_says
     result = reconcile(silent, now)
     assert deletions(result) == []
     (event,) = [intent.done for intent in result.intents if isinstance(intent, Patch) and intent.done]
-    assert "is not replaced before the node is back" in event.message
+    assert "is not replaced until the node returns" in event.message
     by_hand = {"key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute"}
     assert silent.node is not None
     node = msgspec.structs.replace(

@@ -81,10 +81,10 @@ def test_a_binding_is_finished_step_by_step(now: Any) -> None:
 @pytest.mark.parametrize(
     ("there", "wanted", "why"),
     [
-        (volume(size="1Gi"), claim("2Gi"), "holds 1Gi"),
+        (volume(size="1Gi"), claim("2Gi"), "its capacity is 1Gi"),
         (volume(storageClassName="a"), claim(), "class"),
-        (volume(volumeMode="Block"), claim(), "mode"),
-        (volume(), claim(accessModes=["ReadWriteMany"]), "mounted"),
+        (volume(volumeMode="Block"), claim(), "volumeMode"),
+        (volume(), claim(accessModes=["ReadWriteMany"]), "access mode"),
         (volume(), claim(selector={"matchLabels": {"a": "b"}}), "labels"),
         (volume(meta=GONE), claim(), "deleted"),
     ],
@@ -147,11 +147,11 @@ def test_a_copy_is_made_where_its_original_is_and_bound_when_it_is_whole(now: An
 @pytest.mark.parametrize(
     ("original", "source", "why"),
     [
-        (None, SOURCE, '"data", which it is to copy, is not bound'),
-        (volume(), SOURCE, "was not made by"),
-        (volume(size="3Gi", meta=MADE), SOURCE, "it is to copy 3Gi, and asks for 2Gi"),
-        (volume(volumeMode="Block", meta=MADE), SOURCE, "of mode Block"),
-        (None, {"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "s"}, "storage driver"),
+        (None, SOURCE, '"data" is not bound'),
+        (volume(), SOURCE, "was not provisioned by"),
+        (volume(size="3Gi", meta=MADE), SOURCE, "3Gi, but the claim requests only 2Gi"),
+        (volume(volumeMode="Block", meta=MADE), SOURCE, "volumeMode Block"),
+        (None, {"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": "s"}, "CSI driver"),
     ],
 )
 def test_what_cannot_be_copied_says_why_and_nobody_gets_an_empty_volume(

@@ -21,7 +21,7 @@ def test_a_deleted_object_shows_by_whom_and_what_began_it() -> None:
     assert "Pod web was deleted 2m ago by the replicaset controller because bob created ConfigMap c" in answer.answer
     world.put("{apiVersion: v1, kind: Secret, metadata: {name: s}}")
     revision = world.delete("Secret", "s")
-    assert world.why("Secret", "s").remedy == f"bring it back: steer undo {revision}"
+    assert world.why("Secret", "s").remedy == f"restore it: steer undo {revision}"
 
 
 def test_a_preempted_pod_says_that_another_needed_its_place() -> None:
@@ -29,7 +29,7 @@ def test_a_preempted_pod_says_that_another_needed_its_place() -> None:
     target = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler", "message": "preempting"}
     world.put(pod(ready=True, status={"conditions": [target]}))
     world.delete("Pod", "web", "scheduler")
-    assert "a pod of higher priority needed its place" in world.why("Pod", "web").answer
+    assert "it was preempted by a pod with higher priority" in world.why("Pod", "web").answer
 
 
 def test_what_is_not_there_is_looked_for_elsewhere() -> None:
@@ -39,10 +39,10 @@ def test_what_is_not_there_is_looked_for_elsewhere() -> None:
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: colors}}")
     assert "it is in namespace prod" in world.why("ConfigMap", "settings").answer
     assert world.why("ConfigMap", "colours").remedy == "did you mean colors?"
-    assert "there is no namespace qa" in world.why("ConfigMap", "settings", "qa").answer
+    assert "because namespace qa does not exist" in world.why("ConfigMap", "settings", "qa").answer
     unknown = world.why("ConfigMap", "x")
     assert (unknown.state, unknown.cause) == ("unknown", "")
-    assert "history does not know it either" in texts(unknown)
+    assert "it is not in the history" in texts(unknown)
 
 
 def test_an_object_that_does_not_go_names_what_holds_it() -> None:
@@ -68,19 +68,19 @@ def test_a_claim_without_a_volume_names_the_class_or_the_volume_that_is_missing(
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}}
     body = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     world.put({**claim, "spec": {**body, "storageClassName": "fast"}})
-    assert "names the storage class fast, which does not exist" in world.why("PersistentVolumeClaim", "data").cause
+    assert "uses StorageClass fast, which does not exist" in world.why("PersistentVolumeClaim", "data").cause
     world.put({**claim, "spec": body})
     volume = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "10Mi"}}
     world.put({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}, "spec": volume})
     answer = world.why("PersistentVolumeClaim", "data")
-    assert "no free PersistentVolume suits PersistentVolumeClaim data" in answer.cause
-    assert "PersistentVolume v does not suit: it holds 10Mi, not 1Gi" in texts(answer)
+    assert "no available PersistentVolume matches PersistentVolumeClaim data" in answer.cause
+    assert "PersistentVolume v does not match: its capacity is 10Mi, less than 1Gi" in texts(answer)
 
 
 def test_a_node_says_why_it_is_not_ready_or_why_it_cannot_be_drained() -> None:
     world = World()
     world.put(node(ready=False))
-    assert "its agent has not been heard from" in world.why("Node", "node-1").answer
+    assert "its agent has stopped sending heartbeats" in world.why("Node", "node-1").answer
     world.put(node())
     world.put(node(unschedulable=True))
     world.put(pod(ready=True, labels={"app": "web"}))
@@ -88,9 +88,9 @@ def test_a_node_says_why_it_is_not_ready_or_why_it_cannot_be_drained() -> None:
     budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "keep"}}
     world.put({**budget, "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}}, "status": status})
     answer = world.why("Node", "node-1")
-    assert "PodDisruptionBudget keep keeps pod web there: it needs 1 healthy pods and has 1" in answer.cause
+    assert "PodDisruptionBudget keep blocks the eviction of pod web: it needs 1 healthy pod and has 1" in answer.cause
     assert "alice changed Node node-1: spec.unschedulable" in texts(answer)
-    assert "can't be drained" in world.why("PodDisruptionBudget", "keep").answer
+    assert "blocks node drains" in world.why("PodDisruptionBudget", "keep").answer
 
 
 def test_the_change_that_came_before_it_broke_is_named_first() -> None:
@@ -106,10 +106,10 @@ def test_the_change_that_came_before_it_broke_is_named_first() -> None:
     world.later(120)
     answer = world.why("Pod", "web", since=began)
     assert answer.answer == (
-        "Pod web has not worked for 2m because shortly before, alice changed ConfigMap settings: data.colour: red -> blue; "
-        f"take that back: steer undo {revision}."
+        "Pod web has been unhealthy for 2m because shortly before, alice changed ConfigMap settings: "
+        f"data.colour: red -> blue; revert that change: steer undo {revision}."
     )
-    assert "was not changed" in world.why("Pod", "web", since=revision + 1).answer
+    assert "has not changed" in world.why("Pod", "web", since=revision + 1).answer
 
 
 def test_any_kind_gets_an_honest_answer() -> None:
@@ -120,6 +120,6 @@ def test_any_kind_gets_an_honest_answer() -> None:
     assert 'NamesAccepted=False because "a" is already in use' in world.why("CustomResourceDefinition", "a.b.c").answer
     world.put("{apiVersion: v1, kind: ConfigMap, metadata: {name: c}}")
     answer = world.why("ConfigMap", "c")
-    assert answer.answer == "ConfigMap c shows nothing wrong."
+    assert answer.answer == "ConfigMap c has no known problems."
     assert "no pod uses it" in texts(answer)
     assert answer.time == START.isoformat().replace("+00:00", "Z")

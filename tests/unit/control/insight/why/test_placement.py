@@ -14,15 +14,23 @@ REQUESTS = {"container": {"resources": {"requests": {"cpu": "4"}}}}
 @pytest.mark.parametrize(
     ("spec", "cause", "remedy"),
     [
-        (REQUESTS, "it requests 4 cpu, and the largest node has 2", "request less in pod/web"),
-        ({"container": {"resources": {"requests": {"nvidia.com/gpu": "1"}}}}, "nvidia.com/gpu, which no node has", ""),
-        ({"nodeSelector": {"disk": "ssd"}}, "no node has the label disk=ssd (there is disk=hdd)", "steer label node"),
+        (REQUESTS, "it requests 4 cpu, and the largest node has 2", "lower the request in pod/web"),
+        (
+            {"container": {"resources": {"requests": {"nvidia.com/gpu": "1"}}}},
+            "nvidia.com/gpu, and no node provides",
+            "",
+        ),
+        (
+            {"nodeSelector": {"disk": "ssd"}},
+            "no node has the label disk=ssd (existing values: disk=hdd)",
+            "steer label node",
+        ),
         (
             {"container": {"ports": [{"containerPort": 80, "hostPort": 80}]}},
-            "host port 80 is taken on every node",
+            "host port 80 is in use on every node",
             "Service",
         ),
-        ({"schedulerName": "mine"}, "it waits for a scheduler called mine", "leave out schedulerName"),
+        ({"schedulerName": "mine"}, "it is assigned to the scheduler mine", "remove schedulerName"),
         ({"schedulingGates": [{"name": "paid"}]}, "it has the scheduling gate paid", "remove"),
         (
             {"volumes": [{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]},
@@ -48,7 +56,7 @@ def test_taints_and_cordons_are_named_with_the_command_that_lifts_them() -> None
     world.put(pod(on=""))
     assert "steer taint node node-1 gpu-" in world.why("Pod", "web").remedy
     world.put(node(unschedulable=True))
-    assert world.why("Pod", "web").answer.endswith("let pods go there again: steer uncordon node-1.")
+    assert world.why("Pod", "web").answer.endswith("uncordon it: steer uncordon node-1.")
 
 
 def test_without_the_right_to_see_nodes_the_schedulers_own_words_are_quoted() -> None:
@@ -57,7 +65,7 @@ def test_without_the_right_to_see_nodes_the_schedulers_own_words_are_quoted() ->
     condition = {"type": "PodScheduled", "status": "False", "message": "0/1 nodes are available: 1 Insufficient cpu."}
     world.put(pod(on="", status={"conditions": [condition]}, **REQUESTS))
     world.forbidden.add("nodes")
-    assert "the scheduler says: 0/1 nodes are available: 1 Insufficient cpu" in world.why("Pod", "web").cause
+    assert "the scheduler reports: 0/1 nodes are available: 1 Insufficient cpu" in world.why("Pod", "web").cause
 
 
 def test_why_on_this_node_is_decided_again_on_the_state_at_that_time() -> None:
@@ -68,9 +76,9 @@ def test_why_on_this_node_is_decided_again_on_the_state_at_that_time() -> None:
     world.put(pod(on="node-2", ready=True), "scheduler", created)
     world.put(node("node-2", cpu="1", memory="1Gi"))
     answer = texts(world.why("Pod", "web"))
-    assert "the scheduler chose node-2: of 2 nodes that suited, it had the most CPU and memory left" in answer
+    assert "the scheduler chose node-2: of 2 feasible nodes, it had the most free CPU and memory" in answer
     world.put(pod("pinned", on="node-1", ready=True))
-    assert "it is on node-1 because alice made it for that node" in texts(world.why("Pod", "pinned"))
+    assert "it is on node-1 because alice created it with spec.nodeName" in texts(world.why("Pod", "pinned"))
 
 
 def test_the_only_node_that_suits_is_named_with_what_ruled_out_the_others() -> None:
@@ -79,7 +87,7 @@ def test_the_only_node_that_suits_is_named_with_what_ruled_out_the_others() -> N
     world.put(node("node-2"))
     created = world.put(pod(on="", **REQUESTS))
     world.put(pod(on="node-1", ready=True, **REQUESTS), "scheduler", created)
-    assert "it was the only one that suited (node-2: Insufficient cpu)" in texts(world.why("Pod", "web"))
+    assert "it was the only feasible node (node-2: Insufficient cpu)" in texts(world.why("Pod", "web"))
 
 
 def test_the_node_that_a_volume_ties_a_pod_to_is_named() -> None:

@@ -18,9 +18,9 @@ NO_IMAGE = (
     ("state", "cause", "remedy"),
     [
         (waiting("ImagePullBackOff", f"Back-off: ErrImagePull: {NO_IMAGE}"), "the registry has no image", "set image"),
-        (waiting("ErrImagePull", "registry r: UNAUTHORIZED (HTTP 401)"), "does not hand out image", "imagePullSecrets"),
+        (waiting("ErrImagePull", "registry r: UNAUTHORIZED (HTTP 401)"), "denies access to image", "imagePullSecrets"),
         (waiting("ErrImagePull", "Cannot connect to host r:443"), "node node-1 can't reach the registry", "name"),
-        (waiting("InvalidImageName", "invalid reference"), "is no valid image name", "lower case"),
+        (waiting("InvalidImageName", "invalid reference"), "is not a valid image name", "lower-case"),
         (waiting("ErrImageNeverPull", "not present"), "imagePullPolicy is Never", "steer image load"),
         (
             waiting("CreateContainerConfigError", 'configmap "settings" not found'),
@@ -32,10 +32,10 @@ NO_IMAGE = (
             "ConfigMap known has no key color",
             "add the key",
         ),
-        (crashed(1), "ends with exit code 1", "output"),
-        (crashed(0, "Completed"), "ends by itself, without an error", "make it a Job"),
-        (crashed(127), "a command that is not in its image", "command and args"),
-        (crashed(137, "OOMKilled"), "used more memory than its limit of 64Mi", "correct the limit"),
+        (crashed(1), "exits with code 1", "logs"),
+        (crashed(0, "Completed"), "exits with code 0", "a Job"),
+        (crashed(127), "was not found in its image", "command and args"),
+        (crashed(137, "OOMKilled"), "used more memory than its limit of 64Mi", "change the memory limit"),
         (
             crashed(128, "StartError", 'exec: "serve": executable file not found in $PATH'),
             "not found in $PATH",
@@ -74,7 +74,7 @@ def test_an_image_whose_name_is_nearly_right_is_corrected() -> None:
     ("kind", "message", "hint"),
     [
         ("Readiness", "HTTP probe failed with statuscode: 404", "the probe's path"),
-        ("Readiness", 'Get "http://10.0.0.1:80/": dial tcp 10.0.0.1:80: connect: connection refused', "declares 8080"),
+        ("Readiness", 'Get "http://10.0.0.1:80/": dial tcp 10.0.0.1:80: connect: connection refused', "declares: 8080"),
     ],
 )
 def test_a_failing_readiness_probe_is_named_with_what_it_asks(kind: str, message: str, hint: str) -> None:
@@ -93,7 +93,7 @@ def test_a_liveness_probe_is_blamed_for_the_restarts_that_it_caused() -> None:
     world.put(pod(state=crashed(137), container=probe))
     world.event("Pod", "web", "Unhealthy", "Liveness probe failed: dial tcp: connection refused", container="c")
     world.event("Pod", "web", "Killing", "Container c failed liveness probe, will be restarted", container="c")
-    assert "the liveness probe of container c (a connection to port 80) fails" in world.why("Pod", "web").cause
+    assert "the liveness probe of container c (TCP connection to port 80) fails" in world.why("Pod", "web").cause
 
 
 def test_a_volume_of_a_missing_secret_keeps_a_pod_from_starting() -> None:
@@ -116,7 +116,7 @@ def test_a_pod_on_a_silent_node_is_not_blamed_itself() -> None:
     gone = {"type": "Ready", "status": "False", "reason": "NodeNotReady", "message": "Node node-1 is not heard from."}
     world.put(pod(state={"state": {"running": {}}}, status={"conditions": [gone]}))
     world.later(60)
-    assert "its node node-1 has not been heard from for 60s" in world.why("Pod", "web").cause
+    assert "its node node-1 has sent no heartbeat for 60s" in world.why("Pod", "web").cause
 
 
 def test_a_healthy_pod_says_so_and_lists_its_restarts() -> None:
@@ -124,11 +124,11 @@ def test_a_healthy_pod_says_so_and_lists_its_restarts() -> None:
     world.put(pod(ready=True))
     world.later(300)
     answer = world.why("Pod", "web")
-    assert (answer.state, answer.answer) == ("fine", "Pod web runs on node-1 and has been ready for 5m.")
+    assert (answer.state, answer.answer) == ("fine", "Pod web is running on node-1 and has been ready for 5m.")
     world.put(pod("api", {**crashed(137, "OOMKilled"), "state": {"running": {}}}, ready=True))
     answer = world.why("Pod", "api")
     assert answer.state == "fine"
-    assert "runs, but restarted 4 times, last 5m ago, because container c used more memory" in answer.answer
+    assert "restarted 4 times, most recently 5m ago, because container c was OOM-killed" in answer.answer
 
 
 def test_an_evicted_pod_says_what_it_did() -> None:

@@ -22,7 +22,7 @@ def test_a_selector_that_no_pod_has_is_compared_with_the_nearest_pod() -> None:
     world.put(pod("web-1", ready=True, labels={"app": "web", "tier": "front"}))
     world.put(service({"app": "wbe"}))
     answer = world.why("Service", "web")
-    assert "no pod in namespace default has the labels app=wbe that it selects; pod web-1 has app=web" in answer.cause
+    assert "no pod in namespace default matches the selector app=wbe (pod web-1 has app=web)" in answer.cause
     assert "steer set selector service web app=web" in answer.remedy
 
 
@@ -33,11 +33,11 @@ def test_pods_in_another_namespace_and_workloads_scaled_to_nothing_are_found() -
     elsewhere["metadata"]["namespace"] = "prod"
     world.put(elsewhere)
     world.put(service(WEB))
-    assert "such pods are in namespace prod" in world.why("Service", "web").cause
+    assert "matching pods are in namespace prod" in world.why("Service", "web").cause
     template = {"metadata": {"labels": WEB}, "spec": {"containers": []}}
     spec = {"replicas": 0, "selector": {"matchLabels": WEB}, "template": template}
     world.put({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec})
-    assert world.why("Service", "web").remedy == "start some: steer scale deployment/web --replicas 1"
+    assert world.why("Service", "web").remedy == "scale it up: steer scale deployment/web --replicas 1"
 
 
 def test_when_no_pod_is_ready_the_pods_own_trouble_is_the_cause() -> None:
@@ -46,20 +46,20 @@ def test_when_no_pod_is_ready_the_pods_own_trouble_is_the_cause() -> None:
     world.put(pod("web-1", waiting("InvalidImageName"), labels=WEB, container={"image": "Nginx"}))
     world.put(service(WEB))
     answer = world.why("Service", "web")
-    assert answer.answer.startswith('Service web does not answer because "Nginx" is no valid image name')
+    assert answer.answer.startswith('Service web is unreachable because "Nginx" is not a valid image name')
     assert "none of its 1 pod is ready" in texts(answer)
 
 
 @pytest.mark.parametrize(
     ("target", "ports", "cause"),
     [
-        ("http", {}, "its targetPort http is no name that its pods give to a port (they have web=8080)"),
-        (80, {}, "its port 80 leads to port 80, and its pods declare web=8080"),
-        (80, {("web-1", 80, False): False}, "its port 80 leads to port 80, where nothing listens in its pods"),
+        ("http", {}, "its targetPort http is not a named port of its pods (they declare web=8080)"),
+        (80, {}, "its port 80 routes to port 80, but its pods declare web=8080"),
+        (80, {("web-1", 80, False): False}, "its port 80 routes to port 80, on which its pods do not listen"),
         (
             8080,
             {("web-1", 8080, False): False, ("web-1", 8080, True): True},
-            "the program in pod web-1 listens on port 8080 for its own host alone (127.0.0.1)",
+            "the application in pod web-1 listens on port 8080 only on localhost (127.0.0.1)",
         ),
     ],
 )
@@ -70,7 +70,7 @@ def test_a_port_that_leads_nowhere_is_reported(target: int | str, ports: dict[An
     world.put(service(WEB, target))
     answer = world.why("Service", "web")
     assert cause in answer.cause
-    assert "correct targetPort" in answer.remedy or "listen on 0.0.0.0" in answer.remedy
+    assert "fix targetPort" in answer.remedy or "listen on 0.0.0.0" in answer.remedy
 
 
 def test_a_policy_that_lets_nobody_in_is_named_and_one_client_can_be_asked_about() -> None:
@@ -86,14 +86,15 @@ def test_a_policy_that_lets_nobody_in_is_named_and_one_client_can_be_asked_about
     """
     assert world.why("Service", "web").state == "fine"
     world.put(policy)
-    assert "NetworkPolicy shut lets nobody reach port 80 of its pods" in world.why("Service", "web").answer
+    assert "NetworkPolicy shut blocks all traffic to port 80 of its pods" in world.why("Service", "web").answer
     friends = {"from": [{"podSelector": {"matchLabels": {"role": "friend"}}}]}
     world.change("NetworkPolicy", "shut", spec={"podSelector": {}, "ingress": [friends]})
     answer = world.why("Service", "web")
-    assert "lets only pods with role=friend of namespace default reach port 80" in answer.answer
+    assert "allows only pods with role=friend in namespace default to reach port 80" in answer.answer
     answer = world.why("Service", "web", client="shell")
     assert (
-        "does not answer pod shell because NetworkPolicy shut does not let its connections to port 80" in answer.answer
+        "unreachable from pod shell because NetworkPolicy shut blocks the incoming connections to port 80"
+        in answer.answer
     )
     world.change("Pod", "shell", metadata={"labels": {"role": "friend"}})
     assert world.why("Service", "web", client="default/shell").state == "fine"

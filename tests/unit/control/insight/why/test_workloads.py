@@ -53,12 +53,12 @@ def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_t
     [
         (
             'pods "web-1-a" is forbidden: exceeded quota: small, requested: pods=1, used: pods=2, limited: pods=2',
-            "ResourceQuota small of namespace default is used up",
+            "ResourceQuota small in namespace default is exceeded",
             "steer edit quota/small",
         ),
         (
             'pods "web-1-a" is forbidden: failed quota: small: must specify limits.cpu for: c',
-            "wants to know limits.cpu for: c",
+            "requires limits.cpu for: c",
             "LimitRange",
         ),
         (
@@ -69,21 +69,21 @@ def test_a_stuck_rollout_names_the_trouble_of_its_new_pods_and_who_changed_the_t
         (
             'admission webhook "check.example.com" denied the request: no latest tags',
             "the webhook check.example.com denies it: no latest tags",
-            "change what it objects to",
+            "change the object as the message says",
         ),
         (
             'Internal error occurred: failed calling webhook "check.example.com": failed to call webhook: refused',
-            "has to be asked and does not answer because Service guard does not exist in namespace default",
+            "check.example.com fails because Service guard does not exist in namespace default",
             "delete validatingwebhookconfiguration/guard",
         ),
         (
             'pods "a" is forbidden: violates PodSecurity "restricted:latest": runAsNonRoot != true',
-            "takes only pods of the security level restricted:latest",
+            "enforces the Pod Security level restricted:latest",
             "securityContext",
         ),
         (
             'User "system:serviceaccount:default:robot" cannot create resource "pods" in API group "" in the namespace "default"',
-            "service account default/robot has no role that lets it create pods in namespace default",
+            "service account default/robot has no role that allows it to create pods in namespace default",
             "steer create rolebinding NAME -n default --clusterrole edit --serviceaccount default:robot",
         ),
     ],
@@ -116,7 +116,7 @@ def test_a_workload_scaled_to_nothing_or_paused_says_who_did_it() -> None:
     deployed(world)
     world.change("Deployment", "web", spec=spec(replicas=0))
     answer = world.why("Deployment", "web")
-    assert "runs no pods because its replicas are set to 0" in answer.answer
+    assert "runs no pods because it is scaled to 0" in answer.answer
     assert "alice changed Deployment web: spec.replicas: 2 -> 0" in texts(answer)
     world.change("Deployment", "web", spec=spec(paused=True))
     assert "steer rollout resume deployment/web" in world.why("Deployment", "web").answer
@@ -135,15 +135,15 @@ def test_jobs_and_cron_jobs_that_do_nothing_say_why() -> None:
     world = World()
     job = {"suspend": True, "selector": {"matchLabels": WEB}, "template": spec()["template"]}
     world.put({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "j"}, "spec": job})
-    assert "does nothing because it is suspended" in world.why("Job", "j").answer
+    assert "is not running because it is suspended" in world.why("Job", "j").answer
     ended = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too long"}
     world.change("Job", "j", spec={**job, "suspend": False, "activeDeadlineSeconds": 5}, status={"conditions": [ended]})
-    assert "it was not done within 5 s" in world.why("Job", "j").cause
+    assert "it did not complete within 5 s" in world.why("Job", "j").cause
     cron = {"schedule": "0 3 * * *", "suspend": True, "jobTemplate": {"spec": job}}
     world.put({"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "c"}, "spec": cron})
-    assert "starts no Jobs because it is suspended" in world.why("CronJob", "c").answer
+    assert "creates no Jobs because it is suspended" in world.why("CronJob", "c").answer
     world.change("CronJob", "c", spec={**cron, "suspend": False})
-    assert "the next one at 2026-01-02T03:00:00Z" in texts(world.why("CronJob", "c"))
+    assert "next run at 2026-01-02T03:00:00Z" in texts(world.why("CronJob", "c"))
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_jobs_and_cron_jobs_that_do_nothing_say_why() -> None:
         ([("AbleToScale", "False", "FailedGetScale", "not found")], "its target Deployment web does not exist"),
         (
             [("AbleToScale", "True", "", ""), ("ScalingActive", "False", "FailedGetResourceMetric", "missing request")],
-            "container c requests no cpu",
+            "container c has no cpu request",
         ),
         (
             [("ScalingActive", "True", "", ""), ("ScalingLimited", "True", "TooManyReplicas", "")],
