@@ -37,11 +37,11 @@ def settings
   begin
     given = File.exist?(file) ? YAML.safe_load(File.read(file)) || {} : {}
   rescue Psych::Exception => error
-    problem("#{file} is not YAML: #{error.message}")
+    problem("#{file} is not valid YAML: #{error.message}")
   end
   problem("must be a mapping of settings") unless given.is_a?(Hash)
   unknown = given.keys - SETTINGS.keys
-  problem("unknown settings #{unknown.join(", ")}; there are #{SETTINGS.keys.join(", ")}") unless unknown.empty?
+  problem("unknown settings #{unknown.join(", ")}; the valid settings are #{SETTINGS.keys.join(", ")}") unless unknown.empty?
   SETTINGS.to_h do |name, default|
     value = ENV.fetch("STEERSMAN_#{name.upcase}", given.fetch(name, default))
     next [name, value.to_s] unless default.is_a?(Integer)
@@ -52,7 +52,7 @@ end
 
 lab = settings
 unless [1, 3, 5].include?(lab["control"])
-  problem("control must be 1, 3 or 5: an even number loses its majority as easily as one less")
+  problem("control must be 1, 3 or 5: an even number adds no fault tolerance")
 end
 problem("nodes must be between 1 and 99") unless (1..99).cover?(lab["nodes"])
 unless %w[libvirt virtualbox].include?(lab["provider"])
@@ -62,7 +62,7 @@ unless ["kvm", "qemu", ""].include?(lab["accelerator"])
   problem("accelerator must be kvm, qemu or empty, not #{lab["accelerator"].inspect}")
 end
 unless lab["cluster"].match?(/\A[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?\z/)
-  problem("cluster must be a name of small letters, digits and dashes, not #{lab["cluster"].inspect}")
+  problem("cluster must be a name of lower-case letters, digits and dashes, not #{lab["cluster"].inspect}")
 end
 %w[control node].each do |role|
   problem("#{role}_memory must be at least #{LEAST_MEMORY} (MiB)") if lab["#{role}_memory"] < LEAST_MEMORY
@@ -71,7 +71,7 @@ end
 mirrors = lab["registry_mirrors"].split(",").to_h do |mirror|
   host, url = mirror.strip.split("=", 2)
   unless url&.match?(%r{\Ahttps?://[^/]+})
-    problem("registry_mirrors must be REGISTRY=URL, as docker.io=http://192.168.56.1:5000, not #{mirror.inspect}")
+    problem("registry_mirrors must be REGISTRY=URL, such as docker.io=http://192.168.56.1:5000, not #{mirror.inspect}")
   end
   [host, url]
 end
@@ -79,9 +79,9 @@ playbook = lab["playbook"].empty? ? nil : File.expand_path(lab["playbook"], __di
 problem("there is no playbook #{playbook}") unless playbook.nil? || File.exist?(playbook)
 begin
   network = IPAddr.new(lab["network"])
-  problem("network must leave room for 254 hosts, as 192.168.56.0/24 does") unless network.ipv4? && network.prefix <= 24
+  problem("network must have at least 254 addresses, such as 192.168.56.0/24") unless network.ipv4? && network.prefix <= 24
 rescue IPAddr::Error
-  problem("network must be an IPv4 range, as 192.168.56.0/24, not #{lab["network"].inspect}")
+  problem("network must be an IPv4 range, such as 192.168.56.0/24, not #{lab["network"].inspect}")
 end
 
 built = File.join(__dir__, "build", "steersman-debian12.box")

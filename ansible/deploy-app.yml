@@ -9,26 +9,26 @@
     steer: "{{ steersman_steer }} --namespace {{ app_namespace | default('default') | quote }}"
   roles: [steersman]
   tasks:
-    - name: Check which application is meant
+    - name: Validate the variable app
       ansible.builtin.assert:
         that: (app | default('/nowhere')) is exists
         fail_msg: >-
-          Say which application: -e app=PATH, a manifest or a folder of them; there is no {{ app | default('(not set)') }}
+          Pass -e app=PATH, where PATH is a manifest or a directory of manifests. Not found: {{ app | default('(not set)') }}
         quiet: true
 
-    - name: Apply its manifests
+    - name: Apply the manifests
       ansible.builtin.command: "{{ steer }} apply -f {{ app | quote }} {{ '--dry-run server' if ansible_check_mode }}"
       register: applied
       changed_when: applied.stdout is search(' (created|configured)')
       check_mode: false
 
-    - name: Wait for its workloads
+    - name: Wait for the workloads
       ansible.builtin.command: "{{ steer }} rollout status {{ item }} --timeout {{ rollout_timeout_s | default(300) }}"
       loop: >-
         {{ applied.stdout_lines | map('split', ' ') | map('first')
         | select('match', '(deployment|statefulset|daemonset)[.]apps/') }}
       changed_when: false
 
-    - name: Say what became of it
+    - name: Print the result
       ansible.builtin.debug:
         msg: "{{ applied.stdout_lines }}"

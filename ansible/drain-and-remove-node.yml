@@ -5,18 +5,18 @@
 #     -e force=true                   also pods that nothing will replace
 #     -e delete_volumes=true          even if the node has local volumes, whose data will be lost
 #     -e gone=true                    the host is dead and cannot be reached: only the cluster forgets it
-- name: Take its work away
+- name: Drain the host
   hosts: localhost
   connection: local
   gather_facts: false
   any_errors_fatal: true
   roles: [steersman]
   tasks:
-    - name: Check which host is meant
+    - name: Validate the variable host
       ansible.builtin.assert:
         that: host | default('') in groups['nodes'] + groups['control']
         fail_msg: >-
-          Say which host: -e host=NAME, with one of {{ (groups['nodes'] + groups['control']) | join(', ') }},
+          Pass -e host=NAME, where NAME is one of {{ (groups['nodes'] + groups['control']) | join(', ') }},
           not {{ host | default('none') }}
         quiet: true
 
@@ -45,25 +45,25 @@
       changed_when: false
       when: *keeps_volumes
 
-    - name: Take the member out of the control plane
+    - name: Remove the member from the control plane
       ansible.builtin.command: "{{ steersman_steer }} cluster remove {{ host }}"
       register: removed
       changed_when: removed.rc == 0
       failed_when: removed.rc != 0 and 'no member' not in removed.stderr
       when: host in groups['control']
 
-- name: Clear the host
+- name: Clean up the host
   hosts: "{{ host | default('none') }}"
   become: true
   gather_facts: false
   any_errors_fatal: true
   roles: [steersman]
   tasks:
-    - name: End what Steersman runs and remove what it keeps
+    - name: Stop Steersman and delete its data
       ansible.builtin.script: files/leave.sh {{ steersman_data | quote }} {{ steersman_etc | quote }} {{ steersman_home | quote }}
       when: not gone | default(false) | bool
 
-- name: Forget it
+- name: Remove the host from the cluster
   hosts: localhost
   connection: local
   gather_facts: false
@@ -76,6 +76,6 @@
       failed_when: deleted.rc != 0 and 'NotFound' not in deleted.stderr
       when: host in groups['nodes']
 
-    - name: Say what is left to do
+    - name: Print the remaining manual step
       ansible.builtin.debug:
-        msg: "{{ host }} belongs to no cluster any more: delete it from the inventory, or site.yml will let it join again"
+        msg: "{{ host }} was removed from the cluster: delete it from the inventory, or site.yml will add it again"

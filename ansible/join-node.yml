@@ -7,19 +7,19 @@
   gather_facts: false
   roles: [common]
 
-- name: Run the nodes
+- name: Set up the nodes
   hosts: nodes
   become: true
   environment: { SYSTEMD_BUS_TIMEOUT: "120" }
   gather_facts: false
   roles: [node]
 
-- name: Mount what nodes share
+- name: Mount the shared storage
   hosts: nodes
   become: true
   gather_facts: false
   roles: [steersman]
   tasks:
-    - name: Mount it where there is some
+    - name: Mount the shared storage if it is configured
       ansible.builtin.include_role: { name: storage, tasks_from: node }
       when: groups['storage'] | default([]) | length > 0

@@ -8,14 +8,14 @@
   any_errors_fatal: true
   roles: [steersman]
   tasks:
-    - name: Check which backup is meant
+    - name: Validate the variable backup
       ansible.builtin.assert:
         that: (backup | default('') ~ '/state.snapshot') is file
         fail_msg: >-
-          Say which backup: -e backup=FOLDER, one that backup.yml made; there is no {{ backup | default('') }}/state.snapshot
+          Pass -e backup=DIRECTORY, a directory created by backup.yml. Not found: {{ backup | default('') }}/state.snapshot
         quiet: true
 
-    - name: Check that it is whole, and ask for the new cluster's token
+    - name: Verify the snapshot and get the new cluster's token
       ansible.builtin.command: >-
         {{ steersman_steer }} cluster snapshot restore {{ backup | quote }}/state.snapshot -o json
         --data-dir {{ steersman_data }}/control --initial-cluster {{ members }}
@@ -29,35 +29,35 @@
       changed_when: false
       check_mode: false
 
-    - name: Have the secrets of its time, if this machine has none
+    - name: Restore the backup's secrets if this machine has none
       ansible.builtin.command:
         cmd: cp -a {{ backup | quote }}/pki {{ steersman_secrets | quote }}/pki
         creates: "{{ steersman_ca }}"
 
-    - name: Have the keys that the state is encrypted with
+    - name: Restore the encryption keys
       ansible.builtin.copy:
         src: "{{ backup }}/pki/encryption-keys.json"
         dest: "{{ steersman_secrets }}/pki/encryption-keys.json"
         mode: "0600"
         backup: true
 
-- name: Look at the members
+- name: Check the members
   hosts: control
   become: true
   gather_facts: false
   any_errors_fatal: true
   roles: [steersman]
   tasks:
-    - name: Look before anything is changed
+    - name: Run the preflight checks
       ansible.builtin.include_role: { name: common, tasks_from: look }
 
-    - name: Check that each has what a member needs
+    - name: Check that the host was set up as a member
       ansible.builtin.assert:
         that: common_look.has_user
         fail_msg: "{{ inventory_hostname }} was never set up as a member: run site.yml first"
         quiet: true
 
-- name: Put the state back
+- name: Restore the cluster's state
   hosts: control
   become: true
   gather_facts: false
@@ -67,7 +67,7 @@
     - name: Stop the member
       ansible.builtin.systemd_service: { name: steersman-control, state: stopped }
 
-    - name: Bring the state
+    - name: Copy the snapshot to the member
       ansible.builtin.copy:
         src: "{{ backup }}/state.snapshot"
         dest: "{{ steersman_data }}/state.snapshot"
@@ -75,7 +75,7 @@
         group: steersman
         mode: "0600"
 
-    - name: Bring its keys, and say who the members are
+    - name: Install the encryption keys and the member list
       steersman_files:
         files:
           - path: "{{ steersman_etc }}/pki/encryption-keys.json"
@@ -88,7 +88,7 @@
         keys: "{{ lookup('ansible.builtin.file', backup ~ '/pki/encryption-keys.json', rstrip=false) | string }}"
         members: "{{ lookup('ansible.builtin.template', 'roles/control/templates/first-start.j2') }}"
 
-    - name: Begin a new log with it, and keep the old one
+    - name: Create a new Raft log from the snapshot, and keep the old log
       ansible.builtin.shell: |
         set -e
         cd {{ steersman_data }}
@@ -101,5 +101,5 @@
     - name: Start the member
       ansible.builtin.systemd_service: { name: steersman-control, state: started }
 
-    - name: Wait until all members are well
+    - name: Wait until all members are healthy
       ansible.builtin.include_role: { name: control, tasks_from: well }

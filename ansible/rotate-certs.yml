@@ -3,13 +3,13 @@
 # Prometheus' is good for a year, and site.yml renews it in its last quarter.
 #   ansible-playbook rotate-certs.yml                     members, nodes, the administrator and Prometheus
 #   ansible-playbook rotate-certs.yml --limit node-2,localhost
-- name: Replace the administrator's
+- name: Rotate the administrator's certificate
   hosts: localhost
   connection: local
   gather_facts: false
   roles: [steersman]
   tasks:
-    - name: Make a new certificate and put it in the old one's place
+    - name: Create and install a new certificate
       ansible.builtin.shell: |
         set -e
         cd {{ steersman_secrets | quote }}
@@ -19,7 +19,7 @@
         rmdir new
       changed_when: true
 
-- name: Replace the members', one at a time
+- name: Rotate the members' certificates, one at a time
   hosts: control
   become: true
   gather_facts: false
@@ -27,7 +27,7 @@
   serial: 1
   roles: [steersman]
   tasks:
-    - name: Make a new certificate on this machine
+    - name: Create a new certificate on this machine
       ansible.builtin.shell: |
         set -e
         rm -rf {{ secrets | quote }}
@@ -39,7 +39,7 @@
       delegate_to: localhost
       become: false
 
-    - name: Hand it to the member
+    - name: Copy the certificate to the member
       steersman_files:
         files:
           - { path: "{{ steersman_etc }}/pki/member.crt", content: "{{ certificate }}", owner: steersman, mode: "0600" }
@@ -50,13 +50,13 @@
         key: >-
           {{ lookup('ansible.builtin.file', steersman_secrets ~ '/members/' ~ inventory_hostname ~ '/member.key', rstrip=false) }}
 
-    - name: Restart the member in its turn
+    - name: Restart the member
       ansible.builtin.include_role: { name: control, tasks_from: turn }
       vars:
         control_joins: false
         control_restarts: true
 
-- name: Replace the nodes', one at a time
+- name: Rotate the nodes' certificates, one at a time
   hosts: nodes
   become: true
   gather_facts: false
@@ -64,7 +64,7 @@
   serial: 1
   roles: [steersman]
   tasks:
-    - name: Make a token to join with
+    - name: Create a join token
       ansible.builtin.command: "{{ steersman_steer }} token create --ttl 1h --uses 1 --description {{ inventory_hostname }}"
       register: node_token
       changed_when: true
@@ -72,16 +72,16 @@
       become: false
 
     # The agent makes a new key and trades the token for a certificate, as when it joined.
-    - name: Let the agent forget who it was
+    - name: Delete the agent's old certificate
       steersman_files:
         files:
           - { path: "{{ steersman_etc }}/node/token", content: "{{ node_token.stdout_lines[0] }}\n", mode: "0600" }
           - { path: "{{ steersman_data }}/node/identity.json", absent: true }
 
-    - name: Restart the agent in its turn
+    - name: Restart the agent
       ansible.builtin.include_role: { name: node, tasks_from: turn }
 
-- name: Replace Prometheus'
+- name: Rotate Prometheus' certificate
   hosts: monitoring
   become: true
   gather_facts: false

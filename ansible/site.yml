@@ -8,7 +8,7 @@
   any_errors_fatal: true
   roles: [common]
 
-- name: Run the control plane
+- name: Set up the control plane
   hosts: control
   become: true
   environment: { SYSTEMD_BUS_TIMEOUT: "120" }
@@ -16,7 +16,7 @@
   any_errors_fatal: true
   roles: [control]
 
-- name: Let members join or restart, one at a time
+- name: Join or restart the members, one at a time
   hosts: control
   become: true
   environment: { SYSTEMD_BUS_TIMEOUT: "120" }
@@ -25,11 +25,11 @@
   serial: 1
   roles: [steersman]
   tasks:
-    - name: Take this member's turn
+    - name: Join or restart this member
       ansible.builtin.include_role: { name: control, tasks_from: turn }
       when: not ansible_check_mode and (control_joins or control_restarts)
 
-- name: Run the nodes
+- name: Set up the nodes
   hosts: nodes
   become: true
   environment: { SYSTEMD_BUS_TIMEOUT: "120" }
@@ -37,7 +37,7 @@
   any_errors_fatal: true
   roles: [node]
 
-- name: Let agents restart, one at a time
+- name: Restart the agents, one at a time
   hosts: nodes
   become: true
   environment: { SYSTEMD_BUS_TIMEOUT: "120" }
@@ -46,45 +46,45 @@
   serial: 1
   roles: [steersman]
   tasks:
-    - name: Take this node's turn
+    - name: Restart this node's agent
       ansible.builtin.include_role: { name: node, tasks_from: turn }
       when: not ansible_check_mode and node_restarts
 
-- name: Watch it
+- name: Set up monitoring
   hosts: monitoring
   become: true
   gather_facts: false
   roles: [monitoring]
 
-- name: Export storage that nodes share
+- name: Export the shared storage
   hosts: storage
   become: true
   gather_facts: false
   roles: [storage]
 
-- name: Mount it on every node
+- name: Mount the shared storage on every node
   hosts: nodes
   become: true
   gather_facts: false
   roles: [steersman]
   tasks:
-    - name: Mount what nodes share
+    - name: Mount the shared storage
       ansible.builtin.include_role: { name: storage, tasks_from: node }
       when: groups['storage'] | default([]) | length > 0
 
-- name: Say how to use it
+- name: Print a summary
   hosts: localhost
   connection: local
   gather_facts: false
   roles: [steersman]
   tasks:
-    - name: Look at the nodes
+    - name: List the nodes
       ansible.builtin.command: "{{ steersman_steer }} get nodes"
       register: site_nodes
       changed_when: false
       when: not ansible_check_mode
 
-    - name: Say how to use the cluster
+    - name: Print how to use the cluster
       ansible.builtin.debug:
         msg: |-
           {{ site_nodes.stdout | default('') }}

@@ -1,20 +1,20 @@
 # Bring the cluster to another release (scripts/build-release): first the members of the control plane, then the nodes, one at
 # a time. The next one's turn comes when all are well again; the first that is not stops the upgrade. Containers go on: agents
 # adopt them.
-- name: Check that the cluster can spare a member
+- name: Check that the cluster can tolerate a member's restart
   hosts: localhost
   connection: local
   gather_facts: false
   any_errors_fatal: true
   roles: [steersman]
   tasks:
-    - name: Ask how the members are
+    - name: Get the members' status
       ansible.builtin.command: "{{ steersman_steer }} cluster members -o json"
       register: upgrade_members
       changed_when: false
       check_mode: false
 
-    - name: Check that every member is well
+    - name: Check that every member is healthy
       ansible.builtin.assert:
         that: ill | length == 0
         fail_msg: "Not upgraded, because {{ ill | join(' and ') }} cannot be reached: see steer cluster members"

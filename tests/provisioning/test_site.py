@@ -37,9 +37,9 @@ def test_what_is_wrong_with_a_host_is_reported_before_anything_is_changed(site: 
     assert set(result.changed.values()) == {0}
     for host in (control, node):
         assert f"{host.name}: its kernel " in result.one_line
-    for problem in ("is older than 99.0", "its clock is ", "make room for at least", "the cluster other 0123456789ab"):
+    for problem in ("is older than 99.0", "its clock is ", "MiB are required", "the cluster other 0123456789ab"):
         assert problem in result.one_line
-    assert f"on its network has the address {TAKEN}, too" in result.one_line
+    assert f"on its network also has the address {TAKEN}" in result.one_line
     assert site.on(node, "ls /opt; ls /etc/steersman 2>/dev/null || true") == ""
 
 
@@ -76,7 +76,7 @@ def test_an_application_is_deployed_and_left_alone_when_nothing_changed(site: Si
     assert site.must_play("deploy-app.yml", app=guestbook).changed["localhost"] == 0
     missing = site.play("deploy-app.yml", app=str(Path("/no/such/app")))
     assert missing.code != 0
-    assert "there is no /no/such/app" in missing.one_line
+    assert "Not found: /no/such/app" in missing.one_line
 
 
 def test_an_ingress_is_served_with_what_the_release_holds(site: Site) -> None:

@@ -1,5 +1,5 @@
 # Everything that would go wrong later is reported now, with the host's name and the remedy, while nothing is changed yet.
-- name: Read which release is to be installed
+- name: Read the version of the release
   ansible.builtin.set_fact:
     common_release: "{{ lookup('ansible.builtin.pipe',
       'tar -xzO --occurrence=1 -f ' ~ (steersman_release | quote) ~ ' ./VERSION').split('\n') }}"
@@ -18,7 +18,7 @@
     common_problems: "{{ lookup('ansible.builtin.template', 'inventory-problems.j2') | split('\n') | select | list }}"
 
 # One bare run of Python instead of facts and a module for each question, because slow machines need seconds for each.
-- name: Look at the host
+- name: Gather facts about the host
   ansible.builtin.raw: >-
     /usr/bin/python3 -I -S -c {{ lookup('ansible.builtin.file', role_path ~ '/files/look.py') | quote }}
     {{ steersman_address | quote }} {{ now(utc=true).timestamp() }}
@@ -38,6 +38,6 @@
     common_look: "{{ common_looked.stdout | from_json }}"
     common_problems: "{{ lookup('ansible.builtin.template', 'host-problems.j2') | split('\n') | select | list }}"
 
-- name: Remember what was found
+- name: Save the gathered facts
   ansible.builtin.set_fact:
     common_look: "{{ common_looked.stdout | from_json }}"

@@ -1,8 +1,8 @@
-- name: Look before anything is changed
+- name: Run the preflight checks
   ansible.builtin.import_tasks: look.yml
   tags: [always]
 
-- name: Have the cluster's secrets on this machine
+- name: Create the cluster's secrets on this machine
   ansible.builtin.import_tasks: secrets.yml
 
 - name: Install packages
@@ -10,7 +10,7 @@
   vars:
     packages_missing: "{{ common_look.missing }}"
 
-- name: Set up kernel, clock and containerd, and say which cluster the host belongs to
+- name: Configure the kernel, clock and containerd, and record the host's cluster
   steersman_files:
     files: >-
       {{ common_files + (common_files_chrony if 'chrony' not in common_look.left_alone else [])
@@ -49,7 +49,7 @@
         content: "{{ lookup('ansible.builtin.file', 'containerd.toml', rstrip=false) }}"
   register: common_written
 
-- name: Start what is to run, and restart what reads changed files
+- name: Start services, and restart those whose configuration changed
   ansible.builtin.command: >- # noqa: command-instead-of-module - one run for all
     systemctl restart {{ units | unique | join(' ') }}
   vars:
@@ -58,7 +58,7 @@
   changed_when: true
   when: units | length > 0
 
-- name: Let it run after a reboot, too
+- name: Enable the services at boot
   ansible.builtin.command: >- # noqa: command-instead-of-module - as above
     systemctl enable --quiet {{ common_look.stopped | join(' ') }}
   changed_when: true

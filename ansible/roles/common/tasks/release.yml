@@ -1,6 +1,6 @@
 # Unpacked beside the one in use; `current` points to it only when the roles control and node come to their restart. Ansible's own
 # `unarchive` reads the whole archive three times and touches every file once more, which takes minutes on an emulated machine.
-- name: Bring the release
+- name: Copy the release to the host
   ansible.builtin.copy:
     src: "{{ steersman_release }}"
     dest: "{{ common_target }}.tar.gz"
@@ -9,7 +9,7 @@
     mode: "0644"
   when: common_release[2] not in common_look.releases and not ansible_check_mode
 
-- name: Unpack the release, and remove those that are neither this one nor in use
+- name: Unpack the release and remove unused releases
   ansible.builtin.shell: # noqa: command-instead-of-module - see above
     cmd: |
       set -e

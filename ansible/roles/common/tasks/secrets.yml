@@ -1,5 +1,5 @@
 # Made here, once, and never overwritten: whoever has this folder is the cluster's administrator.
-- name: Make the cluster's CA
+- name: Create the cluster's CA
   ansible.builtin.command:
     cmd: "{{ steersman_tools }}/steer-control pki init --dir {{ steersman_secrets | quote }}/pki"
     creates: "{{ steersman_ca }}"
@@ -7,7 +7,7 @@
   become: false
   run_once: true
 
-- name: Make the administrator's certificate
+- name: Create the administrator's certificate
   ansible.builtin.command:
     cmd: >-
       {{ steersman_tools }}/steer-control pki user --dir {{ steersman_secrets | quote }}/pki

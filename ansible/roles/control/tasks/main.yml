@@ -1,10 +1,10 @@
 # What a member needs, and the start of those that found a cluster. What joins one or has to be restarted waits for its turn
 # (turn.yml).
-- name: Foretell nothing that hangs on certificates which are still to be made
+- name: Stop in check mode if the certificates do not exist yet
   ansible.builtin.meta: end_host
   when: ansible_check_mode and (control_secrets ~ '/member.crt') is not file
 
-- name: Make the member's certificate on this machine
+- name: Create the member's certificate on this machine
   ansible.builtin.command:
     cmd: >-
       {{ steersman_tools }}/steer-control pki member --dir {{ control_secrets | quote }}
@@ -13,7 +13,7 @@
   delegate_to: localhost
   become: false
 
-- name: Make the user that the member runs as
+- name: Create the member's system user
   ansible.builtin.user:
     name: steersman
     system: true
@@ -22,7 +22,7 @@
     shell: /usr/sbin/nologin
   when: not common_look.has_user
 
-- name: Hand the member its folders and certificates
+- name: Install the member's directories and certificates
   steersman_files:
     owner: steersman
     mode: "0600"
@@ -63,13 +63,13 @@
     watcher: "{{ hostvars[(groups['monitoring'] | default([]) + [inventory_hostname])[0]].steersman_address }}"
   register: control_written
 
-- name: See what is to be done in this member's turn
+- name: Decide whether the member must join or restart
   ansible.builtin.set_fact:
     control_joins: "{{ not control_founding and not common_look.has_log }}"
     control_restarts: >-
       {{ common_look.has_log and ('steersman-control' in common_look.stale or 'steersman-control' in control_written.readers) }}
 
-- name: Run the member
+- name: Start the member
   ansible.builtin.systemd_service:
     name: steersman-control
     daemon_reload: true
@@ -79,5 +79,5 @@
     - not control_joins
     - not (ansible_check_mode and control_written is changed)
 
-- name: Wait until all members are well
+- name: Wait until all members are healthy
   ansible.builtin.include_tasks: well.yml

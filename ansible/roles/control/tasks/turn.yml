@@ -1,5 +1,5 @@
 # One member of a cluster that stands, while all others serve: it joins, or it is restarted after it gave leadership away.
-- name: Wait until all members are well
+- name: Wait until all members are healthy
   ansible.builtin.import_tasks: well.yml
 
 - name: Add the new member
@@ -12,7 +12,7 @@
     - control_joins
     - inventory_hostname not in (control_members.stdout | from_json).members | map(attribute='name')
 
-- name: Give leadership to another member
+- name: Transfer leadership to another member
   ansible.builtin.command: "{{ steersman_steer }} cluster transfer-leader {{ others | first }}"
   vars:
     others: >-
@@ -33,7 +33,7 @@
     enabled: true
     state: restarted
 
-- name: Let the new member vote
+- name: Promote the new member to a voter
   ansible.builtin.command: "{{ steersman_steer }} cluster promote {{ inventory_hostname }}"
   changed_when: true
   delegate_to: localhost
@@ -44,7 +44,7 @@
       inventory_hostname not in (control_members.stdout | from_json).members
       | rejectattr('role', 'eq', 'learner') | map(attribute='name')
 
-- name: Wait until the member answers
+- name: Wait until the member responds
   ansible.builtin.uri:
     url: https://{{ steersman_address }}:{{ steersman_rest_port }}/readyz
     ca_path: "{{ steersman_ca }}"
@@ -55,5 +55,5 @@
   delegate_to: localhost
   become: false
 
-- name: Wait until all members are well again
+- name: Wait until all members are healthy again
   ansible.builtin.import_tasks: well.yml

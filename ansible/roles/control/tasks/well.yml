@@ -1,5 +1,5 @@
 # Asked from this machine, as everybody's clients do. Members of the inventory that do not belong to the cluster yet do not count.
-- name: Ask until every member is well
+- name: Poll until every member is healthy
   ansible.builtin.command: "{{ steersman_steer }} --request-timeout 5 cluster members -o json"
   register: control_members
   until: control_members.rc == 0 and (control_members.stdout | from_json).well == (control_members.stdout | from_json).voters

@@ -3,7 +3,7 @@
   register: monitoring_grafana_installed
   changed_when: "'Adding these packages' in monitoring_grafana_installed.stdout ~ monitoring_grafana_installed.stderr"
 
-- name: Bring what it shows and where that comes from
+- name: Install the dashboards and the data source
   ansible.builtin.copy:
     src: "{{ steersman_monitoring }}/grafana/{{ item.from }}/"
     dest: "{{ item.to }}/"
@@ -16,7 +16,7 @@
     - { from: provisioning, to: /etc/grafana/provisioning }
   register: monitoring_shown
 
-- name: Start Grafana, or let it read what changed
+- name: Start Grafana, or restart it after changes
   ansible.builtin.systemd_service:
     name: grafana-server
     enabled: true

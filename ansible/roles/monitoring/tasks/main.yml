@@ -1,10 +1,10 @@
 # Debian's Prometheus with the files of monitoring/prometheus, as `steer lab up --monitoring` has them. docs/operating/monitoring.md
 # says what they do.
-- name: Foretell nothing that hangs on certificates which are still to be made
+- name: Stop in check mode if the certificates do not exist yet
   ansible.builtin.meta: end_host
   when: ansible_check_mode and (steersman_secrets ~ '/monitoring/prometheus.crt') is not file
 
-- name: See whether the certificate by which Prometheus is known holds for another quarter
+- name: Check that Prometheus' client certificate is valid for three more months
   ansible.builtin.command: >-
     openssl x509 -noout -checkend {{ 90 * 86400 }} -in {{ steersman_secrets | quote }}/monitoring/prometheus.crt
   register: monitoring_held
@@ -15,7 +15,7 @@
   become: false
   run_once: true
 
-- name: Make it, and put it in the place of one before
+- name: Create or replace Prometheus' client certificate
   ansible.builtin.shell: |
     set -e
     mkdir -p {{ steersman_secrets | quote }}/monitoring
@@ -30,7 +30,7 @@
   run_once: true
   when: monitoring_held.rc != 0 or monitoring_new_certificate
 
-- name: Let it ask agents and pods for their metrics
+- name: Allow Prometheus to scrape agents and pods
   ansible.builtin.command: "{{ steersman_steer }} apply -f {{ steersman_monitoring | quote }}/prometheus/access.yaml"
   register: monitoring_allowed
   changed_when: monitoring_allowed.stdout is search(' (created|configured)')
@@ -39,7 +39,7 @@
   run_once: true
   when: not ansible_check_mode
 
-- name: Bring the rules
+- name: Install the Prometheus rules
   ansible.builtin.copy:
     src: "{{ steersman_monitoring }}/prometheus/rules/"
     dest: /etc/prometheus/rules/
@@ -48,7 +48,7 @@
     mode: "0644"
   register: monitoring_rules
 
-- name: Set Prometheus up
+- name: Configure Prometheus
   steersman_files:
     files:
       - { path: /etc/prometheus/pki, directory: true, owner: prometheus, mode: "0700" }
@@ -72,7 +72,7 @@
   register: monitoring_written
 
 # Several addresses: whichever member answers is asked.
-- name: Tell the host where the control plane is
+- name: Configure the control plane's addresses on the host
   ansible.builtin.blockinfile:
     path: /etc/hosts
     marker: "# {mark} Steersman's control plane"
@@ -81,7 +81,7 @@
       {{ hostvars[host].steersman_address }} kubernetes
       {% endfor %}
 
-- name: Run Prometheus
+- name: Start Prometheus
   ansible.builtin.systemd_service:
     name: prometheus
     daemon_reload: true
@@ -89,20 +89,20 @@
     state: "{{ 'restarted' if monitoring_written.readers or monitoring_rules is changed else 'started' }}"
   when: not ansible_check_mode
 
-- name: See whether Grafana is to be had
+- name: Check whether a Grafana package is available
   ansible.builtin.command: apt-cache show --no-all-versions grafana
   register: monitoring_grafana
   changed_when: false
   failed_when: false
   check_mode: false
 
-- name: Run Grafana
+- name: Set up Grafana
   ansible.builtin.include_tasks: grafana.yml
   when: monitoring_grafana.rc == 0
 
-- name: Say that there is no Grafana
+- name: Report that Grafana is not available
   ansible.builtin.debug:
     msg: >-
-      {{ inventory_hostname }} has Prometheus, and no Grafana: Debian has no package of it. Add Grafana's own package source to
-      the host and run this again, or give the dashboards in monitoring/grafana to a Grafana that you have.
+      {{ inventory_hostname }} has Prometheus but not Grafana, which Debian does not package. Add Grafana's apt repository to
+      the host and run this again, or import the dashboards in monitoring/grafana into an existing Grafana.
   when: monitoring_grafana.rc != 0

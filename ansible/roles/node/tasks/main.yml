@@ -1,5 +1,5 @@
 # What an agent needs, and the start of those that are new. One that has to be restarted waits for its turn (turn.yml).
-- name: Foretell nothing that hangs on certificates which are still to be made
+- name: Stop in check mode if the certificates do not exist yet
   ansible.builtin.meta: end_host
   when: ansible_check_mode and steersman_ca is not file
 
@@ -12,7 +12,7 @@
   become: false
   run_once: true
 
-- name: Make a token to join with
+- name: Create a join token
   ansible.builtin.command: "{{ steersman_steer }} token create --ttl 1h --uses 1 --description {{ inventory_hostname }}"
   register: node_token
   changed_when: true
@@ -20,7 +20,7 @@
   become: false
   when: not common_look.has_joined
 
-- name: Hand the agent its folders, token and units
+- name: Install the agent's directories, token and systemd units
   steersman_files:
     files: "{{ wanted + ([] if common_look.has_joined else joining) + (delegated if common_look.cgroup == 2 else []) }}"
   vars:
@@ -40,12 +40,12 @@
         content: "{{ lookup('ansible.builtin.template', 'steersman-pods.service.j2') }}"
   register: node_written
 
-- name: See whether the agent is to be restarted in its turn
+- name: Decide whether the agent must restart
   ansible.builtin.set_fact:
     node_restarts: >-
       {{ common_look.has_joined and ('steersman-node' in common_look.stale or 'steersman-node' in node_written.readers) }}
 
-- name: Run the agent
+- name: Start the agent
   ansible.builtin.systemd_service:
     name: steersman-node
     daemon_reload: true

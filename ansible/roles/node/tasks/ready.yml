@@ -1,4 +1,4 @@
-- name: Ask until the nodes of this turn are Ready
+- name: Poll until the nodes of this batch are Ready
   ansible.builtin.command: >-
     {{ steersman_steer }} wait node {{ ansible_play_batch | join(' ') }} --for=condition=Ready --timeout=10s
   register: node_ready

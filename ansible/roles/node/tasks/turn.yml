@@ -6,7 +6,7 @@
     daemon_reload: true
     state: restarted
 
-- name: Ask the agent, through the control plane, until it says that it is well
+- name: Poll the agent's health through the control plane
   ansible.builtin.uri:
     url: https://{{ member }}:{{ steersman_rest_port }}/api/v1/nodes/{{ inventory_hostname }}/proxy/healthz
     ca_path: "{{ steersman_ca }}"

@@ -1,7 +1,7 @@
 galaxy_info:
   role_name: steersman
   author: Steersman
-  description: Settings that all roles and plays share; it does nothing
+  description: Default settings for all roles and playbooks; has no tasks
   license: Apache-2.0
   min_ansible_version: "2.15"
   platforms:

@@ -8,7 +8,7 @@
         read_by: nfs-server
   register: storage_written
 
-- name: Run the server
+- name: Start the NFS server
   ansible.builtin.systemd_service:
     name: nfs-server
     enabled: true

@@ -1,5 +1,5 @@
 # A node: it mounts the directory where the agent looks for it.
-- name: Describe the mount
+- name: Install the mount unit
   steersman_files:
     files:
       - path: /etc/systemd/system/var-lib-steersman-shared.mount
@@ -7,7 +7,7 @@
         read_by: shared
   register: storage_mount
 
-- name: Mount what nodes share
+- name: Mount the shared storage
   ansible.builtin.systemd_service:
     name: var-lib-steersman-shared.mount
     daemon_reload: true
@@ -15,7 +15,7 @@
     state: started # one that is in use stays as it is until the next boot
   when: not (ansible_check_mode and storage_mount is changed)
 
-- name: Offer it to claims
+- name: Create the StorageClass
   ansible.builtin.command:
     cmd: "{{ steersman_steer }} apply -f -"
     stdin: "{{ lookup('ansible.builtin.file', 'storageclass.yaml') }}"
