@@ -137,7 +137,7 @@ class BareLab:
         disk = topology.host_directory(host)
         group = f"{topology.cgroup}/{host.name}"
         if cgroups.processes(group):
-            raise LabError(f"{host.name} is running already")
+            raise LabError(f"{host.name} is already running")
         network.plug(topology, host)
         description = {
             "hostname": host.name,
@@ -169,7 +169,9 @@ class BareLab:
                 return
             if time.monotonic() > deadline:  # noqa: TID251 - as above
                 log = self.topology.host_directory(host) / "console.log"
-                raise LabError(f"{host.name} lets nobody log in: {done.stderr.strip()}; {log.read_text()[-2000:]}")
+                raise LabError(
+                    f"cannot log in to {host.name} over SSH: {done.stderr.strip()}; {log.read_text()[-2000:]}"
+                )
             time.sleep(0.1)
 
     def inside(self, *command: str) -> list[str]:

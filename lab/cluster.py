@@ -45,7 +45,7 @@ def check_root() -> None:
     """Raises LabError when this user cannot touch what labs are made of."""
     if os.geteuid() != 0:
         command = sudo_steer(*sys.argv[1:])
-        raise LabError(f"a lab is made of network namespaces and containers, so this needs root: {command}")
+        raise LabError(f"a lab uses network namespaces and containers, so this needs root: {command}")
 
 
 def sudo_steer(*arguments: str) -> str:
@@ -83,7 +83,9 @@ def load(name: str) -> Topology:
     except FileNotFoundError:
         labs = names()
         message = (
-            f"labs: {', '.join(labs)}; say which with `--name {labs[0]}`" if labs else "create one with `steer lab up`"
+            f"existing labs: {', '.join(labs)}; select one with `--name {labs[0]}`"
+            if labs
+            else "create one with `steer lab up`"
         )
         raise LabError(f"there is no lab {name!r} ({message})") from None
     except (OSError, ValueError, TypeError, KeyError) as error:
@@ -188,7 +190,7 @@ def down(name: str, progress: Progress) -> bool:
     running = cgroups.processes(topology.cgroup)
     existed = bool(running or network.namespaces(name) or topology.directory.exists())
     if running:
-        progress(f"ending {len(running)} processes")
+        progress(f"stopping {len(running)} processes")
     release(name)  # a command that is still starting the lab notices, and gives up its lock
     with lab_lock(name, progress):
         release(name)

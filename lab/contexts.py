@@ -57,7 +57,7 @@ def add_to_kubectl(cluster: ClusterConfig, invoker: Invoker, *, switch: bool) ->
         present = kubeconfig.read(path)
         taken = cluster.name in _names(present, "clusters") | _names(present, "contexts")
         if taken and not switch and not _is_lab(present, cluster.name):
-            raise ConfigError(f"{path} already has another cluster called {cluster.name!r}")
+            raise ConfigError(f"{path} already has a different cluster named {cluster.name!r}")
         merged = kubeconfig.merged(present, added)
         for context in present.get("contexts") or ():
             if context.get("name") == cluster.name and (namespace := (context.get("context") or {}).get("namespace")):
@@ -84,7 +84,7 @@ def remove(name: str, invoker: Invoker, progress: Progress) -> None:
                 successor = successor if _is_lab(present, successor) else ""
                 kubeconfig.write(path.resolve(), kubeconfig.without(present, name, successor))
     except ConfigError as error:
-        progress(f"the context {name} stays in the configuration: {error}")
+        progress(f"cannot remove the context {name} from the configuration: {error}")
 
 
 def _names(document: kubeconfig.Document, section: str) -> set[str]:

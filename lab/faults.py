@@ -74,7 +74,7 @@ def _running(topology: Topology, host: Host, service: str, *, other_than: int = 
     deadline = clock.monotonic() + patience(60.0)
     while (found := hosts.services(topology, host).get(service, 0)) in (0, other_than):
         if clock.monotonic() > deadline:
-            raise LabError(f"{service} does not run on {host.name}: see {topology.host_directory(host) / 'log'}")
+            raise LabError(f"{service} is not running on {host.name}: see {topology.host_directory(host) / 'log'}")
         time.sleep(LOOK_S)
     return found
 
@@ -146,7 +146,9 @@ def small_disk(topology: Topology, host: Host, room: int = ROOM) -> Iterator[Pat
     state = topology.host_directory(host) / "state"
     used = sum(file.lstat().st_blocks * 512 for file in state.rglob("*"))
     if used > LARGEST:
-        raise LabError(f"{host.name} holds {used >> 20} MiB: its disk can be made small up to {LARGEST >> 20} MiB")
+        raise LabError(
+            f"{host.name} has {used >> 20} MiB of data, and a full disk can be simulated only up to {LARGEST >> 20} MiB"
+        )
     disk, kept = state.with_name("small-disk"), state.with_name("state.kept")
     disk.mkdir(exist_ok=True)
     with suppress(LabError):

@@ -31,7 +31,7 @@ def install(progress: Callable[[str], None]) -> None:
     if not packages:
         return
     if not debian.can_install():
-        raise LabError(f"shared storage needs Debian's packages {' and '.join(packages)}")
-    progress(f"installing Debian's {' and '.join(packages)}, for storage that nodes share (once)")
+        raise LabError(f"shared storage requires the Debian packages {' and '.join(packages)}")
+    progress(f"installing the Debian packages {' and '.join(packages)} for shared storage (first use only)")
     if why := debian.install(*packages):
-        raise LabError(f"{' and '.join(packages)} can't be installed: {why}")
+        raise LabError(f"cannot install {' and '.join(packages)}: {why}")

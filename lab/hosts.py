@@ -200,7 +200,7 @@ def boot(topology: Topology, host: Host, secrets: dict[str, str]) -> None:
     """Switch a host on. Raises LabError when it runs already."""
     group = f"{topology.cgroup}/{host.name}"
     if cgroups.processes(group):
-        raise LabError(f"{host.name} is running already")
+        raise LabError(f"{host.name} is already running")
     network.plug(topology, host)
     if host.role == "monitoring":
         network.shield(topology, host, PROMETHEUS_PORT, topology.monitors)
@@ -326,7 +326,7 @@ def kill(topology: Topology, host: Host) -> None:
     """Cut the host's power: it falls silent, everything on it ends, its memory and network state are lost."""
     group = f"{topology.cgroup}/{host.name}"
     if not cgroups.processes(group):
-        raise LabError(f"{host.name} is off already")
+        raise LabError(f"{host.name} is already off")
     network.pull_plug(topology, host)
     cgroups.signal_all(group)
     wait_empty(group)
@@ -340,7 +340,7 @@ def wait_empty(group: str, *, tries: int = 3000) -> None:
             return
         cgroups.signal_all(group)
         time.sleep(0.02)
-    raise LabError(f"processes of {group} do not end: {cgroups.processes(group)}")
+    raise LabError(f"some processes in {group} did not exit: {cgroups.processes(group)}")
 
 
 def pause(topology: Topology, host: Host, *, paused: bool) -> None:

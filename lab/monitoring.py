@@ -58,7 +58,7 @@ async def allow(client: AsyncClient) -> None:
     """Let Prometheus read the metrics of agents and pods. Raises LabError."""
     for result in await client.apply((SOURCE / "access.yaml").read_text()):
         if result.error is not None:
-            raise LabError(f"Prometheus' rights were refused: {result.error}")
+            raise LabError(f"cannot create the RBAC rules for Prometheus: {result.error}")
 
 
 async def ready(topology: Topology) -> None:

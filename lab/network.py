@@ -33,7 +33,7 @@ def _ip(lines: Iterable[str], namespace: str = "") -> None:
     where = ["-n", namespace] if namespace else []
     done = _done(["ip", *where, "-batch", "-"], "\n".join(lines) + "\n")
     if done.returncode != 0:
-        raise LabError(f"iproute2 refused in {namespace or 'the machine'}: {done.stderr.strip()}")
+        raise LabError(f"`ip` failed in {namespace or 'the root namespace'}: {done.stderr.strip()}")
 
 
 def exists(namespace: str) -> bool:
@@ -132,7 +132,7 @@ def nft(namespace: str, script: str) -> None:
     """Apply an nftables script in a network namespace. Raises LabError."""
     done = _done(["ip", "netns", "exec", namespace, "nft", "-f", "-"], script)
     if done.returncode != 0:
-        raise LabError(f"nft refused in {namespace}: {done.stderr.strip()}")
+        raise LabError(f"`nft` failed in {namespace}: {done.stderr.strip()}")
 
 
 def shield(topology: Topology, host: Host, port: int, friends: str) -> None:

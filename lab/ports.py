@@ -36,7 +36,7 @@ def choose(topology: Topology, fields: Iterable[str], reserved: Mapping[int, str
         moved: dict[str, Any] = {field: port + offset for field, port in movable.items()}
         if not any(port in unavailable or _bind_error(port) for port in moved.values()):
             return replace(topology, **moved)
-    raise LabError(f"no port of {LOCALHOST} is free")
+    raise LabError(f"there is no free port on {LOCALHOST}")
 
 
 def check(topology: Topology, reserved: Mapping[int, str]) -> None:
@@ -44,10 +44,10 @@ def check(topology: Topology, reserved: Mapping[int, str]) -> None:
     for field, port in of(topology).items():
         other_port = f"choose another port with --{field.replace('_', '-')}"
         if port in reserved:
-            raise LabError(f"{LOCALHOST}:{port} is taken by the lab {reserved[port]!r}: {other_port}")
+            raise LabError(f"{LOCALHOST}:{port} is in use by the lab {reserved[port]!r}: {other_port}")
         if error := _bind_error(port):
             raise LabError(
-                f"{LOCALHOST}:{port} is taken ({error}): stop the program that `ss -ltnp sport = :{port}` shows, "
+                f"{LOCALHOST}:{port} is in use ({error}): stop the program that `ss -ltnp sport = :{port}` shows, "
                 f"or run `steer lab up` and {other_port}"
             )
 

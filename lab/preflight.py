@@ -57,7 +57,7 @@ def findings(topology: Topology, *, running: bool = False) -> list[Finding]:
 def _programs(topology: Topology) -> Finding:
     missing = packages.missing_programs(topology)
     if not missing:
-        return ok("programs", "everything that a lab runs is installed")
+        return ok("programs", "all programs that a lab needs are installed")
     fix = packages.install_command(packages.packages_of(missing))
     if packages.package_manager() is None:
         fix = f"run this distribution's equivalent of `{fix}`"

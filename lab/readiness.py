@@ -58,7 +58,7 @@ class ExitWatch:
         logs |= {part: topology.directory / f"{part}.log" for part in topology.helpers}
         for part, log in logs.items():
             if not cgroups.processes(f"{topology.cgroup}/{part}"):
-                raise _failure(f"{part} ended", log, self._new_output(log))
+                raise _failure(f"{part} exited", log, self._new_output(log))
 
     def _logs(self) -> list[Path]:
         directory = self._topology.directory
@@ -75,7 +75,7 @@ class ExitWatch:
 
 def _failure(what: str, log: Path, output: str) -> LabError:
     lines = [line for line in output.splitlines() if line.strip()][-LOG_TAIL_LINES:] or ["(no output)"]
-    return LabError("\n  ".join([f"the lab did not start: {what}. The end of {log}:", *lines]))
+    return LabError("\n  ".join([f"the lab did not start: {what}. Last lines of {log}:", *lines]))
 
 
 async def _member_listening(topology: Topology) -> None:
@@ -98,7 +98,7 @@ async def leader(topology: Topology, client: AsyncClient) -> cluster_pb2.Cluster
                 return status
         except ApiError as error:
             if error.reason not in ("ServiceUnavailable", "Timeout", "InternalError"):
-                raise LabError(f"the API refuses the lab's own administrator: {error}") from error
+                raise LabError(f"the API rejected the lab's admin credentials: {error}") from error
         await asyncio.sleep(POLL_S)
 
 

@@ -118,10 +118,10 @@ def push_all(topology: Topology, wanted: list[tuple[str, str, BuiltImage]]) -> N
             except ConnectionError as error:
                 left -= 0.05
                 if left <= 0:
-                    raise LabError(f"the lab's registry does not answer: {error}") from error
+                    raise LabError(f"the lab's registry is not responding: {error}") from error
                 time.sleep(0.05)
             except (OSError, RuntimeError) as error:
-                raise LabError(f"{repository}:{tag} could not be put into the lab's registry: {error}") from error
+                raise LabError(f"cannot push {repository}:{tag} to the lab's registry: {error}") from error
 
 
 def by_name() -> dict[str, BuiltImage]:
@@ -141,9 +141,7 @@ def stock(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> list[str]
         except ApiError as error:  # there may be no leader just now
             left -= 0.1
             if left <= 0:
-                raise LabError(
-                    f"the examples' images could not be stored in the cluster's registry: {error}"
-                ) from error
+                raise LabError(f"cannot push the example images to the cluster's registry: {error}") from error
             time.sleep(0.1)
 
 

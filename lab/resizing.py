@@ -41,8 +41,9 @@ async def add_host(topology: Topology, role: str, progress: Progress, *, timeout
                 await _add_member(topology, host, client, progress)
     except TimeoutError:
         raise LabError(
-            f"{host.name} was not ready within {timeout:g} s; its logs: {topology.host_directory(host) / 'log'}; "
-            f"`steer lab remove-host --name {topology.name} {host.name}` clears it up"
+            f"{host.name} was not ready within {timeout:g} s. Its logs are in "
+            f"{topology.host_directory(host) / 'log'}. To remove it, run `steer lab remove-host --name "
+            f"{topology.name} {host.name}`"
         ) from None
     except ApiError as error:
         raise LabError(f"{host.name} was not added: {error.message}") from None
@@ -65,13 +66,13 @@ async def _add_member(topology: Topology, host: Host, client: AsyncClient, progr
         etcd.issue(topology, host)
     else:
         await client.add_member(host.name, f"{host.address}:{RAFT_PORT}")
-        progress(f"{host.name} is added to the cluster, and does not vote yet")
+        progress(f"{host.name} was added to the cluster as a non-voting member")
     hosts.boot(topology, host, cluster.secrets(topology))
     progress(f"{host.name} booted at {host.address}")
     while topology.store != "etcd":
         try:
             await client.promote_member(host.name)
-            progress(f"{host.name} votes")
+            progress(f"{host.name} is now a voting member")
             break
         except ApiError as error:
             if error.reason not in ("BadRequest", "ServiceUnavailable", "Timeout"):
@@ -116,7 +117,7 @@ async def remove_host(
                 await check_no_volumes(host.name, client, progress)
             if host.role == "control" and topology.store != "etcd":
                 await _remove_member(host, client)
-                progress(f"{host.name} is no member any more")
+                progress(f"{host.name} is no longer a member")
             cluster.save(remaining)
             if cgroups.processes(f"{topology.cgroup}/{host.name}"):
                 hosts.kill(topology, host)
@@ -124,7 +125,7 @@ async def remove_host(
             if host.role == "node":
                 await delete_node(host.name, client)
     except TimeoutError:
-        raise LabError(f"{host.name} was not removed within {timeout:g} s: the cluster does not answer") from None
+        raise LabError(f"{host.name} was not removed within {timeout:g} s: the cluster is not responding") from None
     except ApiError as error:
         raise LabError(f"{host.name} was not removed: {error.message}") from None
     network.unplug(topology, host)

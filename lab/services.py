@@ -191,7 +191,7 @@ class ListenerManager:
                 continue
             self._open[listener] = OpenListener(backends)
             await self._open[listener].open(sock)
-            log.info("%s:%d/%s leads to %s", listener.address, listener.port, listener.protocol, backends.service)
+            log.info("forwarding %s:%d/%s to %s", listener.address, listener.port, listener.protocol, backends.service)
         return complete
 
 
@@ -225,7 +225,9 @@ async def serve(name: str) -> None:
 
         def complain(listener: Listener, backends: Backends, why: str) -> None:
             where = f"{listener.address}:{listener.port}"
-            text = f"{where} does not lead here: {why} on this machine. Free the port, or use another"
+            text = (
+                f"Cannot publish this Service at {where}: {why} on this machine. Free the port, or use a different one"
+            )
             if (service := services.get(*backends.service.split("/"))) is not None:
                 recorder.record(reference(service), "Warning", "PortTaken", text)
 

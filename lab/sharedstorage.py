@@ -40,7 +40,7 @@ async def _volume(topology: Topology, host: Host) -> None:
     for words in (("create", VOLUME, f"{host.address}:{BRICK}", "force"), ("start", VOLUME)):
         done = _gluster(topology, host, "volume", *words)
         if done.returncode and "already" not in done.stderr + done.stdout:  # a resumed lab has it
-            raise LabError(f"the shared volume can't be made: {(done.stderr or done.stdout).strip()}")
+            raise LabError(f"cannot create the shared volume: {(done.stderr or done.stdout).strip()}")
 
 
 def _gluster(topology: Topology, host: Host, *words: str) -> subprocess.CompletedProcess[str]:

@@ -71,7 +71,7 @@ def _terminate(pids: list[int], grace: float, progress: Progress) -> None:
     deadline = clock.monotonic() + grace
     while pids := [pid for pid in pids if _status(pid).get("State", "Z")[0] != "Z"]:
         if clock.monotonic() >= deadline:
-            progress(f"killing what did not exit: {', '.join(_status(pid).get('Name', '?') for pid in pids)}")
+            progress(f"killing processes that did not exit: {', '.join(_status(pid).get('Name', '?') for pid in pids)}")
             return
         time.sleep(POLL_S)
 

@@ -208,7 +208,7 @@ def _start_missing(topology: Topology, invoker: Invoker, progress: Progress) -> 
         hosts.supervise(topology, "services", {"services": steersman_servers.command("lab-services", topology.name)})
     if booted:
         count = f"{len(booted)} host{'s' * (len(booted) != 1)}"
-        progress(f"{count} booted, the API will answer on {LOCALHOST}:{topology.grpc_port}")
+        progress(f"{count} booted, the API will listen on {LOCALHOST}:{topology.grpc_port}")
     return {host.name for host in booted}
 
 
@@ -230,9 +230,9 @@ async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progres
     build_images = asyncio.to_thread(registry_images.by_name if topology.images else dict)
     status, images = await asyncio.gather(readiness.leader(topology, client), build_images)
     members = len(status.members)
-    progress(f"{status.leader} leads {members} member{'s' * (members != 1)}, term {status.term}")
+    progress(f"{status.leader} is the leader of {members} member{'s' * (members != 1)}, term {status.term}")
     if added := await asyncio.to_thread(registry_images.stock, cluster.access(topology), images):
-        progress(f"the cluster's registry has {len(added)} images for the examples")
+        progress(f"loaded {len(added)} example images into the cluster's registry")
     if topology.monitoring:
         await monitoring.allow(client)
     if resumed:
@@ -244,10 +244,10 @@ async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progres
         await _publish_proxy(topology, client, progress)
     if topology.monitoring:
         await monitoring.ready(topology)
-        progress(f"Prometheus answers on {LOCALHOST}:{topology.prometheus_port}")
+        progress(f"Prometheus is listening on {LOCALHOST}:{topology.prometheus_port}")
     if topology.storage:
         await sharedstorage.ready(topology, client)
-        progress("nodes share storage: StorageClass shared")
+        progress("shared storage is available as the StorageClass shared")
 
 
 async def _publish_proxy(topology: Topology, client: AsyncClient, progress: Progress) -> None:
@@ -257,7 +257,10 @@ async def _publish_proxy(topology: Topology, client: AsyncClient, progress: Prog
     """
     variables = proxy.variables(nodes.environment(topology))
     if variables:
-        progress(f"nodes pull through this machine's proxy; pods get its variables from the Secret {PROXY_SECRET}")
+        progress(
+            "nodes pull images through this machine's HTTP proxy; pods can read its variables from the Secret "
+            f"{PROXY_SECRET}"
+        )
     elif not (await client.list("secrets", "default", fields=f"metadata.name={PROXY_SECRET}")).items:
         return
     data = {name: base64.b64encode(value.encode()).decode() for name, value in variables.items()}

@@ -55,8 +55,8 @@ def check_name(name: str) -> None:
     """Raises LabError when no cluster can have this name."""
     if not NAME.fullmatch(name):
         raise LabError(
-            f"cluster name {name!r}: use 1 to 40 lower-case letters, digits and hyphens, beginning with a letter and not ending "
-            "with a hyphen"
+            f"invalid cluster name {name!r}: use 1 to 40 lower-case letters, digits and hyphens, beginning with a "
+            "letter and not ending with a hyphen"
         )
 
 
@@ -93,9 +93,7 @@ class Topology:
     def __post_init__(self) -> None:
         check_name(self.name)
         if not 1 <= self.control <= MAX_CONTROL or self.control % 2 == 0:
-            raise LabError(
-                f"--control {self.control}: use an odd number from 1 to {MAX_CONTROL}, so that a majority is clear"
-            )
+            raise LabError(f"--control {self.control}: use an odd number from 1 to {MAX_CONTROL}")
         if self.store not in STORES:
             raise LabError(f"--store {self.store}: use {' or '.join(STORES)}")
         if not 0 <= self.nodes <= MAX_NODES:
@@ -108,7 +106,7 @@ class Topology:
             if not 1 <= port <= MAX_PORT:
                 raise LabError(f"{flag} {port}: use a number from 1 to {MAX_PORT}")
             if port in taken:
-                raise LabError(f"{taken[port]} and {flag} are both {port}: use two ports")
+                raise LabError(f"{taken[port]} and {flag} are both {port}: use different ports")
             taken[port] = flag
 
     @property
@@ -209,7 +207,7 @@ class Topology:
         fresh = [number for number in range(1, limit + 1) if number not in used]
         again = [number for number in range(1, limit + 1) if number not in present]
         if not again:
-            raise LabError(f"the lab {self.name!r} has {limit} {role} hosts already, and has room for no more")
+            raise LabError(f"the lab {self.name!r} already has the maximum of {limit} {role} hosts")
         host = _host(role, (fresh or again)[0])
         removed = tuple(name for name in self.removed if name != host.name)
         return replace(self, added=(*dict.fromkeys((*self.added, host.name)),), removed=removed), host
@@ -218,13 +216,13 @@ class Topology:
         """The lab without one of its hosts. Raises LabError."""
         host = self.host(name)
         if host.role == "monitoring":
-            raise LabError("monitoring stays: `steer lab kill monitoring` switches it off")
+            raise LabError("the monitoring host cannot be removed: `steer lab kill monitoring` powers it off")
         if host.role == "storage":
-            raise LabError("storage stays: it has the data that nodes share")
+            raise LabError("the storage host cannot be removed: it holds the data of the shared volumes")
         if host.role == "control" and len(self.controls) == 1:
-            raise LabError(f"{name} is the only control host: `steer lab add-host --control` first")
+            raise LabError(f"{name} is the only control host: run `steer lab add-host --control` first")
         if self.store == "etcd" and host in self.founders:
-            raise LabError(f"{name} stays: its etcd holds a part of the cluster's state")
+            raise LabError(f"{name} cannot be removed: it runs a member of the lab's etcd cluster")
         return replace(self, removed=(*self.removed, name))
 
     @property
@@ -237,7 +235,9 @@ class Topology:
         for host in self.hosts:
             if host.name == name:
                 return host
-        raise LabError(f"the lab {self.name!r} has no host {name!r}; it has: {', '.join(h.name for h in self.hosts)}")
+        raise LabError(
+            f"the lab {self.name!r} has no host {name!r}; its hosts are: {', '.join(h.name for h in self.hosts)}"
+        )
 
     @property
     def monitors(self) -> str:

@@ -43,17 +43,15 @@ def diagnose(failure: Failure, suspects: Sequence[Suspect], host: HostNetwork, u
     peers = ", ".join(failure.peers)
     if failure.check is Check.MTU:
         cause = f"only small packets reach the pods on {peers}: the network drops packets of {mtu} bytes, the MTU of {underlay}"
-        fix = (
-            f"lower the MTU of {underlay} to what the network carries, restart steer-node, and recreate the node's pods"
-        )
+        fix = f"lower the MTU of {underlay} to the network's MTU, restart steer-node, and recreate the node's pods"
         return Problem(failure.check.value, cause, fix, needs_peers=True)
     dns = f"port 53 (UDP and TCP) of {host.dns_ip} from {BRIDGE}"
     symptom, allow = {
         Check.NODE_TO_POD: ("the node cannot reach its pods", f"output to {BRIDGE}"),
-        Check.POD_TO_NODE: ("replies of pods do not reach the node", f"established connections from {BRIDGE}"),
+        Check.POD_TO_NODE: ("replies from pods do not reach the node", f"established connections from {BRIDGE}"),
         Check.FORWARDING: ("pods cannot reach each other", f"forwarding from and to {BRIDGE} and {TUNNEL}"),
         Check.DNS_PORT: ("pods cannot reach cluster DNS", dns),
-        Check.DNS_SERVER: ("cluster DNS does not answer pods", dns),
+        Check.DNS_SERVER: ("cluster DNS does not respond to pods", dns),
         Check.TUNNEL: (f"pods cannot reach the pods on {peers}", f"UDP port {VXLAN_PORT} between the nodes"),
     }[failure.check]
     cause, fix = _blame(suspects, allow, managed=host.manage_firewall)
@@ -91,6 +89,6 @@ def _blame(suspects: Sequence[Suspect], allow: str, *, managed: bool) -> tuple[s
             f"allow {allow} in the node's rules ({commands})",
         )
     return (
-        "the packets are lost, although no filter chain of the node denies any",
+        "the packets are lost, although no filter chain on the node drops any",
         f"look for raw, mangle or bridge rules (nft list ruleset) and routing rules (ip rule) that affect {allow}",
     )

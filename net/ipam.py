@@ -31,7 +31,7 @@ class Ipam:
     def __init__(self, cidr: str) -> None:
         self.network = ipaddress.IPv4Network(cidr)
         if self.network.prefixlen > 29:
-            raise ValueError(f"the pod range {cidr} is too small: /29 or larger is needed")
+            raise ValueError(f"the pod CIDR {cidr} is too small: use /29 or larger")
         self._first = int(self.network.network_address) + 2
         self.capacity = self.network.num_addresses - 3
         self.gateway = gateway(cidr)
@@ -52,7 +52,7 @@ class Ipam:
             candidate = self._first + (start + step) % self.capacity
             if candidate not in taken:
                 return Allocation(str(ipaddress.IPv4Address(candidate)))
-        return Allocation("", f"all {self.capacity} addresses of the node's pod range {self.network} are in use")
+        return Allocation("", f"all {self.capacity} addresses in the node's pod CIDR {self.network} are in use")
 
 
 def gateway(cidr: str) -> str:

@@ -119,8 +119,8 @@ class PodNetwork:
                 return
             if self._running and self._attachments:
                 raise NetworkError(
-                    f"this host serves {self._pod_cidr} and has {len(self._attachments)} pods attached: "
-                    f"drain it before giving it {pod_cidr}"
+                    f"this node uses the pod CIDR {self._pod_cidr} and has {len(self._attachments)} pods "
+                    f"attached: drain it before changing the CIDR to {pod_cidr}"
                 )
             if self._running:
                 await self._halt()
@@ -280,7 +280,7 @@ class PodNetwork:
         stale = await running.links_thread.run(self._reclaim, running)
         metrics.ATTACHED_PODS.set(len(self._attachments))
         if stale:
-            log.info("reclaimed links of pods that are gone %s", fields(links=len(stale)))
+            log.info("removed the network interfaces of deleted pods %s", fields(links=len(stale)))
         return stale
 
     def _reclaim(self, running: Running) -> tuple[str, ...]:
@@ -391,7 +391,7 @@ class PodNetwork:
                 await running.rules_thread.run(running.syncer.commit, commands)
             except NftError as error:
                 metrics.SYNC_FAILURES.inc()
-                log.warning("rebuilding the service table: %s", error)
+                log.warning("rebuilding the Service rules: %s", error)
                 self._rules_doubtful = True
         if self._rules_doubtful:
             try:
@@ -483,7 +483,10 @@ class PodNetwork:
             for item in (*change.remove, *change.add):
                 metrics.DRIFT_REPAIRED.labels(item.key[0]).inc()
             if running.settled:
-                log.info("put right %s", ", ".join(str(item) for item in (*change.remove, *change.add)[:5]))
+                log.info(
+                    "restored network settings that were changed externally: %s",
+                    ", ".join(str(item) for item in (*change.remove, *change.add)[:5]),
+                )
             found += len(change.remove) + len(change.add)
         running.settled = True
         return found
@@ -526,7 +529,7 @@ class PodNetwork:
             repaired |= await self._proxy.repair(running.rules_thread)
         if repaired:
             metrics.DRIFT_REPAIRED.labels("rules").inc()
-            log.info("put right the service table, which someone else had changed")
+            log.info("restored the Service rules, which were changed externally")
         return int(repaired)
 
 

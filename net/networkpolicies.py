@@ -113,7 +113,7 @@ class NetworkPolicies:
             try:
                 meaning = read(policy) if policy is not None else None
             except ValueError:
-                log.exception("NetworkPolicy %s makes no sense, what it was before stays", key)
+                log.exception("NetworkPolicy %s is invalid, keeping its previous rules", key)
                 continue
             if meaning is None:
                 self._policies.pop(key, None)

@@ -94,9 +94,9 @@ class Running:
             try:
                 await repair(links=links, rules=rules)
             except NetworkError as error:
-                log.warning("cannot put the network right, will try again: %s", error)
+                log.warning("cannot restore the network configuration, will retry: %s", error)
             except Exception:
-                log.exception("looking for drift failed")
+                log.exception("checking the network configuration for drift failed")
             await asyncio.sleep(REST_S)
 
     def forget_soon(self, targets: Collection[conntrack.Target]) -> None:
@@ -125,10 +125,10 @@ class Running:
             try:
                 ended = await self.rules_thread.run(_end_forbidden, policies.snapshot())
             except OSError as error:
-                log.warning("connections that NetworkPolicies forbid may go on: %s", error)
+                log.warning("cannot close existing connections that NetworkPolicies deny: %s", error)
                 continue
             if ended:
-                log.info("ended connections that NetworkPolicies forbid %s", fields(connections=ended))
+                log.info("closed connections that NetworkPolicies deny %s", fields(connections=ended))
 
     async def forget(
         self,
@@ -140,7 +140,9 @@ class Running:
         try:
             await self.rules_thread.run(conntrack.forget, gone, opened, served)
         except OSError as error:
-            log.warning("clients of endpoints that left may keep sending to them: %s", error)
+            log.warning(
+                "cannot delete stale conntrack entries, so clients may keep sending to removed endpoints: %s", error
+            )
 
     async def quiet(self, *, leave_dns: bool = True) -> None:
         """Stop watching."""

@@ -51,7 +51,7 @@ SHORTEST_INTERVAL_S, LONGEST_INTERVAL_S = 0.1, 600.0  # of measuring: less is to
 def _token(token: str, token_file: Path | None) -> str:
     """The join token, from the file if one is named. The file may be gone: a node with a certificate needs no token."""
     if token and token_file is not None:
-        raise click.UsageError("give --token or --token-file, not both")
+        raise click.UsageError("use either --token or --token-file, not both")
     if token_file is None:
         return token
     try:
@@ -71,7 +71,7 @@ def _interval(text: str) -> float:
         seconds = math.nan
     if not SHORTEST_INTERVAL_S <= seconds <= LONGEST_INTERVAL_S:
         raise click.BadParameter(
-            f"{text!r} is not a time from {SHORTEST_INTERVAL_S:g}s to {LONGEST_INTERVAL_S:g}s",
+            f"{text!r} is not a duration between {SHORTEST_INTERVAL_S:g}s and {LONGEST_INTERVAL_S:g}s",
             param_hint="--metrics-interval",
         )
     return seconds
@@ -88,49 +88,82 @@ def _addresses(servers: Sequence[str]) -> list[str]:
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 def main() -> None:
-    """The node agent of Steersman."""
+    """Run Steersman's node agent.
+
+    \b
+    Examples:
+      steer-node run --help
+    """
     faulthandler.enable()  # gRPC and others are C: should they crash, the log says what Python was doing
 
 
 @main.command()
-@click.option("--name", required=True, help="The node's name.")
+@click.option("--name", required=True, help="Name of the Node object. Must be unique in the cluster.")
 @click.option(
-    "--server", "servers", multiple=True, required=True, help="HOST:PORT of a member's gRPC port; repeat for several."
+    "--server",
+    "servers",
+    multiple=True,
+    required=True,
+    help="gRPC address of a control plane member, as HOST:PORT. Repeat the flag for each member.",
 )
 @click.option(
-    "--token-file", type=click.Path(path_type=Path), help="Join token; needed until the node has its certificate."
+    "--token-file",
+    type=click.Path(path_type=Path),
+    help="File that contains the join token. Required until the node has a certificate.",
 )
-@click.option("--token", default="", help="The same on the command line, where every user of this host can read it.")
-@click.option("--ca-hash", default="", help="sha256:… of the cluster's CA certificate; needed to join.")
-@click.option("--data-dir", type=click.Path(path_type=Path), default=Path("/var/lib/steersman"), show_default=True)
-@click.option("--address", required=True, help="The address that other hosts reach this node at.")
-@click.option("--containerd", default="/run/containerd/containerd.sock", show_default=True)
-@click.option("--metrics-listen", default="127.0.0.1:9100", show_default=True)
+@click.option(
+    "--token", default="", help="Join token. Prefer --token-file: every user of this host can read the command line."
+)
+@click.option(
+    "--ca-hash",
+    default="",
+    help="Hash of the cluster's CA certificate, as sha256:HEX. Required to join. `steer token create` prints it.",
+)
+@click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path),
+    default=Path("/var/lib/steersman"),
+    show_default=True,
+    help="Directory for the node's certificate, pod state, volumes and logs.",
+)
+@click.option("--address", required=True, help="IP address at which other hosts reach this node.")
+@click.option(
+    "--containerd", default="/run/containerd/containerd.sock", show_default=True, help="Path of containerd's socket."
+)
+@click.option(
+    "--metrics-listen",
+    default="127.0.0.1:9100",
+    show_default=True,
+    help="HOST:PORT on which to serve metrics and /healthz, without authentication.",
+)
 @pulloptions.pull_options
 @pressureoptions.pressure_options
-@click.option("--cgroup-parent", default="steersman", show_default=True, help="The cgroup below which pods run.")
+@click.option("--cgroup-parent", default="steersman", show_default=True, help="Parent cgroup of all pods.")
 @click.option(
-    "--node-cgroup", default="/", show_default=True, help="The cgroup whose use counts as the node's; / is the machine."
+    "--node-cgroup",
+    default="/",
+    show_default=True,
+    help="Cgroup whose resource usage is reported as the node's. Use / for the whole machine.",
 )
 @click.option(
     "--metrics-interval",
     default=f"{INTERVAL_S:g}s",
     show_default=True,
-    help="How often to measure what containers use, as 15s or 500ms.",
+    help="Interval between measurements of containers' resource usage, such as 15s or 500ms.",
 )
 @click.option(
     "--kubelet-dir",
     type=click.Path(path_type=Path),
     default=Path("/var/lib/kubelet"),
     show_default=True,
-    help="Where drivers of volumes (CSI) expect the kubelet's files.",
+    help="Directory in which CSI drivers expect the kubelet's plugin sockets and pod volumes.",
 )
 @click.option(
     "--proxy-mode",
     type=click.Choice(MODES),
     default=MODES[0],
     show_default=True,
-    help="How what is sent to Services reaches their pods.",
+    help="How the Service proxy routes traffic from Services to pods.",
 )
 @click.option(
     "--manage-firewall/--no-manage-firewall",
@@ -149,9 +182,9 @@ def main() -> None:
     type=click.IntRange(1),
     default=MAX_PODS,
     show_default=True,
-    help="How many pods the node takes; its range has addresses for 253.",
+    help="Maximum number of pods on this node. The node's pod CIDR has addresses for 253.",
 )
-@click.option("--log-level", default="INFO", show_default=True)
+@click.option("--log-level", default="INFO", show_default=True, help="Log level: DEBUG, INFO, WARNING or ERROR.")
 def run(
     *,
     name: str,
@@ -174,7 +207,15 @@ def run(
     log_level: str,
     **options: Any,
 ) -> None:
-    """Join the cluster and run the pods assigned to this node, until stopped. Pods outlive the agent."""
+    """Join the cluster and run the pods assigned to this node.
+
+    The agent runs until it receives SIGTERM or SIGINT. Pods keep running when the agent exits.
+
+    \b
+    Examples:
+      steer-node run --name node-1 --address 10.0.0.21 --server 10.0.0.11:7443 \\
+        --token-file /etc/steersman/token --ca-hash sha256:HEX
+    """
     logs.setup(log_level.upper())
     members, token = _addresses(servers), _token(token, token_file)
     pressure = pressureoptions.take(options)
@@ -202,7 +243,7 @@ def run(
         try:
             standby.lock(data_dir)
         except BlockingIOError:  # two agents would fight over the same pods
-            raise click.ClickException(f"another agent runs with --data-dir {data_dir}") from None
+            raise click.ClickException(f"another agent is already running with --data-dir {data_dir}") from None
         standby.start(data_dir)
         _share(kubelet_dir)
         podlogs.show(config.logs_dir)
@@ -235,7 +276,7 @@ def _share(kubelet_dir: Path) -> None:
     try:
         csi.prepare(kubelet_dir)
     except OSError as error:
-        log.warning("no driver of volumes can be used on this node: %s", error)
+        log.warning("CSI drivers will not work on this node: cannot prepare --kubelet-dir: %s", error)
 
 
 async def _run(

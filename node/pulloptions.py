@@ -22,7 +22,8 @@ _OPTIONS = (
         "--registry-mirror",
         "registry_mirrors",
         multiple=True,
-        help="HOST[:PORT]=URL: pull that registry's images from URL only. Repeat it to add fallbacks, in order.",
+        help="Pull a registry's images only from a mirror, given as HOST[:PORT]=URL. Repeat the flag to add "
+        "fallbacks, in order.",
     ),
     click.option(
         "--registry-config-dir",
@@ -46,17 +47,17 @@ _OPTIONS = (
     click.option(
         "--offline",
         is_flag=True,
-        help="This node belongs to an offline lab: use stand-in images, and mention it when a registry is unreachable.",
+        help="Mark this node as part of an offline lab: use stand-in images, and mention it in pull errors.",
     ),
     click.option(
         "--image-credential-provider-config",
         type=click.Path(path_type=Path),
-        help="The kubelet's CredentialProviderConfig: a JSON or YAML file, or a directory of them.",
+        help="Path of a kubelet CredentialProviderConfig: a JSON or YAML file, or a directory of such files.",
     ),
     click.option(
         "--image-credential-provider-bin-dir",
         type=click.Path(path_type=Path),
-        help="Directory with the credential providers' programs.",
+        help="Directory that contains the credential provider binaries.",
     ),
 )
 
@@ -110,7 +111,9 @@ def _providers(configuration: Path | None, bin_dir: Path | None) -> tuple[Creden
     if configuration is None and bin_dir is None:
         return ()
     if configuration is None or bin_dir is None:
-        raise click.UsageError("give both --image-credential-provider-config and --image-credential-provider-bin-dir")
+        raise click.UsageError(
+            "--image-credential-provider-config and --image-credential-provider-bin-dir must be used together"
+        )
     try:
         return load_providers(configuration, bin_dir, SystemClock())
     except ProviderError as error:

@@ -203,14 +203,14 @@ class StreamServer:
                     case "page":
                         await self._page(command.start.page, peer)
                     case other:
-                        raise RefusedError(400, "BadRequest", f"this agent serves no streams of the kind {other}")
+                        raise RefusedError(400, "BadRequest", f"this agent does not support streams of type {other}")
             except RefusedError as error:
                 await peer.send(error.frame)
             except RuntimeFailure as error:
                 await peer.send(RefusedError(500, "InternalError", error.message).frame)
             await peer.finish()
         except (grpc.aio.AioRpcError, asyncio.InvalidStateError) as error:
-            log.debug("stream %s broke: %s", command.stream_id, error)
+            log.debug("stream %s failed: %s", command.stream_id, error)
         finally:
             call.cancel()
             if peer is not None:

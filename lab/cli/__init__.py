@@ -12,5 +12,10 @@ from lab.output import Group
 def lab() -> None:
     """Run a whole cluster on this machine.
 
-    Every host is a network namespace with its own processes, mounts and data directory.
+    Every host is a network namespace with its own processes, mounts and data directory. Most commands need root.
+
+    \b
+    Examples:
+      sudo steer lab up
+      sudo steer lab status
     """

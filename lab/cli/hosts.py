@@ -17,7 +17,12 @@ from lab.topology import LabError
 @click.argument("host")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 def exec_on_host(name: str, host: str, command: tuple[str, ...]) -> None:
-    """Run a command on a host: `steer lab exec node-1 -- ip route`."""
+    """Run a command on a host of a lab.
+
+    \b
+    Examples:
+      sudo steer lab exec node-1 -- ip route
+    """
     from lab import cluster, hosts  # noqa: PLC0415
 
     topology = cluster.load_running(name)
@@ -29,7 +34,14 @@ def exec_on_host(name: str, host: str, command: tuple[str, ...]) -> None:
 @which_lab
 @click.argument("host")
 def kill(name: str, host: str) -> None:
-    """Cut a host's power: its processes, memory and network are gone at once; its disk stays."""
+    """Power off a host abruptly.
+
+    The host's processes and network disappear at once, and its disk is kept. `steer lab start HOST` powers it on again.
+
+    \b
+    Examples:
+      sudo steer lab kill node-1
+    """
     from lab import cluster, hosts  # noqa: PLC0415
 
     topology = cluster.load_running(name)
@@ -39,11 +51,19 @@ def kill(name: str, host: str) -> None:
 
 @click.command("add-host")
 @which_lab
-@click.option("--control", "role", flag_value="control", help="A member of the control plane.")
-@click.option("--node", "role", flag_value="node", default="node", help="A host that runs pods (the default).")
-@timeout_option(120.0, "Seconds until it must be ready")
+@click.option("--control", "role", flag_value="control", help="Add a control plane member.")
+@click.option("--node", "role", flag_value="node", default="node", help="Add a node (the default).")
+@timeout_option(120.0, "Seconds to wait for the host to become ready.")
 def add_host(name: str, role: str, timeout: float | None) -> None:
-    """Add a host to a lab that is up, and wait until it is Ready, or votes."""
+    """Add a node or a control plane member to a running lab.
+
+    Waits until the new node is Ready, or until the new member is a voting member.
+
+    \b
+    Examples:
+      sudo steer lab add-host
+      sudo steer lab add-host --control
+    """
     from lab import cluster, resizing  # noqa: PLC0415
 
     host = asyncio.run(resizing.add_host(cluster.load_running(name), role, timed(), timeout=timeout))
@@ -53,11 +73,17 @@ def add_host(name: str, role: str, timeout: float | None) -> None:
 @click.command("remove-host")
 @which_lab
 @click.argument("host")
-@timeout_option(60.0, "Seconds to wait for the cluster")
+@timeout_option(60.0, "Seconds to wait for the cluster to remove the host.")
 @click.option("--delete-volumes", is_flag=True, help="Remove a node even if it has volumes. Their data is lost.")
 def remove_host(name: str, host: str, timeout: float | None, delete_volumes: bool) -> None:
-    """Take a host out of the cluster, switch it off for good and throw its disk away. Drain a node first, if its
-    pods matter. A node that has volumes is not removed.
+    """Remove a host from a lab and delete its disk.
+
+    A node is not drained: run `steer drain` first to move its pods gracefully. A node that has volumes is removed only
+    with --delete-volumes.
+
+    \b
+    Examples:
+      sudo steer lab remove-host node-3
     """
     from lab import cluster, resizing  # noqa: PLC0415
 
@@ -72,7 +98,14 @@ def remove_host(name: str, host: str, timeout: float | None, delete_volumes: boo
 @which_lab
 @click.argument("host")
 def pause(name: str, host: str) -> None:
-    """Freeze a host: nothing on it runs, its connections stay open."""
+    """Freeze all processes of a host.
+
+    The host's connections stay open. `steer lab resume` unfreezes it.
+
+    \b
+    Examples:
+      sudo steer lab pause control-1
+    """
     from lab import cluster, hosts  # noqa: PLC0415
 
     topology = cluster.load_running(name)
@@ -84,7 +117,12 @@ def pause(name: str, host: str) -> None:
 @which_lab
 @click.argument("host")
 def resume(name: str, host: str) -> None:
-    """Let a paused host go on."""
+    """Unfreeze a paused host.
+
+    \b
+    Examples:
+      sudo steer lab resume control-1
+    """
     from lab import cluster, hosts  # noqa: PLC0415
 
     topology = cluster.load_running(name)
@@ -94,18 +132,27 @@ def resume(name: str, host: str) -> None:
 
 @click.command()
 @which_lab
-@click.option("--one-way", is_flag=True, help="Only what the second host sends to the first is lost.")
+@click.option("--one-way", is_flag=True, help="Drop only the packets that SECOND sends to FIRST.")
 @click.argument("first")
 @click.argument("second")
 def cut(name: str, one_way: bool, first: str, second: str) -> None:
-    """Lose everything between two hosts, silently; `api` stands for the clients outside the lab."""
+    """Drop all network traffic between two hosts.
+
+    Packets are dropped silently. The host name `api` stands for the clients outside the lab. `steer lab heal` restores
+    the link.
+
+    \b
+    Examples:
+      sudo steer lab cut control-1 node-1
+      sudo steer lab cut --one-way control-1 control-2
+    """
     from lab import cluster, network  # noqa: PLC0415
 
     topology = cluster.load_running(name)
     for end in (first, second):
         topology.peer_address(end)
     if first == second:
-        raise LabError("a host cannot be cut off from itself: name two")
+        raise LabError("cannot cut a host off from itself: name two different hosts")
     network.cut(topology, first, second)
     if not one_way:
         network.cut(topology, second, first)
@@ -115,11 +162,16 @@ def cut(name: str, one_way: bool, first: str, second: str) -> None:
 @click.command()
 @which_lab
 def heal(name: str) -> None:
-    """Undo every cut."""
+    """Restore all links that `steer lab cut` has cut.
+
+    \b
+    Examples:
+      sudo steer lab heal
+    """
     from lab import cluster, network  # noqa: PLC0415
 
     count = network.heal(cluster.load_running(name))
-    click.echo(f"lab/{name} healed" if count else f"lab/{name}: nothing was cut")
+    click.echo(f"lab/{name} healed" if count else f"lab/{name}: no links were cut")
 
 
 COMMANDS = (exec_on_host, kill, add_host, remove_host, pause, resume, cut, heal)

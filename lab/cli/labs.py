@@ -20,40 +20,52 @@ LISTED_VOLUMES = 10
 
 @click.command()
 @click.option("--name", default=DEFAULT, show_default=True, help="Name of the lab.")
-@click.option("--control", default=3, show_default=True, help="Members of the control plane: 1, 3, 5, …")
-@click.option("--nodes", default=3, show_default=True, help="Hosts that run pods.")
+@click.option(
+    "--control", default=3, show_default=True, help="Number of control plane members. Must be odd: 1, 3, 5, …"
+)
+@click.option("--nodes", default=3, show_default=True, help="Number of nodes.")
 @click.option(
     "--grpc-port",
     type=int,
-    help=f"Where the gRPC API is published on 127.0.0.1.  [default: {GRPC_PORT}, or a free one]",
+    help=f"Port on 127.0.0.1 for the gRPC API.  [default: {GRPC_PORT}, or a free port]",
 )
 @click.option(
     "--rest-port",
     type=int,
-    help=f"Where the REST API is published on 127.0.0.1.  [default: {REST_PORT}, or a free one]",
+    help=f"Port on 127.0.0.1 for the REST API.  [default: {REST_PORT}, or a free port]",
 )
 @click.option(
     "--control-flag",
     "control_flags",
     multiple=True,
     metavar="FLAG",
-    help="Passed on to steer-control, as --control-flag=--log-level=DEBUG.",
+    help="Extra flag for steer-control, such as --control-flag=--log-level=DEBUG. Can be repeated.",
 )
-@click.option("--node-flag", "node_flags", multiple=True, metavar="FLAG", help="Passed on to steer-node.")
 @click.option(
-    "--store", type=click.Choice(STORES), default="embedded", show_default=True, help="Where the state is kept."
+    "--node-flag",
+    "node_flags",
+    multiple=True,
+    metavar="FLAG",
+    help="Extra flag for steer-node, such as --node-flag=--max-pods=50. Can be repeated.",
 )
-@click.option("--monitoring", is_flag=True, help="Add a host with a Prometheus that watches the others.")
+@click.option(
+    "--store",
+    type=click.Choice(STORES),
+    default="embedded",
+    show_default=True,
+    help="Storage backend for the cluster's state.",
+)
+@click.option("--monitoring", is_flag=True, help="Add a host that runs Prometheus and scrapes the other hosts.")
 @click.option(
     "--prometheus-port",
     default=PROMETHEUS_PORT,
-    help=f"Where Prometheus is published on 127.0.0.1.  [default: {PROMETHEUS_PORT}, or a free one]",
+    help=f"Port on 127.0.0.1 for Prometheus.  [default: {PROMETHEUS_PORT}, or a free port]",
 )
 @click.option(
-    "--shared-storage", is_flag=True, help="Add a host whose disk all nodes mount, and the StorageClass `shared`."
+    "--shared-storage", is_flag=True, help="Add a storage host that all nodes mount, and the StorageClass `shared`."
 )
 @click.option(
-    "--no-images", is_flag=True, help="Do not put busybox and the examples' images into the cluster's registry."
+    "--no-images", is_flag=True, help="Do not load busybox and the example images into the cluster's registry."
 )
 @click.option(
     "--offline", is_flag=True, help="Give the lab no access to any network outside it.  [env: STEERSMAN_OFFLINE=1]"
@@ -61,15 +73,18 @@ LISTED_VOLUMES = 10
 @click.option(
     "--online", is_flag=True, help="Connect the lab to the internet and the LAN. New labs are online by default."
 )
-@timeout_option(120.0, "Seconds until it must be Ready")
+@timeout_option(120.0, "Seconds to wait for all nodes to become Ready.")
 @format_option
 @click.pass_context
 def up(context: click.Context, /, name: str, timeout: float | None, output: str, **options: Any) -> None:
-    """Create a lab, or resume one with its data, and wait until every node is Ready.
+    """Create or resume a lab, and wait until every node is Ready.
 
-    A lab that exists keeps its settings, except for those that you give.
+    An existing lab keeps its data, and keeps its settings except for the flags that you pass.
 
-    Example: sudo steer lab up --name small --control 1 --nodes 1
+    \b
+    Examples:
+      sudo steer lab up
+      sudo steer lab up --name small --control 1 --nodes 1
     """
     given = {
         key: value for key, value in options.items() if context.get_parameter_source(key) is not ParameterSource.DEFAULT
@@ -78,7 +93,7 @@ def up(context: click.Context, /, name: str, timeout: float | None, output: str,
         given["images"] = False
     if given.pop("online", False):
         if "offline" in given:
-            raise LabError("give --offline or --online, not both")
+            raise LabError("use either --offline or --online, not both")
         given["offline"] = False
     if "prometheus_port" in given and "monitoring" not in given:
         click.echo("warning: --prometheus-port has no effect without --monitoring", err=True)
@@ -135,7 +150,13 @@ def _network_line(*, offline: bool) -> str:
 @which_lab
 @format_option
 def status(name: str, output: str) -> None:
-    """Show the hosts, their state and what runs on them."""
+    """Show a lab's hosts, their state and their processes.
+
+    \b
+    Examples:
+      sudo steer lab status
+      sudo steer lab status --name small -o json
+    """
     from lab import cluster  # noqa: PLC0415
 
     document = asyncio.run(cluster.status(cluster.load(name)))
@@ -151,11 +172,11 @@ def status(name: str, output: str) -> None:
     for row in rows:
         click.echo("  ".join([*(cell.ljust(width) for cell, width in zip(row, widths, strict=False)), row[4]]))
     for cut in document["cuts"]:
-        click.echo(f"cut: {cut['to']} gets nothing from {cut['from']}; `steer lab heal` restores the link")
+        click.echo(f"cut: packets from {cut['from']} to {cut['to']} are dropped; `steer lab heal` restores the link")
     if document["state"] == "stopped":
         raise click.ClickException(document["problem"])
     if "problem" in document:
-        raise click.ClickException(f"the API does not answer: {document['problem']}")
+        raise click.ClickException(f"the API is not responding: {document['problem']}")
     click.echo(
         f"\nAPI: gRPC {document['grpc']}, REST {document['rest']}; term {document['term']}, revision {document['revision']}"
     )
@@ -167,7 +188,12 @@ def status(name: str, output: str) -> None:
 
 @click.command()
 def examples() -> None:
-    """Print where the examples are: `steer apply -f $(steer lab examples)/guestbook`."""
+    """Print the directory that contains the example applications.
+
+    \b
+    Examples:
+      steer apply -f $(steer lab examples)/guestbook
+    """
     click.echo(steersman_servers.HOME / "examples")
 
 
@@ -178,27 +204,42 @@ def examples() -> None:
     type=click.FloatRange(0),
     default=30.0,
     show_default=True,
-    help="Seconds that containers get to exit after SIGTERM.",
+    help="Seconds to wait for containers to exit after SIGTERM.",
 )
 @format_option
 def stop(name: str, grace_period: float, output: str) -> None:
-    """Stop a lab and keep its objects, images and volumes. `steer lab start` resumes it."""
+    """Stop a lab and keep its objects, images and volumes.
+
+    `steer lab start` resumes it.
+
+    \b
+    Examples:
+      sudo steer lab stop
+    """
     from lab import cluster, shutdown  # noqa: PLC0415
 
     was_running = shutdown.stop(cluster.load(name), timed(), grace=grace_period)
     if output == "json":
         print_json({"name": name, "state": "stopped", "changed": was_running})
     else:
-        click.echo(f"lab/{name} stopped" if was_running else f"lab/{name} was stopped already")
+        click.echo(f"lab/{name} stopped" if was_running else f"lab/{name} was already stopped")
 
 
 @click.command()
 @which_lab
 @click.argument("host", required=False)
-@timeout_option(120.0, "Seconds until the lab must be Ready")
+@timeout_option(120.0, "Seconds to wait for all nodes to become Ready.")
 @format_option
 def start(name: str, host: str | None, timeout: float | None, output: str) -> None:
-    """Resume a lab after `steer lab stop` or a reboot. With HOST, switch on one host that was killed."""
+    """Resume a stopped lab, or power on one of its hosts.
+
+    Without HOST, resumes the lab after `steer lab stop` or a reboot. With HOST, powers on a host that was killed.
+
+    \b
+    Examples:
+      sudo steer lab start
+      sudo steer lab start node-1
+    """
     from lab import cluster  # noqa: PLC0415
 
     if host is None:
@@ -219,9 +260,15 @@ def start(name: str, host: str | None, timeout: float | None, output: str) -> No
 @format_option
 @click.pass_context
 def down(context: click.Context, /, name: str, yes: bool, output: str) -> None:
-    """Delete a lab with all its data. To keep the data, use `steer lab stop`.
+    """Delete a lab with all its data.
 
-    In a terminal, it asks first, unless you name the lab and it has no persistent volumes.
+    To keep the data, use `steer lab stop`. In a terminal, this command asks for confirmation, unless you name the lab
+    and it has no persistent volumes.
+
+    \b
+    Examples:
+      sudo steer lab down
+      sudo steer lab down --name small --yes
     """
     from lab import cluster  # noqa: PLC0415
 

@@ -29,7 +29,10 @@ def _current(context: click.Context, parameter: click.Parameter, name: str) -> s
 
 
 which_lab = click.option(
-    "--name", default=DEFAULT, callback=_current, help="Which lab.  [default: the cluster in use, else lab]"
+    "--name",
+    default=DEFAULT,
+    callback=_current,
+    help="Name of the lab.  [default: the current cluster if it is a lab, otherwise lab]",
 )
 
 

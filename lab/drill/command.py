@@ -21,15 +21,15 @@ from steersman.cli.common.session import Session
 SHORTEST_S, LONGEST_S = 1, 3600
 INTERRUPTED = 130
 FAULTS = {
-    "quorum-loss": "A majority of the members is killed.",
-    "partition": "The leading member and a node are cut off from all other hosts; of a single member, a node alone.",
-    "kill-node": "A node is killed, with all its pods.",
-    "slow-disk": "Each sync of the leading member's disk takes half a second longer.",
-    "full-disk": "The leading member's disk is full, for whatever else is on it too.",
-    "clock-jump": "The leading member's clock jumps two hours ahead, and back.",
-    "long-power-off": "All hosts lose power, and their certificates expire. Labs only; --for does not apply.",
-    "full-node": "A pod fills a node's memory, which is limited meanwhile. Labs only; --for does not apply.",
-    "lost-disk": "A node is restarted without the data of the drill's volume. Labs only; --for does not apply.",
+    "quorum-loss": "Kill a majority of the control plane members.",
+    "partition": "Cut the leader and one node off from all other hosts. With a single member, cut off only the node.",
+    "kill-node": "Kill a node and all its pods.",
+    "slow-disk": "Add half a second to every fsync on the leader.",
+    "full-disk": "Fill the leader's disk. This also affects other programs that use the disk.",
+    "clock-jump": "Move the leader's clock two hours ahead, then back.",
+    "long-power-off": "Power off all hosts and let their certificates expire. Labs only; --for does not apply.",
+    "full-node": "Limit a node's memory and let a pod fill it. Labs only; --for does not apply.",
+    "lost-disk": "Restart a node without the data of the drill's volume. Labs only; --for does not apply.",
 }
 
 
@@ -49,9 +49,11 @@ def _interrupt_once(_number: int, _frame: FrameType | None) -> None:
     raise KeyboardInterrupt
 
 
-def _words(_context: click.Context, _parameter: click.Parameter, command: str | None) -> list[str]:
+def _parse_ssh_command(_context: click.Context, _parameter: click.Parameter, command: str | None) -> list[str]:
     if command is not None and "{name}" not in command and "{address}" not in command:
-        raise click.BadParameter("say where the host goes, by {name} or {address}: 'ssh admin@{address}'")
+        raise click.BadParameter(
+            "the command must contain {name} or {address} as a placeholder for the host, such as 'ssh admin@{address}'"
+        )
     try:
         return shlex.split(command or "")
     except ValueError as error:
@@ -61,24 +63,41 @@ def _words(_context: click.Context, _parameter: click.Parameter, command: str | 
 @click.command(cls=_Drill)
 @which_lab
 @click.argument("fault", type=click.Choice(list(FAULTS)), metavar="FAULT")
-@click.option("--for", "seconds", type=DURATION, default="30s", show_default=True, help="How long it lasts: 30s, 5m.")
+@click.option(
+    "--for",
+    "seconds",
+    type=DURATION,
+    default="30s",
+    show_default=True,
+    help="Duration of the fault, such as 30s or 5m.",
+)
 @click.option(
     "--ssh",
     metavar="COMMAND",
-    callback=_words,
-    help="Drill the cluster in use, whose machines this command logs in to: 'ssh admin@{address}', 'vagrant ssh {name} --'.",
+    callback=_parse_ssh_command,
+    help="Run the drill on the current cluster's machines, and log in to them with this command, such as 'ssh "
+    "admin@{address}' or 'vagrant ssh {name} --'.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask before machines are drilled.")
-@click.option("--image", default="busybox:1.36", show_default=True, help="The busybox of the drill's applications.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation when using --ssh.")
+@click.option(
+    "--image", default="busybox:1.36", show_default=True, help="Busybox image for the drill's test workloads."
+)
 @format_option
 @click.pass_obj
 def drill(
     session: Session, name: str, fault: str, seconds: float, ssh: list[str], yes: bool, image: str, output: str
 ) -> None:
-    """Let something go wrong on a lab or on machines for a while, undo it, and say which promises held.
+    """Inject a fault and check that the cluster's guarantees hold.
 
-    Meanwhile a few applications of the drill's own run there, in a namespace that goes with them. Pods on a node that is killed
-    are stopped, whoever they belong to. Ctrl-C ends the fault early. Exit code 1: a promise was broken.
+    The drill runs test workloads in a temporary namespace, injects the fault into a lab or into machines (--ssh),
+    removes the fault, and reports which promises were kept. Killing a node stops all its pods, including yours. Ctrl-C
+    removes the fault early. The exit code is 1 if a promise was broken.
+
+    \b
+    Examples:
+      sudo steer drill quorum-loss
+      sudo steer drill partition --for 1m
+      steer drill kill-node --ssh 'ssh admin@{address}'
     """
     from lab import cluster  # noqa: PLC0415 - keeps help quick
     from lab.drill import fullnode, lostdisk, poweroff  # noqa: PLC0415
@@ -88,38 +107,42 @@ def drill(
     from steersman import Client, config  # noqa: PLC0415
 
     if not SHORTEST_S <= seconds <= LONGEST_S:
-        raise click.BadParameter(f"{seconds:g} s: a fault lasts from {SHORTEST_S} s to an hour", param_hint="--for")
+        raise click.BadParameter(
+            f"{seconds:g} s is out of range: the duration must be between {SHORTEST_S} s and 1 hour", param_hint="--for"
+        )
     if click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT:
         name = config.load(session.config, session.cluster).name if ssh else session.cluster or name
     connect = partial(Client.connect, name, path=session.config)
     hosts: Hosts
     if ssh and fault in (lostdisk.NAME, poweroff.NAME, fullnode.NAME):
-        raise LabError(f"{fault} runs on labs only: leave out --ssh")
+        raise LabError(f"{fault} runs only on labs: remove --ssh")
     if ssh:
         with connect() as client:
             hosts = Machines(name, client, ssh, seconds)
-        question = f"{FAULTS[fault]} Applications may suffer. Do that to the cluster {name!r} for {seconds:g} s?"
+        question = (
+            f"{FAULTS[fault]} This may disrupt applications. Run the drill on the cluster {name!r} for {seconds:g} s?"
+        )
         if not (yes or (sys.stdin.isatty() and click.confirm(question, err=True))):
-            raise LabError(f"nothing was done to {name!r}: agree in a terminal, or by --yes")
+            raise LabError(f"the drill on {name!r} was not started: confirm it in a terminal, or pass --yes")
     else:
         try:
             hosts = LabHosts(cluster.load_running(name))
         except LabError as error:
-            raise LabError(f"{error}; for machines, say by --ssh how to log in") from None
+            raise LabError(f"{error}; to run a drill on real machines, use --ssh") from None
         cluster.check_root()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, _interrupt_once)
     if fault == lostdisk.NAME:
-        found = lostdisk.run(cluster.load_running(name), session.config, image, timed())
+        verdict = lostdisk.run(cluster.load_running(name), session.config, image, timed())
     elif fault == poweroff.NAME:
-        found = poweroff.run(cluster.load_running(name), session.config, image, timed())
+        verdict = poweroff.run(cluster.load_running(name), session.config, image, timed())
     elif fault == fullnode.NAME:
-        found = fullnode.run(cluster.load_running(name), session.config, image, timed())
+        verdict = fullnode.run(cluster.load_running(name), session.config, image, timed())
     else:
-        found = run(fault, hosts, connect, seconds, image, timed())
+        verdict = run(fault, hosts, connect, seconds, image, timed())
     if output == "json":
-        print_json(found.to_dict())
+        print_json(verdict.to_dict())
     else:
-        rows = [(one.promise, "yes" if one.kept else "NO", one.words) for one in found.promises]
-        print_rows([("PROMISE", "KEPT", "FIGURES"), *rows])
-    sys.exit(INTERRUPTED if found.interrupted else 0 if found.kept else 1)
+        rows = [(promise.title, "yes" if promise.kept else "NO", promise.words) for promise in verdict.promises]
+        print_rows([("PROMISE", "KEPT", "DETAILS"), *rows])
+    sys.exit(INTERRUPTED if verdict.interrupted else 0 if verdict.kept else 1)

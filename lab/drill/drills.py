@@ -62,7 +62,7 @@ def _quorum_loss(scene: Scene) -> Iterator[str]:
     others = [host for host in scene.hosts.members if host != scene.leader]
     victims = (scene.leader, *others[: len(scene.hosts.members) // 2])
     with scene.hosts.members_killed(victims):
-        yield f"{_named(victims)} {scene.hosts.killed_means}: no majority is left to write"
+        yield f"{_named(victims)} {scene.hosts.killed_means}: the cluster has lost quorum"
 
 
 @contextmanager
@@ -71,7 +71,7 @@ def _partition(scene: Scene) -> Iterator[str]:
     if len(scene.hosts.members) > 1:
         here.insert(0, scene.leader)
     with scene.hosts.split(here):
-        yield f"{_named(here)} cut off from all others"
+        yield f"{_named(here)} cut off from all other hosts"
 
 
 @contextmanager
@@ -86,7 +86,7 @@ def _slow_disk(scene: Scene) -> Iterator[str]:
     with scene.hosts.slow_disk(scene.leader) as set_delay:
         scene.lead()
         set_delay(SYNC_S)
-        yield f"each sync of {scene.leader}'s disk takes {SYNC_S:g} s longer"
+        yield f"every fsync on {scene.leader} takes {SYNC_S:g} s longer"
 
 
 @contextmanager
@@ -104,14 +104,16 @@ def _clock_jump(scene: Scene) -> Iterator[str]:
         scene.lead()
         set_clock(CLOCK)
         try:
-            yield f"the clock of {scene.leader} is wrong by {CLOCK}"
+            yield f"the clock of {scene.leader} is off by {CLOCK}"
         finally:
             set_clock("+0")
 
 
 def _embedded(client: Client) -> None:
     if client.members().etcd:
-        raise LabError("this drill is about the disk of a member, and the state of this cluster is in etcd")
+        raise LabError(
+            "this drill tests a member's disk, and does not apply to a cluster that stores its state in etcd"
+        )
 
 
 def _named(names: Sequence[str]) -> str:

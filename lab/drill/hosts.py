@@ -60,7 +60,7 @@ class Hosts(Protocol):
 class LabHosts:
     """`Hosts` of a lab."""
 
-    killed_means = "without power"
+    killed_means = "powered off"
 
     def __init__(self, topology: Topology) -> None:
         self.name = topology.name

@@ -56,10 +56,14 @@ class Machines:
             self._on(
                 host,
                 _require(
-                    f"ip -o address | grep -qF {shlex.quote(f' {address}/')}", f"the host has no address {address}"
+                    f"ip -o address | grep -qF {shlex.quote(f' {address}/')}",
+                    f"the host does not have the address {address}",
                 ),
-                _require(f"systemctl is-active --quiet {unit}", f"the unit {unit} does not run"),
-                _require(f"[ ! -e {FOLDER} ]", f"another drill's fault is there: `sh {FOLDER}/undo` ends it"),
+                _require(f"systemctl is-active --quiet {unit}", f"the unit {unit} is not running"),
+                _require(
+                    f"[ ! -e {FOLDER} ]",
+                    f"a fault from another drill is still active: run `sh {FOLDER}/undo` to remove it",
+                ),
             )
 
     @contextmanager
@@ -96,7 +100,7 @@ class Machines:
     def own_clock(self, member: str) -> AbstractContextManager[Callable[[str], None]]:
         find = "ls /usr/lib/*/faketime/libfaketime.so.1 2>/dev/null"
         library, *_ = self._on(
-            member, _require(find, "it lacks what sets a clock: apt-get install libfaketime")
+            member, _require(find, "libfaketime is not installed: run apt-get install libfaketime")
         ).split()
         settings = {"LD_PRELOAD": library, "FAKETIME_TIMESTAMP_FILE": f"{FOLDER}/setting", **faults.FAKETIME}
         return self._started_with(member, settings)
@@ -125,7 +129,7 @@ class Machines:
         )
         folder = shlex.quote(command[command.index("--data-dir") + 1])
         fill = f"fallocate --length $(df --output=avail --block-size=1 {folder} | tail -n 1) {folder}/drill-filler"
-        filled = _require(f"{fill} || [ -s {folder}/drill-filler ]", "its disk cannot be filled")
+        filled = _require(f"{fill} || [ -s {folder}/drill-filler ]", "cannot fill the disk")
         return nullcontext(partial(self._fault, member, [filled], [f"rm -f {folder}/drill-filler"]))
 
     def running(self, argument: str) -> int:
@@ -168,10 +172,10 @@ class Machines:
                 check=False,
             )
         except (OSError, subprocess.TimeoutExpired) as error:
-            raise LabError(f"{host} is not reached by `{shlex.join(argv)}`: {error}") from None
+            raise LabError(f"cannot reach {host} with `{shlex.join(argv)}`: {error}") from None
         if done.returncode:
             why = done.stderr.strip()[-500:] or f"exit code {done.returncode}"
-            raise LabError(f"{host}, by `{shlex.join(argv)}`: {why}")
+            raise LabError(f"{host} (via `{shlex.join(argv)}`): {why}")
         return done.stdout
 
 

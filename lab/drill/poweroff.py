@@ -78,7 +78,7 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
     progress(f"a StatefulSet has written {ROWS} rows to its volume")
     with faults.powered_off(topology, *topology.controls, *topology.workers):
         keys = _age_certificates(topology)
-    fault = f"all members and nodes are switched on with certificates from {DAYS} days ago"
+    fault = f"all members and nodes are powered on with certificates from {DAYS} days ago"
     progress(fault)
     began = CLOCK.monotonic()
     answers = eventually(lambda: client.cluster_status(timeout=2.0).leader)
@@ -86,7 +86,9 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
     renewed = _renewed_nodes(topology, keys)
     rows = int(log()[1]) if eventually(lambda: containers() - before and log()) else 0
     promises = (
-        Promise("the control plane comes back", answers, "a member leads" if answers else "no member leads", {}),
+        Promise(
+            "the control plane comes back", answers, "a leader was elected" if answers else "no leader was elected", {}
+        ),
         Promise("nodes renew without a token", renewed == len(keys), f"{renewed} of {len(keys)}", {"nodes": renewed}),
         Promise("pods start with their data", rows == ROWS, f"{rows} of {ROWS} rows", {"rows": rows}),
     )

@@ -60,7 +60,7 @@ class _Applications:
         if missing > 0:
             return f"{missing} pods of {self.namespace} are not Ready"
         unserved = [node for node in self.nodes if not self._log(node, tail_lines=1).startswith("ok ")]
-        return f"the Service web in {self.namespace} does not answer on {', '.join(unserved)}" if unserved else ""
+        return f"the Service web in {self.namespace} is not reachable from {', '.join(unserved)}" if unserved else ""
 
     def node_of_one(self) -> str:
         return self._client.get(Pod, "one-0", self.namespace).spec.node_name
@@ -90,7 +90,7 @@ def _problem(client: Client) -> str:
     """What is wrong with the cluster; empty if nothing is. Raises ApiError."""
     status = client.cluster_status(timeout=2.0)
     if not status.leader:
-        return "no member leads"
+        return "there is no leader"
     for member in status.members:
         if not member.reachable or member.problem:
             return f"{member.name} {member.problem or 'cannot be reached'}"
@@ -117,7 +117,7 @@ def _wait(hosts: Hosts, client: Client, applications: _Applications) -> float:
         elif now - well_since >= STEADY_S:
             return well_since - began
         if problem and now - began > limit:
-            raise LabError(f"the cluster {hosts.name!r} is not well after {now - began:.0f} s: {problem}")
+            raise LabError(f"the cluster {hosts.name!r} is still unhealthy after {now - began:.0f} s: {problem}")
         time.sleep(LOOK_S)
 
 
@@ -148,7 +148,7 @@ class _Run:
         one = str(ONE_S + int(CLOCK.now().timestamp()) % 1_000_000)
         with _applications(self._client, image, one) as applications:
             _wait(self._hosts, self._client, applications)
-            progress("a Service with clients on every node, and a StatefulSet are there")
+            progress("the test workloads are ready: a Service with clients on every node, and a StatefulSet")
             victim = applications.node_of_one()
             leader = self._client.cluster_status().leader
             scene = Scene(self._hosts, self._client, leader, victim)
@@ -156,7 +156,7 @@ class _Run:
             with Places(self._hosts, one) as places:
                 with Writer(writing, applications.namespace) as writer:
                     self._suffer(scene, progress)
-                    progress("interrupted: the fault is undone" if self._interrupted else "the fault is undone")
+                    progress("interrupted: the fault was removed" if self._interrupted else "the fault was removed")
                     recovered = _wait(self._hosts, self._client, applications)
                     time.sleep(SETTLED_S)  # what its end may still bring
                 lost = writer.lost()
@@ -188,7 +188,7 @@ class _Run:
                 while (left := ends - CLOCK.monotonic()) > 0:
                     if self._drill.takes_node and not self._noticed and self._lost(scene.node):
                         self._noticed = CLOCK.monotonic() + SETTLED_S
-                        progress(f"the cluster noticed that {scene.node} is silent")
+                        progress(f"the cluster detected that {scene.node} is unreachable")
                     time.sleep(min(left, LOOK_S))
         except KeyboardInterrupt:
             self._interrupted = True
@@ -224,7 +224,8 @@ def run(
     """
     if DRILLS[name].takes_node and len(hosts.nodes) < 2:
         raise LabError(
-            f"{name} takes a node away, and this cluster has {len(hosts.nodes)}: add one first (in a lab: `steer lab add-host`)"
+            f"{name} takes one node down, and this cluster has only {len(hosts.nodes)}: add a node first (in a "
+            "lab: `steer lab add-host`)"
         )
     with connect() as client, connect() as writing:
         try:
@@ -232,5 +233,5 @@ def run(
         except ApiError as error:
             problem = error.message
         if problem:
-            raise LabError(f"the cluster {hosts.name!r} is not well, so a drill would show nothing: {problem}")
+            raise LabError(f"the cluster {hosts.name!r} must be healthy before a drill: {problem}")
         return _Run(name, hosts, client, seconds).run(writing, image, progress)

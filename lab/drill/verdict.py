@@ -5,20 +5,31 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 from typing import Any
 
+# Scripts select promises in the JSON output by name, so the names are fixed. The table shows these titles instead.
+TITLES = {
+    "a Service answers": "a Service stays available",
+    "containers run on": "containers keep running",
+    "all is well again": "the cluster recovers",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Promise:
-    """One promise. `figures` are for programs, `words` say the same to people."""
+    """The result of one check. `promise` and `figures` are for programs; `title` and `words` say the same to people."""
 
     promise: str
     kept: bool
     words: str
     figures: dict[str, Any]
 
+    @property
+    def title(self) -> str:
+        return TITLES.get(self.promise, self.promise)
+
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """What became of a lab in a drill."""
+    """The outcome of one drill."""
 
     drill: str
     lab: str
@@ -37,13 +48,13 @@ class Verdict:
 
 
 def writes(acknowledged: int, lost: int, stood_still_s: float) -> Promise:
-    words = f"{acknowledged} acknowledged, {lost} lost; none for {stood_still_s:.1f} s at the longest"
+    words = f"{acknowledged} acknowledged, {lost} lost; the longest gap between writes was {stood_still_s:.1f} s"
     figures = {"acknowledged": acknowledged, "lost": lost, "longestWithoutSeconds": round(stood_still_s, 1)}
     return Promise("no acknowledged write is lost", not lost, words, figures)
 
 
 def places(most: int) -> Promise:
-    words = f"at {most} place{'s' * (most != 1)} at once"
+    words = f"at most {most} instance{'s' * (most != 1)} running at once"
     return Promise("no pod of a StatefulSet runs twice", most <= 1, words, {"places": most})
 
 
@@ -51,7 +62,7 @@ def service(sent: int, explained: int, failed: int, longest_s: float) -> Promise
     """`explained`: failures before the cluster could notice what is wrong; `failed`: all others."""
     words = f"{sent} requests, {failed} failed; the longest took {longest_s:.1f} s"
     if explained:
-        words += f"; {explained} more failed before the cluster had noticed that a node is silent"
+        words += f"; {explained} more failed before the cluster detected the unreachable node"
     figures = {
         "requests": sent,
         "failed": failed,
@@ -62,9 +73,11 @@ def service(sent: int, explained: int, failed: int, longest_s: float) -> Promise
 
 
 def containers(watched: int, restarted: list[str]) -> Promise:
-    words = f"{len(restarted)} of {watched} started again" + (f": {', '.join(restarted[:3])}" if restarted else "")
+    words = f"{len(restarted)} of {watched} restarted" + (f": {', '.join(restarted[:3])}" if restarted else "")
     return Promise("containers run on", not restarted, words, {"containers": watched, "restarted": restarted})
 
 
 def recovery(seconds: float) -> Promise:
-    return Promise("all is well again", True, f"{seconds:.1f} s after the fault's end", {"seconds": round(seconds, 1)})
+    return Promise(
+        "all is well again", True, f"{seconds:.1f} s after the fault was removed", {"seconds": round(seconds, 1)}
+    )

@@ -56,10 +56,11 @@ def provider_of(name: str) -> Provider:
     known = names()
     if name in known:
         raise LabError(
-            f"{name} was not made by `steer cluster create`: its hosts are yours. Plays in ansible/ add and remove them; "
-            f"{configuration.default_path()} is where steer knows it from"
+            f"{name} was not created by `steer cluster create`, so this command cannot manage its hosts. Use the "
+            "playbooks in ansible/ to add or remove hosts. The cluster is configured in "
+            f"{configuration.default_path()}"
         )
-    raise LabError(f"there is no cluster {name!r}; there are: {', '.join(known) or 'none'}")
+    raise LabError(f"cluster {name!r} not found; known clusters: {', '.join(known) or 'none'}")
 
 
 def create(name: str, provider: str, control: int, nodes: int, progress: Progress) -> None:
@@ -73,10 +74,12 @@ def create(name: str, provider: str, control: int, nodes: int, progress: Progres
     found = names()
     configured = name in configuration.read(configuration.default_path())["clusters"]
     if configured or found.get(name, provider) != provider:
-        raise LabError(f"there is a cluster {name} already: take another name, or `steer cluster delete {name}` first")
+        raise LabError(
+            f"the cluster {name} already exists: choose another name, or run `steer cluster delete {name}` first"
+        )
     path = kubeconfig.default_path()
     kubeconfig.read(path)  # better to find its errors before there is a cluster
-    progress(f"creating cluster {name} in {provider}")
+    progress(f"creating cluster {name} with provider {provider}")
     providers()[provider].create(name, control, nodes, progress)
     created = configuration.load(cluster=name)
     user = invoker.current()
@@ -159,7 +162,7 @@ async def _all_ready(name: str, nodes: list[str], progress: Progress) -> None:
             await readiness.nodes_ready(set(nodes) - ready, client, progress)
     except TimeoutError:
         raise LabError(
-            f"not every node of {name} was Ready within {READY_S:g} s: `steer cluster describe {name}`"
+            f"not every node of {name} was Ready within {READY_S:g} s: see `steer cluster describe {name}`"
         ) from None
 
 
@@ -203,13 +206,13 @@ async def described(name: str, provider: str, *, hosts: bool) -> Document:
         ]
         document["status"] = "DEGRADED" if away else "RUNNING"
         if away:
-            document["statusMessage"] = f"not there or not Ready: {', '.join(away)}"
+            document["statusMessage"] = f"missing or not Ready: {', '.join(away)}"
     except TimeoutError:
-        document["statusMessage"] = f"the API did not answer within {ANSWER_S:g} s"
+        document["statusMessage"] = f"the API did not respond within {ANSWER_S:g} s"
     except ApiError as error:
         document["statusMessage"] = error.message
     except configuration.ConfigError as error:
-        document["statusMessage"] = f"made in part, or by another user: {error}"
+        document["statusMessage"] = f"only partly created, or created by another user: {error}"
     if document["status"] == "ERROR" and provider and await asyncio.to_thread(providers()[provider].is_stopped, name):
         document |= {"status": "STOPPED", "statusMessage": _stopped(name)}
     document["currentNodeCount"] = len(nodes)

@@ -19,7 +19,7 @@ Document = dict[str, Any]
 
 COLUMNS = ("NAME", "PROVIDER", "VERSION", "ENDPOINT", "NUM_NODES", "STATUS", "CURRENT")
 MAX_NODES = 99
-_quiet = click.option("-q", "--quiet", is_flag=True, help="Do not ask: for scripts.")
+_quiet = click.option("-q", "--quiet", is_flag=True, help="Do not ask for confirmation.")
 
 
 class _Cluster(Command):
@@ -33,34 +33,44 @@ class _Cluster(Command):
         try:
             return super().invoke(ctx)
         except KeyboardInterrupt:
-            raise click.ClickException("interrupted: the same command again goes on where this one stopped") from None
+            raise click.ClickException("interrupted: repeat the command to continue") from None
 
 
 def _check_nodes(name: str, nodes: int) -> None:
     if nodes == 0:
-        raise LabError(f"--num-nodes 0: a cluster keeps one node at least; `steer cluster delete {name}` ends it")
+        raise LabError(
+            f"--num-nodes 0: a cluster needs at least one node; to delete the cluster, run `steer cluster delete {name}`"
+        )
     if not 0 < nodes <= MAX_NODES:
         raise LabError(f"--num-nodes {nodes}: use a number from 1 to {MAX_NODES}")
 
 
 @click.command(cls=_Cluster)
 @click.argument("name")
-@click.option("--num-nodes", default=3, show_default=True, help="Hosts that run pods.")
+@click.option("--num-nodes", default=3, show_default=True, help="Number of nodes.")
 @click.option(
     "--control",
     type=click.Choice(["1", "3", "5"]),
     default="1",
     show_default=True,
-    help="Members of the control plane.",
+    help="Number of control plane members.",
 )
 @click.option(
     "--provider",
     default="netns",
     show_default=True,
-    help="What its hosts are: netns, network namespaces of this machine; vagrant, virtual machines.",
+    help="Where the hosts run: netns (network namespaces on this machine) or vagrant (virtual machines).",
 )
 def create(name: str, num_nodes: int, control: str, provider: str) -> None:
-    """Make a cluster, and make it the current one of steer and kubectl."""
+    """Create a cluster on this machine.
+
+    The new cluster becomes the current cluster of steer and kubectl.
+
+    \b
+    Examples:
+      sudo steer cluster create demo --num-nodes 2
+      steer cluster create demo --provider vagrant --control 3
+    """
     from lab.lifecycle import clusters  # noqa: PLC0415 - keeps help quick
 
     _check_nodes(name, num_nodes)
@@ -75,7 +85,12 @@ def create(name: str, num_nodes: int, control: str, provider: str) -> None:
 @click.command("list", cls=_Cluster)
 @format_option
 def list_clusters(output: str) -> None:
-    """List the clusters that are known here, and how they are."""
+    """List the known clusters and their status.
+
+    \b
+    Examples:
+      steer cluster list
+    """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     async def look() -> list[Document]:
@@ -88,7 +103,7 @@ def list_clusters(output: str) -> None:
     elif found:
         _print_table(found)
     else:
-        click.echo("There are no clusters: `steer cluster create NAME` makes one.", err=True)
+        click.echo("No clusters found. Create one with `steer cluster create NAME`.", err=True)
 
 
 def _print_table(clusters: list[Document]) -> None:
@@ -114,7 +129,12 @@ def _row(document: Document) -> list[str]:
 @click.argument("name")
 @format_option
 def describe(name: str, output: str) -> None:
-    """Show a cluster and its hosts."""
+    """Show the details of a cluster and its hosts.
+
+    \b
+    Examples:
+      steer cluster describe demo
+    """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     known = clusters.names()
@@ -134,11 +154,19 @@ def describe(name: str, output: str) -> None:
 
 @click.command(cls=_Cluster)
 @click.argument("name")
-@click.option("--num-nodes", type=int, required=True, help="How many nodes it shall have.")
+@click.option("--num-nodes", type=int, required=True, help="Desired number of nodes.")
 @click.option("--delete-volumes", is_flag=True, help="Remove nodes even if they have volumes. Their data is lost.")
 @_quiet
 def resize(name: str, num_nodes: int, delete_volumes: bool, quiet: bool) -> None:
-    """Add nodes to a cluster, or drain and remove its newest nodes. Nodes that have volumes are not removed."""
+    """Change the number of nodes in a cluster.
+
+    To shrink a cluster, its newest nodes are drained and removed. A node that has volumes is removed only with
+    --delete-volumes.
+
+    \b
+    Examples:
+      sudo steer cluster resize demo --num-nodes 4
+    """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     _check_nodes(name, num_nodes)
@@ -153,7 +181,14 @@ def resize(name: str, num_nodes: int, delete_volumes: bool, quiet: bool) -> None
 @click.argument("name")
 @format_option
 def stop(name: str, output: str) -> None:
-    """Switch a cluster's hosts off and keep its data. `steer cluster start` resumes it."""
+    """Power off a cluster's hosts and keep its data.
+
+    `steer cluster start` resumes it.
+
+    \b
+    Examples:
+      sudo steer cluster stop demo
+    """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     clusters.provider_of(name).stop(name, timed())
@@ -167,7 +202,14 @@ def stop(name: str, output: str) -> None:
 @click.argument("name")
 @format_option
 def start(name: str, output: str) -> None:
-    """Resume a cluster after `steer cluster stop` or a reboot, and wait until its nodes are Ready."""
+    """Resume a stopped cluster.
+
+    Use it after `steer cluster stop` or a reboot. Waits until the nodes are Ready.
+
+    \b
+    Examples:
+      sudo steer cluster start demo
+    """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     clusters.start(name, timed())
@@ -181,7 +223,15 @@ def start(name: str, output: str) -> None:
 @click.argument("names", nargs=-1, required=True, metavar="NAME…")
 @_quiet
 def delete(names: tuple[str, ...], quiet: bool) -> None:
-    """End clusters with all that is on them; steer and kubectl forget them."""
+    """Delete clusters with all their data.
+
+    The clusters are also removed from the configuration of steer and kubectl.
+
+    \b
+    Examples:
+      sudo steer cluster delete demo
+      sudo steer cluster delete demo staging --quiet
+    """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
     makers = {name: clusters.provider_of(name).name for name in names}
@@ -200,6 +250,6 @@ def _ask(what: str) -> None:
     try:
         agreed = click.confirm("Do you want to continue", default=True, err=True)
     except click.Abort:
-        raise LabError("no answer, and nothing done: scripts use --quiet") from None
+        raise LabError("aborted: confirmation is required. In scripts, pass --quiet") from None
     if not agreed:
-        raise LabError("nothing done")
+        raise LabError("aborted: nothing was changed")

@@ -19,15 +19,17 @@ class NetnsProvider:
 
     def create(self, name: str, control: int, nodes: int, progress: Progress) -> None:
         if name in self.names():  # it may hold data, which an interruption below would delete
-            raise LabError(f"there is a cluster {name} already: take another name, or run `steer cluster start {name}`")
+            raise LabError(
+                f"the cluster {name} already exists: choose another name, or run `steer cluster start {name}`"
+            )
         try:
             run(startup.up(name, {"control": control, "nodes": nodes}, invoker.current(), progress))
         except KeyboardInterrupt:
             cluster.down(name, progress)
-            raise LabError(f"interrupted: nothing is left of {name}") from None
+            raise LabError(f"interrupted: the partly created cluster {name} was removed") from None
         except LabError as error:
             if name in cluster.names():  # it is kept so that its logs can be read
-                raise LabError(f"{error}\n`steer cluster delete {name}` clears it up") from error
+                raise LabError(f"{error}\nTo clean up, run `steer cluster delete {name}`") from error
             raise
 
     def access(self, name: str) -> ClusterConfig | None:

@@ -43,12 +43,11 @@ OFF_STATES: Final = {"shutoff", "poweroff"}  # of libvirt and of VirtualBox
 JOIN: Final = "ansible/join-node.yml"
 LAST_WORDS: Final = 15  # lines of the log that a failure repeats
 
-VAGRANTFILE: Final = """\
-# The machines of one cluster, made by `steer cluster create`. Vagrant's own commands work in this folder; settings are
-# in lab.yaml.
-ENV["STEERSMAN_LAB"] = File.join(__dir__, "lab.yaml")
-load {project!r}
-"""
+VAGRANTFILE: Final = (
+    "# The machines of one cluster, created by `steer cluster create`. You can run Vagrant's commands in this "
+    'directory.\n# The settings are in lab.yaml.\nENV["STEERSMAN_LAB"] = File.join(__dir__, "lab.yaml")\nload '
+    "{project!r}\n"
+)
 
 
 class VagrantProvider:
@@ -69,9 +68,8 @@ class VagrantProvider:
             present = self._settings(name)
             if any(present.get(key) != value for key, value in wanted.items()):
                 raise LabError(
-                    f"{name} was begun with {present.get('control')} members and {present.get('nodes')} nodes: go on "
-                    f"with the same "
-                    f"numbers, or clear it up by `steer cluster delete {name}`"
+                    f"{name} was partly created with {present.get('control')} members and {present.get('nodes')} "
+                    f"nodes: repeat the command with the same numbers, or run `steer cluster delete {name}`"
                 )
         else:
             self._begin(name, wanted)
@@ -79,21 +77,21 @@ class VagrantProvider:
             self._up(name, progress)
         except (KeyboardInterrupt, LabError) as error:
             raise LabError(
-                f"{str(error) or 'interrupted'}\nThe machines that were made stay: the same command again goes on, "
-                f"`steer cluster delete {name}` clears them up"
+                f"{str(error) or 'interrupted'}\nThe machines created so far were kept. Repeat the command to "
+                f"continue, or run `steer cluster delete {name}` to remove them"
             ) from None
         secrets = self.root / name
         try:
             made = configuration.load(secrets / "config.yaml", name)
         except configuration.ConfigError as error:
-            raise LabError(f"Ansible left no configuration of the cluster: {error}") from None
+            raise LabError(f"Ansible did not write the cluster's configuration: {error}") from None
         configuration.save(made)
 
     def _begin(self, name: str, wanted: Mapping[str, Any]) -> None:
         taken = {self._settings(other).get("network") for other in self.names()}
         free = [network for network in NETWORKS if network not in taken]
         if not free:
-            raise LabError(f"{len(NETWORKS)} clusters of machines is all there are networks for: delete one first")
+            raise LabError(f"at most {len(NETWORKS)} Vagrant clusters can exist at once: delete one first")
         given = _read(PROJECT / "lab.yaml") if (PROJECT / "lab.yaml").exists() else {}
         directory = self._directory(name)
         directory.mkdir(parents=True, mode=0o700)
@@ -120,7 +118,7 @@ class VagrantProvider:
         self._run(name, lambda tool: tool.destroy(node))
         settings = self._settings(name)
         self._write(name, {**settings, "nodes": settings["nodes"] - 1})
-        progress(f"the machine {node} is gone")
+        progress(f"the machine {node} was deleted")
 
     def is_stopped(self, name: str) -> bool:
         states = set(self.hosts(name).values())
@@ -141,7 +139,7 @@ class VagrantProvider:
     def delete(self, name: str, progress: Progress) -> None:
         _check_machine()
         self._run(name, lambda tool: tool.destroy())
-        progress("its machines are gone")
+        progress("its machines were deleted")
         configuration.forget(name)
         shutil.rmtree(self.root / name)
 
@@ -189,7 +187,7 @@ class VagrantProvider:
                     if line.startswith(SHOWN) and DETAIL not in line:
                         progress(line.removeprefix("==> ").rstrip(" *\n"))
             except KeyboardInterrupt:
-                progress("interrupted: waiting until Vagrant has cleaned up")
+                progress("interrupted: waiting for Vagrant to clean up")
                 os.killpg(process.pid, signal.SIGINT)  # Ansible too, as a terminal would
                 process.communicate()
                 raise
@@ -218,7 +216,7 @@ class VagrantProvider:
         log = self._log(name)
         lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
         words = "\n  ".join(lines[-LAST_WORDS:])
-        return LabError(f"`vagrant {verb}` ended with code {code} ({log}):\n  {words}")
+        return LabError(f"`vagrant {verb}` failed with exit code {code} (log: {log}):\n  {words}")
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -234,10 +232,11 @@ def _read(path: Path) -> dict[str, Any]:
 def _check_machine() -> None:
     if not (PROJECT / "Vagrantfile").exists():
         raise LabError(
-            "clusters of machines need the project's folder (Vagrantfile, ansible/): run `steer` from a checkout"
+            "the vagrant provider needs the project's Vagrantfile and ansible/ directory: run `steer` from a "
+            "source checkout"
         )
     if shutil.which("vagrant") is None:
         raise LabError(
-            "there is no `vagrant` here: install Debian's packages vagrant and vagrant-libvirt, or Vagrant with VirtualBox; "
-            "`--provider netns` needs neither"
+            "`vagrant` is not installed: install the Debian packages vagrant and vagrant-libvirt, or Vagrant "
+            "with VirtualBox. Or use `--provider netns`, which needs neither"
         )

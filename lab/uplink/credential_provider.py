@@ -15,7 +15,7 @@ def main() -> None:
             daemon.shutdown(socket.SHUT_WR)
             response = b"".join(iter(lambda: daemon.recv(65536), b""))
         except OSError as error:
-            sys.exit(f"the lab's uplink does not answer ({error}); `steer lab up` restarts it")
+            sys.exit(f"the lab's uplink is not responding ({error}); `steer lab up` restarts it")
     if not response.startswith(b"{"):
         sys.exit(response.decode(errors="replace"))
     sys.stdout.buffer.write(response)

@@ -70,7 +70,7 @@ def greeting(process: socket.socket) -> tuple[bytes, Sockets]:
     """What a process says first. Raises OSError."""
     settings, descriptors, _, _ = socket.recv_fds(process, GREETING_BYTES, len(Sockets._fields))
     if len(descriptors) != len(Sockets._fields):
-        raise ConnectionError("the DNS server's process ended")
+        raise ConnectionError("the DNS server process exited")
     return settings, Sockets(*(socket.socket(fileno=descriptor) for descriptor in descriptors))
 
 

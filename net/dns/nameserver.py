@@ -76,7 +76,9 @@ class Nameserver:
             process = await thread.run(self._find)
         except OSError as error:
             address, port = self._address
-            raise NetworkError(f"cannot answer DNS on {address}:{port}: {error.strerror or error}") from error
+            raise NetworkError(
+                f"cannot listen for DNS queries on {address}:{port}: {error.strerror or error}"
+            ) from error
         self._task = asyncio.create_task(self._keep(thread, process), name="net-dns")
 
     def changed(self, names: Names) -> None:
@@ -113,7 +115,7 @@ class Nameserver:
             self._sockets = _listen(self._address)
         if settings == self._settings:
             return process
-        log.info("the DNS server has another version or other settings, and is replaced")
+        log.info("restarting the DNS server: its version or settings have changed")
         self._outdated = process
         return None
 
@@ -140,9 +142,9 @@ class Nameserver:
             try:
                 await self._follow(process or await self._start_another(thread))
             except asyncio.IncompleteReadError:
-                log.warning("the DNS server ended, and is started again")
+                log.warning("the DNS server exited, restarting it")
             except Exception as error:
-                log.warning("the DNS server cannot be started, trying again: %s", error)
+                log.warning("cannot start the DNS server, will retry: %s", error)
             process = None
             await asyncio.sleep(RETRY_S)
 

@@ -106,7 +106,7 @@ class DnsServer:
         try:
             return self._answer(query, record, name, stream=stream)
         except Exception:
-            log.exception("cannot answer a question about %r", name)
+            log.exception("cannot answer the DNS query for %r", name)
             return _counted(refusal(query, SERVFAIL), SERVFAIL)
 
     def _answer(self, query: bytes, record: DNSRecord, name: str, *, stream: bool) -> bytes | Question:

@@ -79,7 +79,7 @@ class Upstream:
             if await self._exchange(query, nameserver, TIMEOUT_S, stream=False) is not None:
                 self.down.discard(nameserver)
             elif nameserver not in self.down:
-                log.warning("the host's nameserver %s does not respond", nameserver)
+                log.warning("the upstream nameserver %s is not responding", nameserver)
                 self.down.add(nameserver)
             await asyncio.sleep(CHECK_PERIOD_S)
         finally:

@@ -169,7 +169,7 @@ class Firewall:
                 if self._place(table, positions, openings):
                     metrics.DRIFT_REPAIRED.labels("firewall").inc()
                     log.info(
-                        "%s the rules for the cluster's traffic in %s", "set" if positions else "removed", table.name
+                        "%s the rules for the cluster's traffic in %s", "added" if positions else "removed", table.name
                     )
             except NetworkError as error:
                 errors[table.name] = str(error)

@@ -113,8 +113,10 @@ class HostLinks:
             name = link.get_attr("IFLA_IFNAME")
             if address.get_attr("IFA_LOCAL") == host_ip and name not in OWN_LINKS and interface in ("", name):
                 return Underlay(name, link.get_attr("IFLA_MTU"))
-        where = f"link {interface}" if interface else "no link of this host"
-        raise NetworkError(f"{where} has the address {host_ip}: give the node the address of one of its links")
+        where = f"interface {interface}" if interface else "no network interface of this host"
+        raise NetworkError(
+            f"{where} has the address {host_ip}: set --address to the address of one of the host's interfaces"
+        )
 
     def read(self, wanted: Items) -> Items:
         """Read the current state of the kinds of items that we manage.
@@ -125,7 +127,7 @@ class HostLinks:
         Raises:
             NetworkError: the kernel refused.
         """
-        with _explained("cannot read the host's network"):
+        with _explained("cannot read the host's network configuration"):
             return self._read(wanted)
 
     def _read(self, wanted: Items) -> Items:
@@ -267,7 +269,7 @@ class HostLinks:
             NetworkError: the kernel refused.
         """
         indexes = [index for name in names if (index := self._lookup(name))]
-        with _explained("cannot remove pods' links"):
+        with _explained("cannot remove the pods' network interfaces"):
             if len(indexes) == 1:
                 with _gone():
                     self._route.link("del", index=indexes[0])
@@ -282,7 +284,7 @@ class HostLinks:
         """The number of one of the host's own links, which seldom changes."""
         index = self._index.get(name) or self._lookup(name)
         if not index:
-            raise NetlinkError(errno.ENODEV, f"no link {name}")
+            raise NetlinkError(errno.ENODEV, f"network interface {name} not found")
         self._index[name] = index
         return index
 

@@ -72,7 +72,7 @@ class NamespaceThread:
             try:
                 enter(self._home)
             except OSError:
-                log.critical("cannot return to the host's network namespace; stopping at once")
+                log.critical("cannot return to the host's network namespace, exiting immediately")
                 os.abort()
 
     def new_namespace(self) -> int:

@@ -226,7 +226,7 @@ class Nftables:
         try:
             self._library = ctypes.CDLL(LIBRARY)
         except OSError as error:
-            raise NetworkError(f"{LIBRARY} cannot be loaded (Debian's package is libnftables1): {error}") from error
+            raise NetworkError(f"cannot load {LIBRARY} (install the package libnftables1): {error}") from error
         library = self._library
         library.nft_ctx_new.restype = ctypes.c_void_p
         library.nft_ctx_new.argtypes = [ctypes.c_uint32]
@@ -239,7 +239,7 @@ class Nftables:
         library.nft_ctx_output_set_flags.argtypes = [ctypes.c_void_p, ctypes.c_uint]
         self._context = library.nft_ctx_new(0)
         if not self._context:
-            raise NetworkError("libnftables gave no context")
+            raise NetworkError("libnftables failed to create a context")
         library.nft_ctx_buffer_output(self._context)
         library.nft_ctx_buffer_error(self._context)
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_NETFILTER)
@@ -288,7 +288,7 @@ class Nftables:
         output: bytes = self._library.nft_ctx_get_output_buffer(self._context) or b""
         errors: bytes = self._library.nft_ctx_get_error_buffer(self._context) or b""
         if failed:
-            raise NftError(f"nftables refused the rules: {_first_error(errors)}")
+            raise NftError(f"nftables rejected the rules: {_first_error(errors)}")
         return output
 
     def generation(self) -> int:
@@ -318,7 +318,7 @@ def parse_generation(message: bytes) -> int:
 def _first_error(errors: bytes) -> str:
     """The first of the library's messages, without the commands it echoes (they can be a megabyte long)."""
     line = errors.decode(errors="replace").partition("\n")[0]
-    return line[:300] or "it gave no reason"
+    return line[:300] or "no error message"
 
 
 # --- the whole table ---------------------------------------------------------------------------------------------------

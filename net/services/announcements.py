@@ -75,7 +75,7 @@ class Announcements:
             if address in self.held:
                 self.held.discard(address)
                 await self._release(address)
-                log.info("address %s is announced no more", address)
+                log.info("stopped announcing address %s", address)
         for address in wanted:
             if address not in self._tasks:
                 self._tasks[address] = asyncio.create_task(self._have(address), name=f"announce {address}")
@@ -85,7 +85,7 @@ class Announcements:
         while address not in self.held:
             if await self._is_taken(address):
                 if not waits:
-                    log.info("address %s is still another host's", address)
+                    log.info("address %s is still announced by another host, waiting", address)
                 waits = True
                 await asyncio.sleep(HELD_S)
                 continue
@@ -93,11 +93,11 @@ class Announcements:
             try:
                 await self._take(address)
             except Exception:
-                log.exception("address %s cannot be taken, trying again", address)
+                log.exception("cannot assign address %s to this host, will retry", address)
                 self.held.discard(address)
                 await asyncio.sleep(HELD_S)
                 continue
-            log.info("address %s is announced by this host", address)
+            log.info("announcing address %s from this host", address)
         for pause in REPEATS_S:
             await asyncio.sleep(pause)
             self._send(message(REQUEST, self._mac, address, address))
@@ -117,7 +117,7 @@ class Announcements:
             try:
                 self._socket.send(frame)
             except OSError as error:
-                log.warning("cannot speak to the network's neighbours: %s", error.strerror)
+                log.warning("cannot send an ARP packet: %s", error.strerror)
 
     def _read(self, channel: socket.socket) -> None:
         with suppress(BlockingIOError):

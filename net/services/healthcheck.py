@@ -59,7 +59,7 @@ class HealthChecks:
                         partial(self._serve, key), "0.0.0.0", check.port, reuse_port=True
                     )
                 except OSError as error:
-                    log.warning("cannot serve the health check of %s at port %d: %s", key, check.port, error.strerror)
+                    log.warning("cannot serve the health check of %s on port %d: %s", key, check.port, error.strerror)
                     continue
                 self._servers[key] = check.port, server
 

@@ -123,7 +123,7 @@ def _restore(lines: Iterable[str]) -> None:
     except FileNotFoundError:
         raise NetworkError("iptables is not installed: install it, or choose another --proxy-mode") from None
     if done.returncode != 0:
-        raise NetworkError(f"iptables refused the rules: {done.stderr.strip()[:300]}")
+        raise NetworkError(f"iptables rejected the rules: {done.stderr.strip()[:300]}")
 
 
 def _run(*argv: str, script: str = "") -> subprocess.CompletedProcess[str]:

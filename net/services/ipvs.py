@@ -200,7 +200,7 @@ def _restore(lines: Iterable[str]) -> None:
     if script := "\n".join(lines):
         done = _run("ipvsadm", "-R", script=f"{script}\n")
         if done.returncode != 0:
-            raise NetworkError(f"ipvsadm refused the servers: {done.stderr.strip()[:300]}")
+            raise NetworkError(f"ipvsadm rejected the virtual servers: {done.stderr.strip()[:300]}")
 
 
 def _run(*argv: str, script: str = "") -> subprocess.CompletedProcess[str]:

@@ -36,7 +36,8 @@ def usable(mode: str) -> str:
     """The mode that this host can have: not every kernel has IPVS."""
     if mode == "ipvs" and not ipvs.is_there():
         log.warning(
-            "this host has no IPVS (the kernel's module ip_vs and the program ipvsadm): Services are led to by nftables"
+            "IPVS is not available on this host (it needs the kernel module ip_vs and ipvsadm): falling back to "
+            "the proxy mode nftables"
         )
         return MODES[0]
     return mode

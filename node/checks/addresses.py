@@ -45,7 +45,7 @@ def read() -> list[Route] | None:
 
 def judge(routes: Sequence[Route] | None, ranges: Sequence[Range]) -> list[Finding]:
     if routes is None:
-        return [skipped(CHECK, "`ip route` does not list this machine's routes")]
+        return [skipped(CHECK, "cannot list this machine's routes with `ip route`")]
     foreign = [
         route
         for route in routes

@@ -36,8 +36,8 @@ def judge(time: HostTime, system: System, *, has_peers: bool) -> list[Finding]:
     now = f"{time.now:%Y-%m-%d %H:%M} UTC"
     if time.now < time.installed - TOLERANCE:
         message = (
-            f"the clock shows {now}, but Steersman was installed on {time.installed:%Y-%m-%d}: "
-            "certificates will be refused as not yet valid"
+            f"the clock shows {now}, but Steersman was installed on {time.installed:%Y-%m-%d}: certificates will "
+            "be rejected as not yet valid"
         )
         return [warning(CHECK, message, _synchronize(system))]
     if time.synchronized:
@@ -45,7 +45,7 @@ def judge(time: HostTime, system: System, *, has_peers: bool) -> list[Finding]:
     if not has_peers:
         return [ok(CHECK, now)]
     if time.synchronized is None:
-        return [skipped(CHECK, f"{now}; the kernel does not tell whether the clock is synchronized")]
+        return [skipped(CHECK, f"{now}; the kernel does not report whether the clock is synchronized")]
     return [
         warning(CHECK, "the clock is not synchronized, and will drift away from the other hosts", _synchronize(system))
     ]

@@ -48,7 +48,8 @@ def judge_node(suspects: Sequence[Suspect] | None, *, managed: bool) -> list[Fin
             ok(CHECK, f"packets are denied by default in {names}; the agent adds rules for the pod network"),
         ]
     message = (
-        f"packets are denied by default in {names}, and with --no-manage-firewall the rules are yours and not checked"
+        f"packets are denied by default in {names}; with --no-manage-firewall you manage the rules, and they are "
+        "not checked"
     )
     fix = f"remove that flag, or allow UDP port {VXLAN_PORT} between the nodes, and traffic from and to {BRIDGE} and {TUNNEL}"
     return [*findings, skipped(CHECK, message, fix)]

@@ -156,7 +156,7 @@ def _missing(state: _State, features: list[Feature], kernel: Kernel, system: Sys
         case _State.NOT_INSTALLED:
             cause, fix = f"{subject} not installed", _install_modules(system)
         case _State.KERNEL_REPLACED:
-            cause = f"{subject} gone, because the running kernel {system.kernel} was upgraded or removed"
+            cause = f"{subject} missing, because the running kernel {system.kernel} was upgraded or removed"
             fix = _other_kernel(system) if system.wsl else "sudo reboot"
         case _State.BLOCKED:
             files = " ".join(sorted({kernel.blocked[module] for module in modules}))

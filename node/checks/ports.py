@@ -91,7 +91,7 @@ def judge(listeners: Sequence[Listener], ports: Sequence[Port], server: str, pid
         if listener is None or (pid and listener.pid == pid):
             continue
         if pid and not listener.pid:
-            return [skipped(CHECK, f"finding out whether {server} holds its ports needs root")]
+            return [skipped(CHECK, f"root is required to check whether {server} is listening on its ports")]
         message = f"{server} needs TCP port {port.number}, which {describe(listener)} is using"
         fix = (
             f"stop that program (`sudo ss -ltnp sport = :{port.number}` shows it), or give {server} another {port.flag}"

@@ -51,13 +51,13 @@ def judge(resolver: Resolver, system: System) -> list[Finding]:
     if not nameservers:
         return [warning(CHECK, f"{path} has no nameserver: {CONSEQUENCE}", set_nameserver)]
     if all(_is_dead(nameserver, resolver) for nameserver in nameservers):
-        message = f"nothing listens on port 53 of {', '.join(nameservers)}, which {path} names: {CONSEQUENCE}"
+        message = f"nothing listens on port 53 of {', '.join(nameservers)}, listed in {path}: {CONSEQUENCE}"
         return [warning(CHECK, message, start_resolved if RESOLVED_STUB in nameservers else set_nameserver)]
     allowed = MAX_SEARCH_PATHS - CLUSTER_SEARCH_DOMAINS
     if len(resolver.config.searches) > allowed:
         message = f"{path} has {len(resolver.config.searches)} search domains, and pods get only the first {allowed}"
         return [warning(CHECK, message, f"remove search domains from {path}, or use full names in pods")]
-    return [ok(CHECK, f"{path} names {', '.join(nameservers)}")]
+    return [ok(CHECK, f"{path} lists {', '.join(nameservers)}")]
 
 
 def _is_dead(nameserver: str, resolver: Resolver) -> bool:

@@ -139,7 +139,9 @@ def _check_network(agent: Server, machine: system.System) -> list[Finding]:
     except msgspec.MsgspecError:
         return [
             *findings,
-            skipped(addresses.CHECK, "the cluster's ranges are known only to root, once the node has joined"),
+            skipped(
+                addresses.CHECK, "the cluster's address ranges can be read only by root, after the node has joined"
+            ),
         ]
     return findings + host.check_addresses(network)
 

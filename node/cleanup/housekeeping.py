@@ -56,7 +56,7 @@ class Housekeeping:
                 await _try(f"the sandbox of unknown pod {uid}", runtime.remove_sandbox(uid))
         if not self._network.problem:
             alive = [uid for uid, worker in self._workers.items() if not worker.torn_down]
-            await _try("links of unknown pods", self._network.retain(alive), quiet=True)
+            await _try("the network interfaces of unknown pods", self._network.retain(alive), quiet=True)
         for uid in host.checkpoint.directories():
             if uid not in self._workers:
                 await _try(f"the directory of unknown pod {uid}", self._forget(uid), quiet=True)
@@ -76,7 +76,7 @@ async def _try(what: str, removal: Awaitable[object], *, quiet: bool = False) ->
         async with asyncio.timeout(LONGEST_S):
             await removal
     except Exception as error:
-        log.warning("%s cannot be removed yet: %s", what, error)
+        log.warning("cannot remove %s, will retry: %s", what, error)
     else:
         if not quiet:
-            log.info("%s: removed", what)
+            log.info("removed %s", what)

@@ -79,12 +79,12 @@ class ImageCollector:
             if not self._fuller_than(ENOUGH):
                 return
             if name not in await self._in_use():
-                log.info("image %s is removed: the disk is full and nothing uses it", name)
+                log.info("removing unused image %s: disk usage is above the garbage collection threshold", name)
                 await self._runtime.remove_image(name)
         if self._fuller_than(FULL):
             self._events.node(
                 "FreeDiskSpaceFailed",
-                f"More than {FULL:.0%} of the disk is taken, and no unused image is left to remove",
+                f"Disk usage is above {FULL:.0%}, and there are no unused images left to remove",
                 warning=True,
             )
 

@@ -124,8 +124,8 @@ def pinned(chain: list[bytes], ca_hash: str) -> bytes:
         if hashlib.sha256(der).hexdigest() == wanted:
             return ssl.DER_cert_to_PEM_cert(der).encode()
     raise JoinError(
-        f"no certificate of the server's chain has the SHA-256 {wanted}: either --ca-hash is wrong"
-        " (`steer token create` prints the right one) or another server answers at this address",
+        f"no certificate in the server's chain has the SHA-256 hash {wanted}: either --ca-hash is wrong (`steer "
+        "token create` prints the correct value) or a different server is listening at this address",
         final=True,
     )
 
@@ -180,7 +180,7 @@ async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Iden
     try:
         chain = await asyncio.to_thread(_chain, host, port)
     except (OSError, ssl.SSLError) as error:
-        raise JoinError(f"{host}:{port} does not answer: {error}") from error
+        raise JoinError(f"cannot connect to {host}:{port}: {error}") from error
     ca = pinned(chain, ca_hash)
     key, request = await asyncio.to_thread(new_key, node_name)
     async with grpc.aio.secure_channel(joined(host, port), grpc.ssl_channel_credentials(ca)) as channel:
@@ -191,7 +191,7 @@ async def join(server: str, *, node_name: str, token: str, ca_hash: str) -> Iden
         except grpc.aio.AioRpcError as error:
             problem = ApiError.from_rpc(error)
             raise JoinError(
-                f"{server} refused the node: {problem.message}", final=problem.reason in REFUSALS
+                f"{server} rejected the node: {problem.message}", final=problem.reason in REFUSALS
             ) from error
     return Identity(answer.certificate_pem, key, answer.ca_pem or ca, tuple(answer.members) or (server,))
 
@@ -207,7 +207,7 @@ async def renew(identity: Identity, channel: grpc.aio.Channel, node_name: str) -
     try:
         answer = await node_pb2_grpc.NodeGatewayStub(channel).Renew(request, timeout=JOIN_TIMEOUT_S)
     except grpc.aio.AioRpcError as error:
-        raise JoinError(f"the certificate was not renewed: {ApiError.from_rpc(error).message}") from error
+        raise JoinError(f"certificate renewal failed: {ApiError.from_rpc(error).message}") from error
     return _renewed(identity, key, answer)
 
 

@@ -73,7 +73,7 @@ class Enrolment:
         if stored is None:
             await self._obtain("it has no certificate yet")
         elif not credentials.is_of_cluster(stored, ca_hash):
-            await self._obtain("its certificate is of another cluster")
+            await self._obtain("its certificate belongs to a different cluster")
         else:
             self.identity = stored
             if credentials.life(stored.certificate)[1] <= self._clock.now():
@@ -90,8 +90,8 @@ class Enrolment:
             for server in servers:
                 if why_join and not (token and ca_hash):
                     raise JoinError(
-                        f"the node cannot join: {why_join}, and --token-file (or --token) and --ca-hash are not both"
-                        " given; `steer token create` prints both",
+                        f"the node cannot join: {why_join}. Set both --token-file (or --token) and --ca-hash; "
+                        "`steer token create` prints their values",
                         final=True,
                     )
                 try:
@@ -103,9 +103,9 @@ class Enrolment:
                         self._use(await credentials.renew_expired(self.identity, server, name))
                         log.info("the node's expired certificate was renewed through %s", server)
                 except JoinError as error:
-                    log.warning("no certificate from %s yet: %s", server, error)
+                    log.warning("cannot get a certificate from %s, will retry: %s", server, error)
                     if error.final and not why_join:
-                        why_join = f"its expired certificate was not renewed ({error})"
+                        why_join = f"its expired certificate could not be renewed ({error})"
                     elif error.final:
                         first_refusal = min(first_refusal, self._clock.monotonic())
                         if self._clock.monotonic() - first_refusal < self._patience_s:
@@ -132,7 +132,7 @@ class Enrolment:
             try:
                 self._use(replace(self.identity, members=tuple(members)))
             except OSError as error:
-                log.warning("the members' addresses cannot be saved yet: %s", error)
+                log.warning("cannot save the control plane's addresses, will retry: %s", error)
 
     def connect(self, address: str) -> grpc.aio.Channel:
         """A channel to a member with the current certificate."""
@@ -152,7 +152,7 @@ class Enrolment:
             try:
                 await self.renew_if_due(control)
             except (JoinError, OSError) as error:
-                log.warning("the node's certificate could not be renewed yet: %s", error)
+                log.warning("cannot renew the node's certificate, will retry: %s", error)
             await asyncio.sleep(CHECK_PERIOD_S)
 
     async def renew_if_due(self, control: ControlPlane) -> None:

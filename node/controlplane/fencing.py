@@ -77,8 +77,8 @@ def fence(pods: Mapping[str, Pod], terms: Terms, now: float) -> list[Fence]:
     return [
         Fence(
             uid,
-            f"no heartbeat was acknowledged for {now - terms.acknowledged:.1f} s: the lease of {terms.lease_s:g} s and the"
-            f" pod's {tolerated_seconds(pod.spec.tolerations):g} s of toleration are over",
+            f"no heartbeat was acknowledged for {now - terms.acknowledged:.1f} s, which exceeds the lease of "
+            f"{terms.lease_s:g} s plus the pod's toleration of {tolerated_seconds(pod.spec.tolerations):g} s",
         )
         for uid, pod in pods.items()
         if now >= deadline(pod, terms)

@@ -208,7 +208,7 @@ class ControlPlane:
                 first = await call.read()
             if first is grpc.aio.EOF:
                 await _raise_status(call)
-                return False, "", "the member ended the session without a word", 0.0
+                return False, "", "the member closed the session without a response", 0.0
             welcome = first.welcome
             self.lease.lease_s, self.lease.everyone = welcome.lease_seconds, not welcome.fences_on_request
             self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
@@ -232,7 +232,7 @@ class ControlPlane:
             refused = ApiError.from_rpc(error)
             return welcomed, leader, refused.message, float(refused.retry_after)
         except TimeoutError as error:
-            return welcomed, "", str(error) or "it did not welcome the node in time", 0.0
+            return welcomed, "", str(error) or "timed out waiting for the member to accept the session", 0.0
         else:
             return welcomed, "", "the member ended the session", 0.0
         finally:
@@ -258,7 +258,7 @@ class ControlPlane:
             last_message = max(self._last_message, began)  # a slow leader is not a silent one
             given_up = last_message + min(SILENT_HEARTBEATS * period, SILENT_SHARE * self.lease.lease_s)
             if now >= given_up:
-                raise TimeoutError(f"the leader said nothing for {now - last_message:.1f} s")
+                raise TimeoutError(f"no message from the leader for {now - last_message:.1f} s")
             if max(now, wakes) >= due:
                 due = now + period
                 self._sequence += 1

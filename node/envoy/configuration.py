@@ -77,7 +77,7 @@ class Memo:
             try:
                 made = make()
             except Exception:
-                log.exception("%s cannot be built from what was received", key)
+                log.exception("cannot build the Envoy resource %s from the control plane's configuration", key)
             held = self._made[key] = sources, made
         found: T | None = held[1]
         return found

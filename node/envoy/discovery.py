@@ -149,7 +149,7 @@ class DeltaStream:
                 if not one.everything:
                     one.held[name] = ABSENT
         log.debug(
-            "%s: %d resources, %d gone",
+            "%s: %d resources sent, %d removed",
             kind.removeprefix(PREFIX),
             len(response.resources),
             len(response.removed_resources),

@@ -193,7 +193,7 @@ class EnvoyManager:
             self.on_mesh()
 
     def _refused(self, names: str, reason: str) -> None:
-        self._report_problem("ProxyRefused", f"Envoy refuses {names}, which stays as it was: {reason}")
+        self._report_problem("ProxyRefused", f"Envoy rejected {names} and keeps the previous configuration: {reason}")
 
     def _report_problem(self, reason: str, message: str) -> None:
         if message != self._problem:

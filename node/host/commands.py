@@ -15,7 +15,7 @@ def run(*command: str, ends: Container[int] = (0,)) -> str:
     try:
         done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     except FileNotFoundError:
-        raise FileNotFoundError(f"this host has no program {command[0]}") from None
+        raise FileNotFoundError(f"the program {command[0]} is not installed on this host") from None
     if done.returncode not in ends:
         output = " ".join((done.stderr or done.stdout).split())
         raise OSError(f"{command[0]}: {output.removeprefix(f'{command[0]}: ') or f'exit code {done.returncode}'}")

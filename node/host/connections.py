@@ -39,7 +39,7 @@ async def dial(netns: str, addresses: Sequence[str], port: int) -> socket.socket
                 await asyncio.get_running_loop().sock_connect(sock, (address, port))
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         except TimeoutError:
-            refusals.append(f"{kind}: {joined(address, port)} does not answer within {CONNECT_S:g} s")
+            refusals.append(f"{kind}: connection to {joined(address, port)} timed out after {CONNECT_S:g} s")
         except OSError as error:
             why = (os.strerror(error.errno) if error.errno else str(error)).lower()
             refusals.append(f"{kind}: dial {joined(address, port)}: {why}")

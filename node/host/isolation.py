@@ -34,13 +34,13 @@ async def keep_running(name: str, work: Callable[[], Awaitable[None]], sleep: Sl
         began = clock()
         try:
             await work()
-            log.warning("%s ended: it is started again", name)
+            log.warning('the loop "%s" exited unexpectedly, restarting it', name)
         except asyncio.CancelledError:
             if is_cancelled():
                 raise
-            log.warning("%s was given up by what it waited for: it is started again", name)
+            log.warning('the loop "%s" was interrupted by a cancelled operation, restarting it', name)
         except Exception:
-            log.exception("%s failed: it is started again", name)
+            log.exception('the loop "%s" failed, restarting it', name)
         if is_cancelled():  # it failed just as it was being cancelled
             raise asyncio.CancelledError
         if clock() - began > LONGEST_PAUSE_S:

@@ -73,7 +73,7 @@ def mount_idmapped(source: str | Path, target: str | Path, user_namespace: str |
             wanted = _MountAttributes(attr_set=MOUNT_ATTR_IDMAP, userns_fd=namespace.fileno())
             size = ctypes.c_size_t(ctypes.sizeof(wanted))
             if _libc.syscall(SYS_MOUNT_SETATTR, tree, b"", AT_EMPTY_PATH | AT_RECURSIVE, ctypes.byref(wanted), size):
-                raise _failed(f"map the owners in {source}")
+                raise _failed(f"set up the ID mapping for {source}")
         if _libc.syscall(SYS_MOVE_MOUNT, tree, b"", -100, os.fsencode(target), MOVE_MOUNT_F_EMPTY_PATH):
             raise _failed(f"mount {source} on {target}")
     finally:

@@ -22,8 +22,8 @@ class NodeMetrics:
         self.phase = Histogram(
             "steersman_node_pod_start_phase_seconds",
             (
-                "How long each part of a pod's start took: sandbox, network, volumes, pull, start, "
-                "total (assigned to all containers running)."
+                "Duration in seconds of each phase of pod startup: sandbox, network, volumes, pull, start, total "
+                "(from assignment until all containers are running)."
             ),
             ("phase",),
             buckets=START_BUCKETS,
@@ -33,10 +33,10 @@ class NodeMetrics:
             "steersman_node_image_pulls_total", "Image pulls by outcome.", ("outcome",), registry=registry
         )
         self.pods = Gauge(
-            "steersman_node_pods", "Pods on this node by what the agent does with them.", ("state",), registry=registry
+            "steersman_node_pods", "Number of pods on this node, by state.", ("state",), registry=registry
         )
         self.restarts = Counter(
-            "steersman_node_container_restarts_total", "Container instances after the first.", registry=registry
+            "steersman_node_container_restarts_total", "Number of container restarts.", registry=registry
         )
         self.probes = Counter(
             "steersman_node_probes_total", "Probes by kind and outcome.", ("kind", "outcome"), registry=registry
@@ -44,18 +44,26 @@ class NodeMetrics:
         self.session = Gauge(
             "steersman_node_session_up", "1 while the session with the control plane's leader is up.", registry=registry
         )
-        self.sessions = Counter("steersman_node_sessions_total", "Sessions begun.", registry=registry)
-        self.heartbeat = Histogram(
-            "steersman_node_heartbeat_seconds", "From sending a heartbeat to its acknowledgement.", registry=registry
+        self.sessions = Counter(
+            "steersman_node_sessions_total", "Number of sessions established with the control plane.", registry=registry
         )
-        self.reports = Counter("steersman_node_status_reports_total", "Pod statuses reported.", registry=registry)
+        self.heartbeat = Histogram(
+            "steersman_node_heartbeat_seconds", "Round-trip time of heartbeats in seconds.", registry=registry
+        )
+        self.reports = Counter(
+            "steersman_node_status_reports_total",
+            "Number of pod statuses reported to the control plane.",
+            registry=registry,
+        )
         self.certificate_ends = Gauge(
             "kubelet_certificate_manager_client_expiration_seconds",
-            "When the node's certificate ends, in seconds since 1970.",
+            "Expiry time of the node's certificate, in seconds since the Unix epoch.",
             registry=registry,
         )
         self.fenced = Counter(
-            "steersman_node_fenced_pods_total", "Pods stopped because the lease was lost.", registry=registry
+            "steersman_node_fenced_pods_total",
+            "Number of pods stopped because the node's lease expired.",
+            registry=registry,
         )
 
 

@@ -100,7 +100,7 @@ class ClaimUsage:
             async with asyncio.timeout(LONGEST_S):
                 fullness = await self._in_thread(self._volumes.measure, pod, volume)
         except (OSError, TimeoutError, LookupError, ValueError) as error:
-            log.debug("volume %s of pod %s cannot be measured: %s", volume.name, pod.key, error)
+            log.debug("cannot measure the usage of volume %s of pod %s: %s", volume.name, pod.key, error)
             return None
         if fullness is None:
             return None
@@ -115,13 +115,13 @@ class ClaimUsage:
             return
         if found.used > found.capacity:
             size, used = (quantity.render("storage", amount) for amount in (found.capacity, found.used))
-            text = f'The volume of claim "{claim.name}" holds {used}, more than the {size} that it was made for'
+            text = f'The volume of claim "{claim.name}" uses {used}, which exceeds its capacity of {size}'
             self._events.pod(pod, "VolumeConditionAbnormal", text, warning=True)
         capacity = str(volume.spec.get("capacity", {}).get("storage", "0"))
         if found.capacity < quantity.units(capacity):
             text = (
-                f'The volume of claim "{claim.name}" can\'t grow to {capacity} while it is mounted: '
-                "it does when its pods are restarted"
+                f'The volume of claim "{claim.name}" cannot be expanded to {capacity} while it is mounted. '
+                "Restart its pods to finish the expansion"
             )
             self._events.pod(pod, "FileSystemResizeRequired", text)
 

@@ -38,7 +38,9 @@ class KubeletSeries(Collector):
         yield name
         yield from self._running()
         start = Metric(
-            "kubelet_pod_start_duration_seconds", "From being assigned to all containers running.", "histogram"
+            "kubelet_pod_start_duration_seconds",
+            "Duration in seconds from a pod's assignment until all its containers are running.",
+            "histogram",
         )
         _copy(self._phase, start, lambda labels: {} if labels["phase"] == "total" else None)
         yield start

@@ -11,18 +11,18 @@ from node.metrics.usage import Readings
 COUNTER, GAUGE = "counter", "gauge"
 
 FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
-    "container_cpu_usage_seconds_total": (COUNTER, "CPU time of the container."),
-    "container_memory_working_set_bytes": (GAUGE, "The container's working set."),
-    "container_start_time_seconds": (GAUGE, "When the container was started, in seconds since 1970."),
-    "container_swap_usage_bytes": (GAUGE, "What the container has swapped out."),
-    "node_cpu_usage_seconds_total": (COUNTER, "CPU time of the node."),
-    "node_memory_working_set_bytes": (GAUGE, "The node's working set."),
-    "node_swap_usage_bytes": (GAUGE, "What the node has swapped out."),
-    "pod_cpu_usage_seconds_total": (COUNTER, "CPU time of the pod, ended containers included."),
-    "pod_memory_working_set_bytes": (GAUGE, "The pod's working set."),
-    "pod_swap_usage_bytes": (GAUGE, "What the pod has swapped out."),
-    "resource_scrape_error": (GAUGE, "1 if anything could not be read."),
-    "scrape_error": (GAUGE, "The same under its older name."),
+    "container_cpu_usage_seconds_total": (COUNTER, "Total CPU time of the container in seconds."),
+    "container_memory_working_set_bytes": (GAUGE, "Memory working set of the container in bytes."),
+    "container_start_time_seconds": (GAUGE, "Start time of the container, in seconds since the Unix epoch."),
+    "container_swap_usage_bytes": (GAUGE, "Swap usage of the container in bytes."),
+    "node_cpu_usage_seconds_total": (COUNTER, "Total CPU time of the node in seconds."),
+    "node_memory_working_set_bytes": (GAUGE, "Memory working set of the node in bytes."),
+    "node_swap_usage_bytes": (GAUGE, "Swap usage of the node in bytes."),
+    "pod_cpu_usage_seconds_total": (COUNTER, "Total CPU time of the pod in seconds, including terminated containers."),
+    "pod_memory_working_set_bytes": (GAUGE, "Memory working set of the pod in bytes."),
+    "pod_swap_usage_bytes": (GAUGE, "Swap usage of the pod in bytes."),
+    "resource_scrape_error": (GAUGE, "1 if there was an error while collecting resource metrics, otherwise 0."),
+    "scrape_error": (GAUGE, "Older name of resource_scrape_error."),
 }
 
 

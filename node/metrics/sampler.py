@@ -89,9 +89,9 @@ class Sampler:
         try:
             await self.sample()
         except RuntimeFailure as error:
-            log.debug("no samples: %s", error)
+            log.debug("cannot sample resource usage: %s", error)
         except Exception:
-            log.exception("no samples this time")
+            log.exception("sampling resource usage failed")
 
     async def sample(self) -> node_pb2.ResourceSamples:
         """Measure once, and send it if there is a session. Raises RuntimeFailure."""

@@ -23,7 +23,7 @@ class AddressBook:
 
     def allocate(self, uid: str) -> str:
         if self._ipam is None:
-            raise NoAddressError("the node's pod range is not known yet")
+            raise NoAddressError("the node has not been assigned a pod CIDR yet")
         allocation = self._ipam.allocate(uid, self._used)
         if not allocation.address:
             raise NoAddressError(allocation.reason)

@@ -156,7 +156,7 @@ class Mesh:
                         if self._is_due(account):
                             await self._fetch(account, pod)
                 except TokenError as error:
-                    log.info("no certificate for the mesh yet: %s", error)
+                    log.info("cannot get a mesh certificate, will retry: %s", error)
                     pause = RETRY_S
             try:
                 async with asyncio.timeout(pause):

@@ -106,7 +106,7 @@ class Networking:
         except Exception as error:
             problem = str(error) or repr(error)
             if problem != self.problem:
-                log.exception("the pod network cannot be set up, trying on")
+                log.exception("cannot set up the pod network, will retry")
             self.problem = problem
             self._broken.set()
         else:
@@ -146,7 +146,11 @@ class Networking:
             if self._namespaces is not None:
                 self._namespaces.put(address, namespace)
         except OSError as error:
-            log.warning("%s cannot be a client of the mesh: %s", address, error)
+            log.warning(
+                "cannot link the network namespace of %s, so it cannot connect to Services in the mesh: %s",
+                address,
+                error,
+            )
 
     async def detach(self, pod_uid: str) -> None:
         if self._network is not None:
@@ -215,7 +219,7 @@ class Networking:
                     await self._followed(changes)
                     continue
             except Exception:
-                log.exception("the pod network could not follow; trying again")
+                log.exception("cannot sync the pod network, will retry")
                 await self._followed(changes)
             await self._sleep(RETRY_S)
             self._outdated.set()

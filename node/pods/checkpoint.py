@@ -81,7 +81,7 @@ class Checkpoint:
             except FileNotFoundError:
                 continue
             except (OSError, msgspec.MsgspecError) as error:
-                log.warning("the record of pod %s cannot be read and is ignored: %s", uid, error)
+                log.warning("ignoring the unreadable checkpoint of pod %s: %s", uid, error)
         return found
 
     def keep(self, document: bytes, local: PodLocal) -> str:
@@ -132,7 +132,7 @@ class Checkpoint:
         try:
             _replace(self._network, msgspec.json.encode(facts))
         except OSError as error:
-            log.warning("the network's ranges cannot be saved: %s", error)
+            log.warning("cannot save the network's address ranges: %s", error)
 
     def load_network(self) -> NetworkRecord | None:
         try:

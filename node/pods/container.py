@@ -117,7 +117,7 @@ class ContainerWorker:
                     raise
                 except Exception as error:  # an instance that runs is adopted by the next round
                     log.exception(
-                        "container %s of pod %s failed in a way that nobody foresaw", self.spec.name, self.pod.pod.key
+                        "unexpected error while managing container %s of pod %s", self.spec.name, self.pod.pod.key
                     )
                     self.event("Failed", f"Error: {error}", warning=True)
                     failures += 1
@@ -396,7 +396,9 @@ class ContainerWorker:
                 await self._after_start(container, target, hooked=hooked)
                 return
             except Exception:
-                log.exception("container %s of pod %s is not attended to yet", self.spec.name, self.pod.pod.key)
+                log.exception(
+                    "error while monitoring container %s of pod %s, will retry", self.spec.name, self.pod.pod.key
+                )
                 failures += 1
                 await self._host.sleep(backoff.setup_delay(failures))
 
@@ -451,7 +453,9 @@ class ContainerWorker:
                 await self.stop(grace, reason)
                 return
             except rt.RuntimeFailure as error:
-                log.warning("container %s of pod %s is not stopped yet: %s", self.spec.name, self.pod.pod.key, error)
+                log.warning(
+                    "cannot stop container %s of pod %s, will retry: %s", self.spec.name, self.pod.pod.key, error
+                )
                 await self._host.sleep(STOP_RETRY_S)
 
     def renew(self, reason: str) -> None:

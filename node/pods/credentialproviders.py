@@ -106,7 +106,7 @@ class CredentialProvider:
                     self._default_cache_s if response.cache_duration is None else _seconds(response.cache_duration)
                 )
             except (OSError, *MALFORMED) as error:
-                why = f"it did not answer within {TIMEOUT_S:.0f}s" if isinstance(error, TimeoutError) else error
+                why = f"timed out after {TIMEOUT_S:.0f}s" if isinstance(error, TimeoutError) else error
                 raise ProviderError(
                     f"credential provider {self.name} failed for {reference.repository}: {why}"
                 ) from error
@@ -137,7 +137,7 @@ class CredentialProvider:
             raise ValueError(f"exit code {process.returncode}: {errors.decode(errors='replace').strip()[-500:]}")
         response = msgspec.json.decode(output, type=_Response)
         if response.api_version != settings.api_version:
-            raise ValueError(f"it answered with apiVersion {response.api_version}, not {settings.api_version}")
+            raise ValueError(f"its response has apiVersion {response.api_version}, expected {settings.api_version}")
         return response
 
 
@@ -161,7 +161,7 @@ def load_providers(configuration: Path, bin_dir: Path, clock: Clock) -> tuple[Cr
         except (OSError, ValueError, yaml.YAMLError, msgspec.MsgspecError) as error:
             raise ProviderError(f"{file}: {error}") from error
     if not providers:
-        raise ProviderError(f"{configuration} holds no {', '.join(CONFIG_SUFFIXES)} file")
+        raise ProviderError(f"{configuration} contains no {', '.join(CONFIG_SUFFIXES)} file")
     return tuple(providers.values())
 
 

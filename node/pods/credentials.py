@@ -59,7 +59,7 @@ def node_auths(image: str, files: Iterable[Path]) -> list[rt.RegistryAuth]:
         except FileNotFoundError:
             continue
         except (OSError, *MALFORMED) as error:
-            log.warning("%s is not read for credentials of registries: %s", file, error)
+            log.warning("cannot read registry credentials from %s: %s", file, error)
     return fitting(image, found)
 
 

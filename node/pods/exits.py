@@ -39,7 +39,7 @@ class ExitWatch:
                 log.log(
                     logging.INFO if event.connected else logging.WARNING,
                     "the container runtime %s",
-                    "answers" if event.connected else "does not answer",
+                    "is responding again" if event.connected else "is not responding",
                 )
                 self.on_connection(event.connected)
 

@@ -93,6 +93,6 @@ class Killing:
             except rt.RuntimeFailure as error:
                 if isinstance(error, rt.NotFound):
                     raise
-                log.warning("container %s is not stopped yet, trying again: %s", self._target.container_id[:12], error)
+                log.warning("cannot stop container %s, will retry: %s", self._target.container_id[:12], error)
                 await self._host.sleep(RETRY_S)
                 await self._host.runtime.stop(self._target.container_id, grace)

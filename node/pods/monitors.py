@@ -40,7 +40,7 @@ async def enforce_storage_limits(context: MonitoredPod) -> None:
         try:
             excess = await storage.excess(context.host, context.pod)
         except OSError as error:  # the next measurement may succeed
-            log.warning("what pod %s has on the disk cannot be measured: %s", context.pod.key, error)
+            log.warning("cannot measure the ephemeral storage usage of pod %s: %s", context.pod.key, error)
     context.host.events.pod(context.pod, "Evicted", excess, warning=True)
     context.end("Evicted", excess, EVICTION_GRACE_S)
 
@@ -52,5 +52,5 @@ async def renew_tokens(context: MonitoredPod, tokens: ServiceAccountTokens) -> N
         try:
             await tokens.obtain(context.pod)
         except TokenError as error:
-            log.warning("pod %s: its token cannot be renewed: %s", context.pod.key, error)
+            log.warning("cannot renew the service account token of pod %s: %s", context.pod.key, error)
         context.surroundings_changed()

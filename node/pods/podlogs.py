@@ -25,8 +25,10 @@ def show(folder: Path, place: Path = USUAL) -> None:
         if place.samefile(folder):
             return
         if not place.is_mount() and any(place.iterdir()):
-            log.warning("%s holds others' files: the logs of this node's pods are in %s alone", place, folder)
+            log.warning(
+                "%s already contains other files, so this node's pod logs are available only in %s", place, folder
+            )
             return
         kernel.mount(str(folder), place, flags=kernel.MS_BIND)
     except OSError as error:
-        log.warning("the logs of this node's pods are in %s alone: %s", folder, error)
+        log.warning("this node's pod logs are available only in %s: %s", folder, error)

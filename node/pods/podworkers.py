@@ -71,7 +71,9 @@ class PodWorkers(Mapping[str, PodWorker]):
             try:
                 self._begin(PodWorker(self._host, self._host.assignments.seed(document), document, record.local))
             except Exception:
-                log.exception("the record of pod %s cannot be taken up: it waits for the control plane", uid)
+                log.exception(
+                    "cannot adopt pod %s from its checkpoint, waiting for the control plane to send it again", uid
+                )
 
     def follow(self) -> None:
         """Start, update and stop workers to match the assignments."""
@@ -104,7 +106,7 @@ class PodWorkers(Mapping[str, PodWorker]):
             case Kill(uid=uid, reason=reason):
                 worker = self._workers[uid]
                 if not worker.torn_down:
-                    log.info("pod %s ends: %s", worker.pod.key, reason)
+                    log.info("stopping pod %s: %s", worker.pod.key, reason)
                 worker.stop(0.0)
                 self._forget_if_gone(worker)
             case ReportGone(pod=pod):
@@ -117,7 +119,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         """Whether a pod of the same name still stops here, as one that was deleted by force: the two must never run together."""
         waits = any(worker.pod.key == pod.key and not worker.torn_down for worker in self._workers.values())
         if waits and pod.uid not in self._waiting:
-            log.info("pod %s waits until the one before it has stopped", pod.key)
+            log.info("pod %s is waiting for the previous pod with the same name to stop", pod.key)
         (self._waiting.add if waits else self._waiting.discard)(pod.uid)
         return waits
 
@@ -143,7 +145,7 @@ class PodWorkers(Mapping[str, PodWorker]):
             names = {source.name for source in pod.spec.volumes if claim_name(pod.name, source) == claim.get("name")}
             for container in (*pod.spec.init_containers, *pod.spec.containers, *pod.spec.ephemeral_containers):
                 if any(mount.name in names for mount in container.volume_mounts):
-                    worker.renew(container.name, f"Volume {volume.name} turned read-only, and is being repaired")
+                    worker.renew(container.name, f"Volume {volume.name} became read-only and is being repaired")
 
     def fence(self, terms: fencing.Terms) -> float:
         """Stop the pods whose fence is due; return when the next one will be."""
@@ -198,11 +200,13 @@ class PodWorkers(Mapping[str, PodWorker]):
                 self._host.checkpoint.remove(uid)
                 worker.remove_logs()
             except Exception as error:
-                log.warning("pod %s: its directory is left to the next cleaning: %s", worker.pod.key, error)
+                log.warning(
+                    "cannot remove the directory of pod %s, the next cleanup will retry: %s", worker.pod.key, error
+                )
 
     def _failed(self, pod: Pod, error: Exception) -> None:
-        log.error("pod %s: something failed, it will be tried again", pod.key, exc_info=error)
-        self._host.events.pod(pod, "FailedSync", f"Error syncing pod, it will be tried again: {error!r}", warning=True)
+        log.error("error syncing pod %s, will retry", pod.key, exc_info=error)
+        self._host.events.pod(pod, "FailedSync", f"Error syncing pod, will retry: {error!r}", warning=True)
 
     def _later(self, work: Callable[[], None]) -> None:
         async def wait() -> None:

@@ -89,7 +89,7 @@ async def check(probe: Probe, target: Target) -> ProbeResult:
         try:
             outcome = await _check(probe, target)
         except Exception as error:  # the next probe must come all the same
-            log.exception("a probe of container %s could not be made", target.container.name)
+            log.exception("cannot run a probe of container %s", target.container.name)
             outcome = ProbeResult(False, str(error) or type(error).__name__, unknown=True)
         if not outcome.unknown:
             break

@@ -177,7 +177,7 @@ class PodWorker:
         """Keep the local state, and report it. A full disk stops no container: the record follows when there is room."""
         self._resize.follow()
         if problem := self.host.checkpoint.keep(self.document, self.local):
-            self._failed("FailedSync", f"The pod's state cannot be saved yet: {problem}")
+            self._failed("FailedSync", f"Failed to save the pod's checkpoint, will retry: {problem}")
         self.host.report(self.pod.uid, urgent)
 
     async def unless_stopping(self, work: Awaitable[T]) -> T:
@@ -368,7 +368,7 @@ class PodWorker:
                 await self._stop_containers(self.grace)
                 return
             except Exception as error:
-                log.warning("pod %s cannot be stopped yet: %s", self.pod.key, error)
+                log.warning("cannot stop pod %s, will retry: %s", self.pod.key, error)
                 self._failed("FailedKillPod", f"error killing pod: {error}")
                 await self.host.sleep(TEARDOWN_RETRY_S)
 
@@ -409,7 +409,7 @@ class PodWorker:
                 self._failed("FailedUnMount", f"UnmountVolume.TearDown failed: {error}")
                 await self.host.sleep(backoff.setup_delay(failures))
             except Exception:
-                log.exception("pod %s could not be cleaned up yet", self.pod.key)
+                log.exception("cannot clean up pod %s, will retry", self.pod.key)
                 await self.host.sleep(TEARDOWN_RETRY_S)
         self.torn_down = True
         self.changed(urgent=True)

@@ -173,8 +173,8 @@ def _text(secret: Secret, key: str) -> str:
         return base64.b64decode(secret.data[key]).decode("utf-8")
     except UnicodeDecodeError:
         raise ConfigError(
-            f"key {key} in Secret {secret.key} holds bytes that are no UTF-8 text, so it can't be an environment variable: "
-            "mount the Secret as a volume"
+            f"key {key} in Secret {secret.key} is not valid UTF-8, so it cannot be used as an environment "
+            "variable: mount the Secret as a volume"
         ) from None
 
 
@@ -227,7 +227,7 @@ def environment(pod: Pod, container: Container, around: Surroundings) -> dict[st
                 found[variable.name] = value
     for name, value in found.items():
         if "\0" in value:
-            raise ConfigError(f"environment variable {name} holds a NUL byte, which ends a variable")
+            raise ConfigError(f"environment variable {name} contains a NUL byte, which is not allowed")
     return found
 
 

@@ -125,7 +125,7 @@ class EvictionManager:
         pod = ranking.victim(pods, usage, resource, shortage.target - reading.available)
         if pod is None:
             message = f"{reading.signal} is below its threshold, and no pod that can be evicted uses enough {resource}"
-            events.node("EvictionCannotReclaim", f"{message}. Free some on the node by hand.", warning=True)
+            events.node("EvictionCannotReclaim", f"{message}. Free some on the node manually.", warning=True)
             return False
         if (worker := self._workers.get(pod.uid)) is not None and not worker.torn_down:
             await self._evict(worker, shortage, usage[pod.uid])

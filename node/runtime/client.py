@@ -98,7 +98,7 @@ def failure(error: grpc.aio.AioRpcError, reason: str, doing: str) -> RuntimeFail
     """What a failed call means."""
     words = error.details() or error.code().name
     if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
-        return RuntimeFailure(RUNTIME_UNAVAILABLE, f"{doing}: containerd does not answer: {words}")
+        return RuntimeFailure(RUNTIME_UNAVAILABLE, f"{doing}: containerd is not responding: {words}")
     return RuntimeFailure(reason, f"{doing}: {words}")
 
 

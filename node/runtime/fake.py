@@ -263,7 +263,7 @@ class FakeRuntime:
     async def logs(self, log_path: str, options: LogOptions = LogOptions()) -> AsyncIterator[LogLine]:  # noqa: B008
         since = timestamp(options.since) if options.since is not None else ""
         if log_path not in self._lines and not self._writing(log_path):
-            raise NotFound(f"there is no log at {log_path}")
+            raise NotFound(f"log file {log_path} not found")
         position = 0 if options.tail_lines is None else max(0, len(self._lines[log_path]) - options.tail_lines)
         while True:
             writing = options.follow and self._writing(log_path)
@@ -295,7 +295,7 @@ class FakeRuntime:
 
     def _container(self, container_id: str) -> Container:
         if container_id not in self._containers:
-            raise NotFound(f"container {container_id} is not there")
+            raise NotFound(f"container {container_id} not found")
         return self._containers[container_id]
 
     def _publish(self, event: RuntimeEvent) -> None:

@@ -165,7 +165,7 @@ class Assignments:
                 try:
                     held[key] = kind.decode(message.json)
                 except (msgspec.MsgspecError, ValueError) as error:  # the others count all the same
-                    log.error("%s %s cannot be read, what was known of it stays: %s", message.kind, key, error)  # noqa: TRY400
+                    log.error("cannot decode %s %s, keeping the previous version: %s", message.kind, key, error)  # noqa: TRY400
                     continue
                 if message.kind == "Pod":
                     self.documents[key] = message.json
@@ -259,7 +259,7 @@ def plan(assigned: Mapping[str, Pod], running: Collection[str], *, synced: bool)
     wanted: dict[str, Pod] = {pod.uid: pod for pod in assigned.values()}
     if synced:
         actions += [
-            Kill(uid, "it is no longer assigned to this node: deleted, or replaced by another of its name")
+            Kill(uid, "it is no longer assigned to this node: it was deleted, or replaced by a pod with the same name")
             for uid in running
             if uid not in wanted
         ]

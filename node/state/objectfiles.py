@@ -57,7 +57,7 @@ class ObjectFiles:
             try:
                 mounts.mount_tmpfs(self._secrets, "mode=0700")
             except OSError as error:
-                log.warning("Secrets are forgotten when the agent ends: %s", error)
+                log.warning("cannot mount a tmpfs for Secrets, so they are not cached across agent restarts: %s", error)
         for namespace in (*self._objects.glob("*/*/"), *self._secrets.glob("*/*/")):
             with suppress(OSError):  # only empty ones go, which earlier versions left behind
                 namespace.rmdir()
@@ -94,7 +94,7 @@ class ObjectFiles:
             try:
                 await self._in_thread(self._write, changes, self._whole)
             except OSError as error:
-                log.warning("what the control plane says cannot be kept yet: %s", error)
+                log.warning("cannot write the on-disk cache of API objects, will retry: %s", error)
                 self._waiting = {**changes, **self._waiting}
                 with suppress(OSError):
                     await self._in_thread(self._complete.unlink)

@@ -45,7 +45,7 @@ def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tu
     """
     if source := _inline(volume):
         if source not in plugins:
-            raise ConfigError(f"{source} is not served by this agent")
+            raise ConfigError(f"{source} is not supported by this agent")
         spec = getattr(volume, source)
         return plugins[source], Use(pod, volume.name, spec, None, bool(spec.get("readOnly")), around)
     found = volume_of(pod, volume, around)
@@ -91,7 +91,7 @@ def _places(volume: PersistentVolume) -> set[str] | None:
 def _unserved(volume: PersistentVolume, plugins: Plugins) -> str:
     for name, driver in DRIVERS.items():
         if name in volume.spec:
-            return f"{name} is no longer part of Kubernetes: make the volume with the CSI driver {driver}"
-    known = next((name for name in OTHERS if name in volume.spec), "its source")
+            return f"{name} was removed from Kubernetes: create the volume with the CSI driver {driver}"
+    known = next((name for name in OTHERS if name in volume.spec), "its volume source")
     served = " and ".join(sorted(plugins))
-    return f'persistentvolume "{volume.name}": {known} is not served by this agent ({served} are)'
+    return f'persistentvolume "{volume.name}": {known} is not supported by this agent (supported: {served})'

@@ -59,7 +59,7 @@ def missing() -> str:
     try:
         os.close(os.open(CONTROL, os.O_RDWR | os.O_CLOEXEC))
     except OSError as error:
-        return f"there are no loop devices ({error.strerror})"
+        return f"loop devices are not available ({error.strerror})"
     return ""
 
 
@@ -130,7 +130,7 @@ def reserve(image: Path, *, required: bool) -> None:
     if missing_bytes > disk.free:  # a failed attempt would keep what it got, and fill the disk
         raise OSError(
             errno.ENOSPC,
-            f"{image} needs {missing_bytes // MEBIBYTE} MiB more, and its disk has {disk.free // MEBIBYTE} MiB",
+            f"{image} needs {missing_bytes // MEBIBYTE} MiB more, but its disk has only {disk.free // MEBIBYTE} MiB free",
         )
     # Not posix_fallocate: where the file system can't allocate, it writes zeros, which races with the loop device.
     run("fallocate", "--length", str(image.stat().st_size), str(image))
@@ -191,7 +191,8 @@ def _release_failed(image: Path, place: Path) -> None:
     """Remove this host's mounts of a failed file system, subPaths included. Raises InUseError if others remain."""
     if lacks_room(image):
         raise OSError(
-            errno.ENOSPC, f"the disk of {image.parent} is full, and the volume is read-only until it has room"
+            errno.ENOSPC,
+            f"the disk that holds {image.parent} is full, and the volume is read-only until space is freed",
         )
     if device := _device(image):
         for point in kernel.mounts_of(Path(device).stat().st_rdev):
@@ -199,7 +200,7 @@ def _release_failed(image: Path, place: Path) -> None:
     _unmount(place)
     if has_failed(image):
         raise InUseError(
-            "the volume turned read-only after a write error, and is repaired when its containers have stopped"
+            "the volume became read-only after a write error, and will be repaired once its containers have stopped"
         )
 
 

@@ -65,10 +65,15 @@ def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
         provisioned.reserve(volume)
         state = VolumeState(local.IMAGE, requested if provisioned.has_grown(volume) else _smaller_capacity(volume))
         if diskimage.lacks_room(image):
-            message = f"The disk of {path.parent} on {local.node_of(volume)} is full, so writes may fail. Free space on that disk"
+            message = (
+                f"The disk that holds {path.parent} on {local.node_of(volume)} is full, so writes may fail. Free "
+                "space on that disk"
+            )
             return replace(state, problem=local.DISK_FULL, message=message)
         if not provisioned.is_block(volume) and diskimage.has_failed(image):
-            message = "The file system turned read-only after a write error. Its containers are restarted to repair it"
+            message = (
+                "The file system became read-only after a write error. Its containers are being restarted to repair it"
+            )
             return replace(state, problem=local.READ_ONLY, message=message)
         return state
 

@@ -47,7 +47,7 @@ def describe(volume: PersistentVolume, notes: Path) -> None:
             with (notes / PARENTS).open("a", encoding="utf-8") as parents:
                 parents.write(f"{path.parent}\n")
     except OSError as error:
-        log.debug("volume %s cannot be described yet: %s", volume.name, error)
+        log.debug("cannot write the metadata of volume %s, will retry: %s", volume.name, error)
 
 
 def _description(path: Path) -> dict[str, Any]:

@@ -42,7 +42,7 @@ class LocalPlugin(VolumePlugin):
             raise ConfigError(f'path "{path}" does not exist')
         if use.is_block and not path.is_block_device():
             raise ConfigError(
-                f'persistentvolume "{use.volume.name}" has volumeMode Block, and "{path}" is no block device'
+                f'persistentvolume "{use.volume.name}" has volumeMode Block, but "{path}" is not a block device'
             )
         if use.is_block:
             return path
@@ -97,6 +97,6 @@ def _file_system(device: Path, wanted: str) -> str:
     found = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
     if "TYPE" not in found:
         if found.keys() - {"DEVNAME"}:
-            raise ConfigError(f"{device} holds partitions, no file system: name one of them")
+            raise ConfigError(f"{device} contains a partition table, not a file system: use the path of a partition")
         run(f"mkfs.{wanted}", str(device))
     return found.get("TYPE", wanted)

@@ -25,7 +25,7 @@ class NfsPlugin(VolumePlugin):
 
     def set_up(self, use: Use) -> Path:
         if shutil.which(HELPER) is None:
-            raise ConfigError(f"this host has no {HELPER}: install the package nfs-common")
+            raise ConfigError(f"{HELPER} is not installed on this node: install the package nfs-common")
         server = use.source["server"]
         address = f"[{server}]" if ":" in server else server
         options = (*use.mount_options, *(["ro"] if use.source.get("readOnly") else []))

@@ -97,14 +97,14 @@ def _projected(pod: Pod, source: dict[str, Any], around: Surroundings) -> Payloa
         elif "serviceAccountToken" in part:
             files |= _token(pod, part["serviceAccountToken"], mode, around)
         else:
-            raise ConfigError(f"projected source {next(iter(part), 'of no kind')} is not served by this agent")
+            raise ConfigError(f"projected source {next(iter(part), '(empty)')} is not supported by this agent")
     return files
 
 
 def _token(pod: Pod, source: dict[str, Any], mode: int, around: Surroundings) -> Payload:
     token = around.tokens.get(token_spec(source))
     if token is None:
-        raise ConfigError("failed to fetch token: there is none yet")
+        raise ConfigError("failed to fetch token: no token has been issued yet")
     user = _user(pod)
     # Readable by the pod alone where its user is specified (with an fsGroup, by the group too: `atomicwriter`), as the
     # kubelet does it.

@@ -155,7 +155,7 @@ def reserve(volume: PersistentVolume) -> None:
         try:
             diskimage.reserve(image_of(volume), required=volume.metadata.annotations.get(SIZE) == RESERVED)
         except OSError as error:
-            log.debug("the disk space of volume %s is not reserved: %s", volume.name, error)
+            log.debug("cannot reserve disk space for volume %s: %s", volume.name, error)
 
 
 def has_grown(volume: PersistentVolume) -> bool:
@@ -197,7 +197,7 @@ def copy(volume: PersistentVolume, notes: Path) -> None:
             elif original.is_dir():
                 _copy_directory(volume, original)
             else:
-                raise ConfigError(f'"{original}", which it is to be a copy of, is gone')
+                raise ConfigError(f'the clone source "{original}" no longer exists')
         _note(volume, notes)
 
 
@@ -214,7 +214,7 @@ def _copy_directory(volume: PersistentVolume, original: Path) -> None:
 
 def _make_device(volume: PersistentVolume) -> None:
     if why := diskimage.missing():
-        raise ConfigError(f'persistentvolume "{volume.name}" can be no block device on this host: {why}')
+        raise ConfigError(f'persistentvolume "{volume.name}" cannot be created as a block device on this node: {why}')
     diskimage.create(image_of(volume), size_of(volume), formatted=False)
 
 
@@ -227,7 +227,11 @@ def _make_directory(volume: PersistentVolume) -> None:
         if not why:
             diskimage.create(image_of(volume), size_of(volume), formatted=True)
             return
-        log.warning("the size of volume %s is only watched: no project quotas, and %s", volume.name, why)
+        log.warning(
+            "the size limit of volume %s is monitored but not enforced: there are no project quotas, and %s",
+            volume.name,
+            why,
+        )
     fresh = path.with_name(f".{path.name}")  # it appears with its mode and limit
     fresh.mkdir(exist_ok=True)
     fresh.chmod(0o777)
@@ -295,7 +299,7 @@ def _delete(volume: PersistentVolume, notes: Path) -> None:
         if project:
             quota.release(path.parent, project)
     description_of(path).unlink(missing_ok=True)
-    log.info("the data of volume %s is deleted", volume.name)
+    log.info("deleted the data of volume %s", volume.name)
 
 
 class ProvisionedVolumes:
@@ -372,7 +376,7 @@ class ProvisionedVolumes:
                 try:
                     await self._in_thread(delete, volume, self._notes)
                 except (ConfigError, OSError) as error:
-                    log.warning("volume %s cannot be deleted yet: %s", volume.name, error)
+                    log.warning("cannot delete volume %s, will retry: %s", volume.name, error)
                     self._requested.set()
                 else:
                     self._gone.add(volume.uid)

@@ -52,7 +52,7 @@ class ServedVolumes:
         plugin, use = claims.find(pod, volume, around, self._plugins)
         with held.working:
             if held.gone:
-                raise ConfigError(f"pod {pod.key} is gone")
+                raise ConfigError(f"pod {pod.key} no longer exists")
             self._refuse_second(use)
             held.volumes[volume.name] = Served(plugin, use, plugin.set_up(use))
 

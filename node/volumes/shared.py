@@ -21,7 +21,7 @@ def is_shared(volume: PersistentVolume) -> bool:
 def check(path: Path) -> None:
     """Raises ConfigError where the nodes' common directory is not mounted: nobody else would see what is written there."""
     if not path.parent.is_mount():
-        raise ConfigError(f'the storage that nodes share is not mounted at "{path.parent}"')
+        raise ConfigError(f'the shared storage is not mounted at "{path.parent}"')
 
 
 def exists(path: Path) -> bool:

@@ -51,7 +51,7 @@ def opened(top: Path, parts: Iterable[str]) -> int:
             if made and stat.S_ISDIR(os.fstat(handle).st_mode):
                 os.chmod(f"/proc/self/fd/{handle}", mode)  # noqa: PTH101 - what was opened, whatever its name leads to by now
         if stat.S_ISLNK(os.fstat(handle).st_mode):
-            raise OSError(errno.ELOOP, "a link took its place")
+            raise OSError(errno.ELOOP, "the path was replaced by a symbolic link")
     except BaseException:
         os.close(handle)
         raise

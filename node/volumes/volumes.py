@@ -97,8 +97,8 @@ class Volumes:
         files = payload(pod, volume, around)
         if files is None:
             raise ConfigError(
-                "its source is not served: use a claim, or emptyDir, configMap, secret, downwardAPI, projected, "
-                "image, hostPath, nfs or csi"
+                "unsupported volume source: use persistentVolumeClaim, emptyDir, configMap, secret, downwardAPI, "
+                "projected, image, hostPath, nfs or csi"
             )
         directory = self.path(pod, volume)
         current = str((directory / DATA).readlink()) if (directory / DATA).is_symlink() else ""
@@ -143,7 +143,7 @@ class Volumes:
             if volume is None:
                 raise VolumeError(
                     wanted.name,
-                    f'container "{container.name}" mounts volume "{wanted.name}", which the pod does not have',
+                    f'container "{container.name}" mounts volume "{wanted.name}", which is not defined in the pod',
                 )
             try:
                 self._served.remount_if_needed(pod.uid, volume.name)
@@ -191,7 +191,7 @@ class Volumes:
         top = self.path(pod, volume).resolve()
         path = (top / wanted).resolve()
         if not path.is_relative_to(top):
-            raise VolumeError(volume.name, f"subPath {wanted!r} leads out of volume {volume.name!r}")
+            raise VolumeError(volume.name, f"subPath {wanted!r} resolves to a path outside volume {volume.name!r}")
         if volume.image is not None and not path.exists():
             raise VolumeError(volume.name, f"subPath {wanted!r} is not in image {volume.image.reference!r}")
         try:

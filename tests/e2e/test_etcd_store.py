@@ -89,7 +89,7 @@ def test_etcds_members_are_shown_and_hosts_may_come_without_one(on_etcd: Lab) ->
     lab.command("add-host", "--control")
     lab.command("remove-host", "control-4")
     refused = lab.run("lab", "remove-host", "--name", lab.topology.name, lab.members[0])
-    assert "its etcd holds a part of the cluster's state" in refused.stderr
+    assert "it runs a member of the lab's etcd cluster" in refused.stderr
     saved = lab.run("cluster", "snapshot", "save", str(lab.config.parent / "state"))
     assert saved.returncode == 1
     assert "etcdctl --endpoints https://172.29.0." in saved.stderr

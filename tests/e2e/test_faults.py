@@ -355,7 +355,7 @@ def test_a_drill_that_is_interrupted_undoes_its_fault_and_says_what_it_found(lab
     )
     assert drill.stderr is not None
     output = ""
-    while "without power" not in output:
+    while "powered off" not in output:
         output = drill.stderr.readline()
         assert output, "the drill ended before its fault began"
     drill.send_signal(signal.SIGINT)

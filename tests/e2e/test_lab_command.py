@@ -108,7 +108,7 @@ def test_interrupting_the_creation_of_a_cluster_is_reported_and_leaves_nothing(s
         eventually(lambda: network.namespaces(name), "it is being made", every=0.001)
         os.killpg(making.pid, signal.SIGINT)
         output = making.communicate(timeout=PATIENCE_S)[1]
-    assert f"interrupted: nothing is left of {name}" in output
+    assert f"interrupted: the partly created cluster {name} was removed" in output
     assert "refused" not in output
     assert_nothing_left(small, {})
 
@@ -126,7 +126,7 @@ def test_down_ends_everything_of_a_lab_in_use(small: Lab) -> None:
     status = small.run("lab", "status", "--name", small.topology.name)
     assert status.returncode == 1
     assert "control-1" in status.stdout
-    assert "the API does not answer" in status.stderr
+    assert "the API is not responding" in status.stderr
     assert small.down() == f"lab/{small.topology.name} down\n"
     assert_nothing_left(small, pids)
     assert small.down() == f"lab/{small.topology.name} was not up\n"
@@ -142,7 +142,7 @@ def test_a_cluster_is_made_resized_and_deleted_by_the_words_of_the_clouds(small:
     assert "node-1" in small.steer("get", "nodes")  # it is the current one
     taken = small.run("cluster", "create", name)
     assert taken.returncode == 1
-    assert "there is a cluster" in taken.stderr
+    assert "already exists" in taken.stderr
 
     small.steer("cluster", "resize", name, "--num-nodes", "2", "--quiet")
     small.steer("cordon", "node-1")

@@ -84,7 +84,7 @@ class Reconciler:
                     except grpc.aio.AioRpcError:
                         raise
                     except Exception:  # one container's trouble; the others are adopted all the same
-                        log.exception("container %s could not be adopted whole", record.id)
+                        log.exception("cannot fully adopt container %s", record.id)
         for entry in expected:
             self._containers.check(entry, tasks.get(entry.container.id))
         await self._garbage.sweep()

@@ -57,9 +57,9 @@ class EventStream:
                 await self._follow()
             except grpc.aio.AioRpcError as error:
                 if self._connected:
-                    log.warning("containerd is gone %s", fields(why=error.details()))
+                    log.warning("lost the connection to containerd %s", fields(why=error.details()))
             except Exception:
-                log.exception("lost containerd's events")
+                log.exception("containerd's event stream failed")
             self._set_connected(False)
             await asyncio.sleep(RETRY_S)
 

@@ -58,7 +58,7 @@ class GarbageCollector:
         """Remove what is left of dead starts. Raises AioRpcError."""
         for container_id in await removal.leftovers(self._client) | set(os.listdir(self._state / "containers")):  # noqa: PTH208
             if not self._containers.owns(container_id):
-                log.info("what is left of a dead start is removed %s", fields(id=container_id))
+                log.info("removing the leftovers of an interrupted container start %s", fields(id=container_id))
                 await self._containers.discard(container_id)
         for name in os.listdir(self._state / "idmapped"):  # noqa: PTH208
             if not self._containers.owns(name):
@@ -73,4 +73,4 @@ class GarbageCollector:
                 await self.sweep()
                 await self._sandboxes.remove_stray_cgroups()
             except (grpc.aio.AioRpcError, OSError) as error:
-                log.warning("could not look for what is left of dead starts %s", fields(why=str(error)))
+                log.warning("cannot scan for leftovers of interrupted container starts %s", fields(why=str(error)))

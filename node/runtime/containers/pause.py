@@ -56,7 +56,7 @@ def _root(directory: Path) -> Path:
     if program is None:
         raise RuntimeFailure(
             CREATE_CONTAINER_ERROR,
-            f"shareProcessNamespace needs the program {PROGRAM} on this node (Debian's package has the same name)",
+            f"shareProcessNamespace requires the program {PROGRAM} on this node: install the package of the same name",
         )
     target = directory / "pause"
     for mounted in ("proc", "dev", "sys"):

@@ -43,7 +43,7 @@ async def read_files(mounts: Sequence[types_pb2.Mount], scratch: Path, paths: Se
             texts.append(text)
         return texts
 
-    return await _inside(mounts, scratch, read, "read users")
+    return await _inside(mounts, scratch, read, "read the image's users")
 
 
 async def copy_directories(mounts: Sequence[types_pb2.Mount], scratch: Path, wanted: Mapping[str, Path]) -> None:
@@ -69,7 +69,7 @@ async def copy_directories(mounts: Sequence[types_pb2.Mount], scratch: Path, wan
             for handle in handles.values():
                 os.close(handle)
 
-    await _inside(mounts, scratch, copy, "make the image's volumes")
+    await _inside(mounts, scratch, copy, "create the image's volumes")
 
 
 async def _inside(

@@ -90,7 +90,7 @@ class ContainerStarter:
         try:
             records.write(self._containers.homes / container_id / "started", {"pid": pid, "at": started_at})
         except OSError as error:  # it runs all the same, and must not be started a second time beside itself
-            log.warning("start not kept %s", fields(container=container_id, why=str(error)))
+            log.warning("cannot save the container's start record %s", fields(container=container_id, why=str(error)))
         container = Container(
             id=container_id,
             key=spec.key,
@@ -126,7 +126,10 @@ class ContainerStarter:
                 del under_way[container_id]
                 if not shim_went(error) or self._clock.monotonic() > deadline:
                     raise
-                log.info("a shim ended under a start %s", fields(container=spec.key.container, why=str(error)))
+                log.info(
+                    "the containerd shim exited while a container was starting, retrying %s",
+                    fields(container=spec.key.container, why=str(error)),
+                )
 
     async def _pid_namespace_of(self, spec: ContainerSpec) -> int:
         """The process whose PID namespace a container joins: the one that it debugs, or its pod's; 0: it has its own."""

@@ -90,7 +90,7 @@ class Containers:
     def _entry(self, container_id: str) -> Entry:
         entry = self.entries.get(container_id)
         if entry is None:
-            raise NotFound(f"container {container_id} is not there")
+            raise NotFound(f"container {container_id} not found")
         return entry
 
     def of_pod(self, pod_uid: str) -> list[Container]:
@@ -133,7 +133,7 @@ class Containers:
         """Whether a container that we believe to be running has ended, by what containerd says of its task."""
         if task is None:
             self.finish(
-                entry, UNKNOWN_EXIT_CODE, self._clock.now(), "containerd no longer knows this container's process"
+                entry, UNKNOWN_EXIT_CODE, self._clock.now(), "containerd no longer has a task for this container"
             )
         elif task.status == task_pb2.STOPPED:
             self.finish(entry, task.exit_status, records.to_datetime(task.exited_at, self._clock))
@@ -169,11 +169,11 @@ class Containers:
         try:
             records.write(home / "exit", {"code": code, "reason": reason, "at": at, "message": unknown})
         except OSError as error:  # it can then be reported only as long as this agent runs
-            log.warning("exit not kept %s", fields(container=container.id, why=str(error)))
+            log.warning("cannot save the container's exit record %s", fields(container=container.id, why=str(error)))
         try:
             await removal.delete_task(self._client, container.id)
         except grpc.aio.AioRpcError as error:
-            log.warning("task not deleted %s", fields(container=container.id, why=error.details()))
+            log.warning("cannot delete the container's task %s", fields(container=container.id, why=error.details()))
         await self._logs.drained(container.id, DRAIN_S)
         self._logs.close(container.id)
         entry.container = replace(container, pid=0, exit=exit_)
@@ -200,7 +200,9 @@ class Containers:
                 await self.recheck(entry)  # never seen: an event that did not come
                 if entry.finishing is None:
                     name = entry.container.key.container
-                    raise RuntimeFailure("KillContainerError", f"container {name} does not end on SIGKILL") from None
+                    raise RuntimeFailure(
+                        "KillContainerError", f"container {name} is still running after SIGKILL"
+                    ) from None
                 await entry.exited.wait()
         exit_ = entry.container.exit
         assert exit_ is not None
@@ -260,7 +262,10 @@ class Containers:
             await removal.remove_snapshot(self._client, container_id)
         except grpc.aio.AioRpcError as error:
             # Its remains are found again by `garbage` when containerd is back.
-            log.warning("container left behind %s", fields(container=container_id, why=error.details()))
+            log.warning(
+                "cannot remove the container, the next cleanup will retry %s",
+                fields(container=container_id, why=error.details()),
+            )
             self._logs.close(container_id)
         else:
             self._forget(container_id)

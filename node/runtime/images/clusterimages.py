@@ -97,7 +97,7 @@ class ClusterImages:
             for client in clients:
                 client.close()
         if answer is None:
-            why = errors[-1] if errors else f"no member of the control plane answered within {timeout_s:g}s"
+            why = errors[-1] if errors else f"no control plane member responded within {timeout_s:g}s"
             raise RegistryError(f"{Cause.CLUSTER.value}: {why}", Cause.CLUSTER)
         self._silent_until = None
         member, top = answer

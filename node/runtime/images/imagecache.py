@@ -67,7 +67,7 @@ class ImageCache:
                     yield chunk
             return
         except (OSError, _BypassError) as error:
-            log.warning("the image cache %s is not used for %s: %s", self._directory, digest, error)
+            log.warning("skipping the image cache %s for %s: %s", self._directory, digest, error)
         yield from download(offset)
 
     def _complete(self, digest: str) -> BinaryIO | None:
@@ -82,7 +82,7 @@ class ImageCache:
                 with suppress(OSError):  # a read-only cache is still good for reading
                     os.utime(file.fileno())
                 return file
-            log.warning("%s is damaged and is downloaded again", path)
+            log.warning("%s is corrupted, downloading it again", path)
             if _is_at(file, path):
                 path.unlink(missing_ok=True)
         except BaseException:
@@ -94,7 +94,7 @@ class ImageCache:
     def _fill(self, digest: str, size: int, download: Download, cancelled: Callable[[], bool]) -> BinaryIO:
         """Download the content, or wait for the node that is downloading it."""
         if size > self._limit_bytes:
-            raise _BypassError(f"its {size} bytes exceed the cache's size")
+            raise _BypassError(f"its size of {size} bytes exceeds the cache's size limit")
         for directory in (self._directory, self._blobs, self._partial):
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)  # it holds private images
         path = self._partial / _file_name(digest)
@@ -119,7 +119,7 @@ class ImageCache:
                 received = _append(partial, digest, download)
             if received != digest:
                 path.unlink()
-                raise RegistryError(f"asked for {digest}, but received content with the digest {received}")
+                raise RegistryError(f"digest mismatch: expected {digest}, received {received}")
             file = path.open("rb")
         except (OSError, _BypassError):
             path.unlink(missing_ok=True)
@@ -141,7 +141,7 @@ class ImageCache:
         if needed:
             excess = max(excess, RESERVE_BYTES + UNPACKED_FACTOR * size - shutil.disk_usage(self._directory).free)
         if excess > used and needed:
-            raise _BypassError("its disk is nearly full")
+            raise _BypassError("the cache's disk is nearly full")
         for _, entry_size, path in sorted(entries):
             if excess <= 0:
                 return

@@ -127,7 +127,7 @@ class Images:
                 known[record.name] = await self._read(record.name, record.target.digest)
                 self._origins[record.name] = Origin(record.labels.get(ORIGIN_LABEL, ""))
             except (grpc.aio.AioRpcError, RegistryError, *MALFORMED) as error:
-                log.info("image is not whole %s", fields(name=record.name, why=type(error).__name__))
+                log.info("ignoring an incomplete image %s", fields(name=record.name, why=type(error).__name__))
         self._known = known
 
     async def _read(self, name: str, digest: str) -> Image:
@@ -223,7 +223,9 @@ class Images:
         if error.unreachable and self._settings.offline:
             return f"; {Cause.OFFLINE.value}: copy the image into the cluster with `steer image pull {ref.familiar}`"
         if error.denied and ref.domain == DEFAULT_DOMAIN:
-            return "; an image that you built enters the cluster by `steer image build` or `steer image load`"
+            return (
+                "; to use an image that you built, add it to the cluster with `steer image build` or `steer image load`"
+            )
         return ""
 
     async def _from_best_source(self, request: _Request) -> Image:

@@ -134,7 +134,7 @@ class _Pull:
             config = json.loads(await self._client.read_content(descriptor["digest"]) or b"null")
         if not isinstance(config, dict) or "rootfs" not in config:
             raise RegistryError(
-                f"it is not a container image: its configuration has the type {descriptor.get('mediaType')}"
+                f"not a container image: its configuration has the media type {descriptor.get('mediaType')}"
             )
         return config
 
@@ -246,7 +246,8 @@ class _Pull:
             )
             if applied.applied.digest != diff_id:
                 raise RegistryError(
-                    f"layer {layer['digest']} unpacks to {applied.applied.digest}, the configuration says {diff_id}"
+                    f"layer {layer['digest']} unpacks to {applied.applied.digest}, but the image configuration "
+                    f"expects {diff_id}"
                 )
             commit = self._client.snapshots.Commit(
                 snapshots_pb2.CommitSnapshotRequest(snapshotter=snapshotter, name=chain_id, key=key),

@@ -150,7 +150,7 @@ class Cgroups:
         """
         used = self.stats(path)
         if used is None:
-            raise FileNotFoundError(errno.ENOENT, "it has no cgroup")
+            raise FileNotFoundError(errno.ENOENT, "the container's cgroup does not exist")
         limit = resources.memory_limit
         if limit and not self.memory:
             raise OSError(errno.ENOTSUP, NO_MEMORY_CONTROLLER)

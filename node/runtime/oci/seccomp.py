@@ -79,7 +79,7 @@ class SeccompProfiles:
             )  # fmt: skip
             output, _ = await process.communicate()
         except OSError as error:
-            raise _unknown(f"containerd's program {CTR} cannot be run: {error}") from error
+            raise _unknown(f"cannot run containerd's client {CTR}: {error}") from error
         if process.returncode:
             raise _unknown(output.decode("utf-8", "replace").strip())
         metadata = (("containerd-namespace", NAMESPACE),)
@@ -104,5 +104,5 @@ def ctr_defaults() -> frozenset[str]:
 
 def _unknown(why: str) -> RuntimeFailure:
     return RuntimeFailure(
-        CREATE_CONTAINER_ERROR, f"seccomp profile {RUNTIME_DEFAULT} cannot be had of containerd: {why}"
+        CREATE_CONTAINER_ERROR, f"cannot get the seccomp profile {RUNTIME_DEFAULT} from containerd: {why}"
     )

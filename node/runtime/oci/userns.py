@@ -36,7 +36,7 @@ def free_host_id(taken: Collection[int]) -> int:
     for slot in range(PODS):
         if (first := FIRST_ID + slot * IDS) not in taken:
             return first
-    raise OSError(f"all users for {PODS} pods with user namespaces of their own are taken")
+    raise OSError(f"no free user ID range: a node can run at most {PODS} pods with hostUsers: false")
 
 
 def create(home: Path, kinds: Iterable[str], host_id: int) -> None:
@@ -48,7 +48,9 @@ def create(home: Path, kinds: Iterable[str], host_id: int) -> None:
         assert process.stdout is not None
         assert process.stderr is not None
         if process.stdout.readline() != b"made\n":
-            raise OSError(process.stderr.read().decode("utf-8", "replace").strip() or "unshare made no namespaces")
+            raise OSError(
+                process.stderr.read().decode("utf-8", "replace").strip() or "unshare failed to create the namespaces"
+            )
         own = Path(f"/proc/{process.pid}")
         for name in ("uid_map", "gid_map"):
             (own / name).write_text(f"0 {host_id} {IDS}")

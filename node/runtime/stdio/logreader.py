@@ -93,7 +93,7 @@ async def read(path: Path, options: LogOptions, writer: LogWriter) -> AsyncItera
     changed = writer.subscribe(str(path)) if options.follow else None
     try:
         if changed is None and not path.exists():  # noqa: ASYNC240 - a stat
-            raise NotFound(f"there is no log at {path}")
+            raise NotFound(f"log file {path} not found")
         follower = _Follower(path)
         try:
             if options.tail_lines is not None:

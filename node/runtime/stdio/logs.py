@@ -323,7 +323,7 @@ class LogWriter:
                 try:
                     self._read(fd)
                 except Exception:  # one container's trouble must not end the output of all others
-                    log.exception("lost a container's output")
+                    log.exception("cannot read a container's output, its log ends here")
                     self._epoll.unregister(fd)
 
     def _read(self, fd: int) -> None:
@@ -355,7 +355,10 @@ class LogWriter:
             metrics.LOG_BYTES_DROPPED.inc(len(data))
             if not output.failing:
                 output.failing = True
-                log.warning("log output thrown away %s", fields(path=output.file.path, error=str(error)))
+                log.warning(
+                    "cannot write the log file, dropping container output %s",
+                    fields(path=output.file.path, error=str(error)),
+                )
 
     def _feed(self, output: _Output, fd: int, data: bytes) -> None:
         """Copy to attached clients, or keep it for the first to attach; hold the rest back while one is behind."""

@@ -42,7 +42,7 @@ def start(data_dir: Path) -> None:
     try:
         subprocess.run(argv, stdin=waiting, cwd="/", check=True)
     except (OSError, subprocess.SubprocessError) as error:
-        log.warning("nobody will read containers' output while the agent is away: %s", error)
+        log.warning("container output will not be collected while the agent is stopped: %s", error)
     os.close(waiting)
 
 

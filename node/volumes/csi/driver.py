@@ -90,15 +90,15 @@ def introduced(name: str, endpoint: Path) -> Driver:
     identity, node = csi_pb2_grpc.IdentityStub, csi_pb2_grpc.NodeStub
     info = call(endpoint, identity, "GetPluginInfo", csi.GetPluginInfoRequest(), STATS_S)
     if info.name != name:
-        raise ConfigError(f'the driver at {endpoint} is called "{info.name}", it was registered as "{name}"')
+        raise ConfigError(f'the CSI driver at {endpoint} reports the name "{info.name}", but registered as "{name}"')
     call(endpoint, identity, "GetPluginCapabilities", csi.GetPluginCapabilitiesRequest(), STATS_S)
     probe = call(endpoint, identity, "Probe", csi.ProbeRequest(), STATS_S)
     if probe.HasField("ready") and not probe.ready.value:
-        raise ConfigError(f'the driver "{name}" is not ready yet')
+        raise ConfigError(f'CSI driver "{name}" is not ready yet')
     found = call(endpoint, node, "NodeGetCapabilities", csi.NodeGetCapabilitiesRequest(), STATS_S)
     place = call(endpoint, node, "NodeGetInfo", csi.NodeGetInfoRequest(), CALL_S)
     if not place.node_id:
-        raise ConfigError(f'the driver "{name}" does not say what it calls this node (node_id)')
+        raise ConfigError(f'CSI driver "{name}" returned an empty node_id from NodeGetInfo')
     return Driver(
         name,
         endpoint,

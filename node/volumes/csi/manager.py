@@ -108,7 +108,7 @@ class CSIManager:
                     if self._drivers.update(await self._in_thread(recounted, driver)):
                         self.report()
                 except DriverError as error:
-                    log.warning("driver %s does not say how many volumes it can attach: %s", driver.name, error)
+                    log.warning("cannot get the volume attach limit of CSI driver %s: %s", driver.name, error)
 
     async def republish(self, refresh: Callable[[str], None]) -> None:
         """Periodically call `refresh` with the uid of each pod that has CSI volumes, until cancelled."""
@@ -155,7 +155,7 @@ class CSIManager:
                 return
             self._soon(self._report_status)
             if not self._status_changed.wait_for(lambda: name in self._acknowledged, ASK_S):
-                raise NotReadyYetError("the control plane does not know yet that the volume is in use here")
+                raise NotReadyYetError("waiting for the control plane to record the volume in the node's volumesInUse")
 
     def _grown(self, claim: PersistentVolumeClaim, size: str) -> None:
         grown = node_pb2.GrownClaim(namespace=claim.namespace, name=claim.name, uid=claim.uid, capacity=size)

@@ -280,7 +280,7 @@ def remove_empty(place: Path, top: Path) -> None:
         with suppress(FileNotFoundError):
             place.rmdir() if place.is_dir() else place.unlink()
     except OSError as error:
-        log.warning("%s is left where it is: %s", place, error)
+        log.warning("cannot remove %s: %s", place, error)
     with suppress(OSError):
         for parent in place.parents:
             if parent == top:

@@ -113,7 +113,7 @@ class Records:
             try:
                 record = msgspec.json.decode(path.read_bytes(), type=VolumeRecord)
             except (OSError, msgspec.MsgspecError) as error:
-                log.warning("the record of a volume, %s, cannot be read: %s", path, error)
+                log.warning("cannot read the CSI volume record %s: %s", path, error)
                 continue
             if record.boot != self._boot:
                 record.boot = self._boot

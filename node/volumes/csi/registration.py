@@ -71,7 +71,7 @@ class Registration:
                 task.cancel()
                 del self._known[socket]
                 if socket not in present and self._drivers.remove(socket):
-                    log.info("the driver at %s is gone", socket)
+                    log.info("the CSI driver at %s was unregistered", socket)
                     self._notify()
         for socket, seen in present.items():
             if socket not in self._known:
@@ -83,11 +83,11 @@ class Registration:
             try:
                 driver: Driver = await self._in_thread(register, Path(socket))
             except Exception as error:
-                log.warning("the driver at %s cannot be registered yet: %s", socket, error)
+                log.warning("cannot register the CSI driver at %s, will retry: %s", socket, error)
                 await self._sleep(pause)
                 pause = min(2 * pause, LONGEST_RETRY_S)
             else:
-                log.info("driver %s is registered", driver.name)
+                log.info("registered CSI driver %s", driver.name)
                 self._drivers.add(socket, driver)
                 self._notify()
                 return
@@ -128,5 +128,5 @@ def _driver(socket: Path, info: registration.PluginInfo) -> Driver:
         raise ConfigError(f"no handler registered for plugin type: {info.type} at socket {socket}")
     if not any(version.removeprefix("v").startswith("1.") for version in info.supported_versions):
         versions = ", ".join(info.supported_versions) or "none"
-        raise ConfigError(f'CSI driver "{info.name}" speaks no version 1 of CSI, but {versions}')
+        raise ConfigError(f'CSI driver "{info.name}" does not support CSI version 1 (it supports {versions})')
     return introduced(info.name, Path(info.endpoint or socket))

@@ -66,7 +66,7 @@ def wanted(use: Use, kubelet: Path) -> Wanted:
     else:
         handle, name = str(use.source.get("volumeHandle", "")), use.volume.name
     if not driver or not handle:
-        raise ConfigError(f"volume {name} names no driver, or no volumeHandle")
+        raise ConfigError(f"volume {name} must specify both driver and volumeHandle")
     plugin = kubelet / "plugins" / PLUGIN
     if use.is_block:
         devices = plugin / "volumeDevices"

@@ -308,7 +308,7 @@ async def test_only_nodes_may_open_sessions(plane: Any) -> None:
 async def test_an_identity_of_another_cluster_is_not_used(plane: Any, host: Any, tmp_path: Any) -> None:
     enrolment = Enrolment(IdentityFile(host.data), plane.clock, plane.entropy)
     assert (await enrolment.enrol("node-1", [plane.address], "", plane.authority.hash)) == host.identity
-    with pytest.raises(JoinError, match="is of another cluster"):
+    with pytest.raises(JoinError, match="belongs to a different cluster"):
         await enrolment.enrol("node-1", [plane.address], "", "sha256:" + "0" * 64)
 
 

@@ -356,7 +356,7 @@ async def test_drivers_come_go_and_restart_as_their_sockets_do(tmp_path: Path, r
             drivers.get(NAME)
         again = Driver(NAME, tmp_path, node="")
         await in_thread(again.serve, tmp_path / "csi.sock", registry)
-        await until(lambda: "does not say what it calls this node" in again.refusal)
+        await until(lambda: "returned an empty node_id" in again.refusal)
         again.node = "there"
         await until(lambda: reported[-1] == [NAME])
         await in_thread(again.stop)

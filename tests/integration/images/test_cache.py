@@ -107,7 +107,7 @@ def test_a_damaged_entry_is_downloaded_again(tmp_path, kind, downloads):
 def test_wrong_content_from_the_registry_is_refused_and_not_kept(tmp_path):
     layer = Layer()
     layer.data = b"x" * SIZE
-    with pytest.raises(RegistryError, match="received content with the digest"):
+    with pytest.raises(RegistryError, match="digest mismatch"):
         layer.read(ImageCache(tmp_path))
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == []
 
@@ -140,4 +140,4 @@ def test_an_unusable_cache_does_not_fail_the_pull(tmp_path, monkeypatch, caplog,
         monkeypatch.setattr(imagecache, "_append", lambda *_arguments: Path("/dev/full").write_bytes(b"x"))
     assert layer.read(ImageCache(directory, SIZE - (fault == "too small")), 10) == layer.data[10:]
     assert not layer.file(directory).exists()
-    assert "is not used" in caplog.text
+    assert "skipping the image cache" in caplog.text

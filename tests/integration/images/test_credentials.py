@@ -102,7 +102,7 @@ async def test_an_answer_may_be_empty(plugin, auth):
     [
         ("echo no role >&2; exit 3", "exit code 3: no role"),
         ("echo {}", "missing required field"),
-        ("sleep 1000", "did not answer"),
+        ("sleep 1000", "timed out after"),
     ],
 )
 async def test_a_providers_failure_is_explained(plugin, monkeypatch, script, problem):

@@ -71,10 +71,10 @@ def test_a_killed_host_keeps_its_disk_and_nothing_else(parts: Any) -> None:
     hosts.kill(t, host)
     assert hosts.state(t, host) == "off"
     assert not any(map(runs, pids))
-    with pytest.raises(LabError, match="off already"):
+    with pytest.raises(LabError, match="already off"):
         hosts.kill(t, host)
     hosts.boot(t, host, {})
-    with pytest.raises(LabError, match="running already"):
+    with pytest.raises(LabError, match="already running"):
         hosts.boot(t, host, {})
     wait_until(lambda: answers(parts), "the registry answers again")
     argv = ["ip", "netns", "exec", t.switch, "curl", "-s", "-H", f"Accept: {images.MANIFEST_TYPE}", manifest]

@@ -16,5 +16,5 @@ def test_who_asks_for_a_lab_that_is_not_up_hears_how_to_name_the_one_that_is(
         cluster.load("lab")
     (tmp_path / "blue").mkdir()
     (tmp_path / "blue" / "lab.json").write_text("{}")
-    with pytest.raises(LabError, match="labs: blue; say which with `--name blue`"):
+    with pytest.raises(LabError, match="labs: blue; select one with `--name blue`"):
         cluster.load("lab")

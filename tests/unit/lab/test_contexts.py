@@ -45,7 +45,7 @@ def test_the_current_context_stays_on_a_cluster_that_is_no_lab(user: Invoker) ->
 def test_another_cluster_of_the_same_name_is_neither_replaced_nor_removed(user: Invoker) -> None:
     path = given(user, cluster(user, "lab", "https://lab.university.example"))
     before = path.read_bytes()
-    with pytest.raises(ConfigError, match="another cluster called 'lab'"):
+    with pytest.raises(ConfigError, match="a different cluster named 'lab'"):
         contexts.add_to_kubectl(cluster(user, "lab"), user, switch=False)
     contexts.remove("lab", user, pytest.fail)
     assert path.read_bytes() == before

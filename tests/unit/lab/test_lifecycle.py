@@ -146,7 +146,7 @@ def test_what_was_made_in_part_is_finished_by_the_same_command_or_cleared_up(hom
     assert "the playbook failed on node-1" in failed.output
     assert "steer cluster delete vms" in failed.output
     assert "vms" not in config.read(home / "config.yaml")["clusters"]
-    with pytest.raises(LabError, match="begun with 1 members and 1 nodes"):
+    with pytest.raises(LabError, match="partly created with 1 members and 1 nodes"):
         clusters.create("vms", "vagrant", 3, 1, ignore)
     broken.unlink()
     clusters.create("vms", "vagrant", 1, 1, ignore)
@@ -167,7 +167,7 @@ def test_who_interrupts_it_hears_how_to_go_on_once_vagrant_has_cleaned_up(home: 
         stderr = process.stderr.read()
     assert process.returncode == 1
     assert (slow.parent / "vms" / "vagrant" / "cleaned").exists()
-    assert "the same command again goes on" in stderr
+    assert "Repeat the command to continue" in stderr
     slow.unlink()
     clusters.create("vms", "vagrant", 1, 1, ignore)
 
@@ -190,15 +190,15 @@ def test_the_projects_vagrantfile_takes_the_settings_that_are_written_for_it() -
     ("words", "message"),
     [
         (("create", "Bad_Name"), "lower-case letters, digits and hyphens"),
-        (("create", "own"), "there is a cluster own already"),
+        (("create", "own"), "the cluster own already exists"),
         (("create", "new", "--provider", "cloud"), "use netns or vagrant"),
-        (("create", "new", "--num-nodes", "0"), "one node at least"),
+        (("create", "new", "--num-nodes", "0"), "at least one node"),
         (("create", "new"), "this needs root: sudo "),
-        (("resize", "other", "--num-nodes", "2"), "there is no cluster 'other'; there are: own"),
-        (("resize", "own", "--num-nodes", "0"), "`steer cluster delete own` ends it"),
-        (("delete", "other"), "there is no cluster 'other'"),
-        (("delete", "--quiet", "own"), "its hosts are yours"),
-        (("describe", "other"), "there is no cluster 'other'"),
+        (("resize", "other", "--num-nodes", "2"), "cluster 'other' not found; known clusters: own"),
+        (("resize", "own", "--num-nodes", "0"), "run `steer cluster delete own`"),
+        (("delete", "other"), "cluster 'other' not found"),
+        (("delete", "--quiet", "own"), "cannot manage its hosts"),
+        (("describe", "other"), "cluster 'other' not found"),
     ],
 )
 def test_misuse_is_reported_in_a_sentence(

@@ -22,7 +22,7 @@ def test_ports_that_were_given_stay_and_are_not_chosen_again() -> None:
 
 
 def test_a_port_that_is_taken_is_refused_with_its_owner_and_its_option() -> None:
-    with pytest.raises(LabError, match=r"6443 is taken by the lab 'first'.*--rest-port"):
+    with pytest.raises(LabError, match=r"6443 is in use by the lab 'first'.*--rest-port"):
         ports.check(Topology(), {6443: "first"})
-    with pytest.raises(LabError, match=r"9090 is taken \(Address already in use\).*--prometheus-port"):
+    with pytest.raises(LabError, match=r"9090 is in use \(Address already in use\).*--prometheus-port"):
         ports.check(Topology(prometheus_port=9090), {})

@@ -27,7 +27,7 @@ def test_a_topology_survives_its_file() -> None:
         ({"name": "Lab"}, "lower-case"),
         ({"name": "a/../b"}, "lower-case"),
         ({"grpc_port": 70000}, "from 1 to 65535"),
-        ({"grpc_port": 7443, "rest_port": 7443}, "two ports"),
+        ({"grpc_port": 7443, "rest_port": 7443}, "different ports"),
         ({"prometheus_port": 6443}, "--rest-port and --prometheus-port are both 6443"),
     ],
 )
@@ -39,7 +39,7 @@ def test_an_impossible_lab_is_refused_with_what_is_possible(arguments: dict, mes
 def test_a_lab_that_is_watched_has_one_host_more_which_stays() -> None:
     topology = Topology(prometheus_port=9090)
     assert {host.name for host in topology.hosts} - {host.name for host in Topology().hosts} == {"monitoring"}
-    with pytest.raises(LabError, match="monitoring stays"):
+    with pytest.raises(LabError, match="monitoring host cannot be removed"):
         topology.without("monitoring")
 
 
@@ -52,7 +52,7 @@ def test_hosts_come_and_go_and_numbers_are_not_used_again_while_there_are_others
     for number in (5, 6, 7, 8, 9, 1, 4):
         topology, host = topology.with_another("control")
         assert host.name == f"control-{number}"
-    with pytest.raises(LabError, match="room for no more"):
+    with pytest.raises(LabError, match="already has the maximum"):
         topology.with_another("control")
     assert Topology.from_dict(topology.to_dict()) == topology
     old = Topology().to_dict()
@@ -64,7 +64,7 @@ def test_hosts_come_and_go_and_numbers_are_not_used_again_while_there_are_others
     ("topology", "name", "message"),
     [
         (Topology(control=1), "control-1", "add-host --control"),
-        (Topology(store="etcd"), "control-2", "its etcd holds a part"),
+        (Topology(store="etcd"), "control-2", "member of the lab's etcd cluster"),
         (Topology(nodes=1), "node-2", "no host 'node-2'"),
     ],
 )
@@ -74,7 +74,7 @@ def test_a_host_that_is_needed_stays(topology: Topology, name: str, message: str
 
 
 def test_an_unknown_host_is_refused_with_the_known_ones() -> None:
-    with pytest.raises(LabError, match="has: control-1, node-1"):
+    with pytest.raises(LabError, match="hosts are: control-1, node-1"):
         Topology(control=1, nodes=1).host("node-9")
 
 

@@ -26,7 +26,7 @@ def test_a_repeated_mirror_is_a_fallback():
         ("--registry-mirror=docker.io", "is not HOST"),
         ("--image-cache-size=10 gigs", "is not a size"),
         ("--image-cache-size=0", "is not a size"),
-        ("--image-credential-provider-config=providers.yaml", "give both"),
+        ("--image-credential-provider-config=providers.yaml", "must be used together"),
     ],
 )
 def test_invalid_options_are_refused(argument, problem):

@@ -157,7 +157,7 @@ def test_a_sub_path_cannot_leave_its_volume(pod: Any, tmp_path: Path) -> None:
     volumes = Volumes(tmp_path)
     volumes.set_up(found, around())
     (volumes.path(found, found.spec.volumes[0]) / "link").symlink_to("/")
-    with pytest.raises(VolumeError, match="leads out of volume"):
+    with pytest.raises(VolumeError, match="outside volume"):
         volumes.mounts(found, found.spec.containers[0], {})
 
 
@@ -175,7 +175,9 @@ def test_containers_can_read_what_an_agent_makes_that_a_strict_unit_started(tmp_
     try:
         with (tmp_path / "lock").open("w") as held:
             fcntl.flock(held, fcntl.LOCK_EX)
-            assert "another agent runs" in CliRunner().invoke(run, command).output  # it gets no further than that
+            assert (
+                "another agent is already running" in CliRunner().invoke(run, command).output
+            )  # it gets no further than that
         (tmp_path / "for-containers").touch()
     finally:
         os.umask(before)
@@ -192,13 +194,13 @@ def test_a_link_that_takes_the_place_of_a_part_is_not_followed(tmp_path: Path) -
         assert Path(os.readlink(f"/proc/self/fd/{handle}")) == volume.joinpath(*parts)
         os.close(handle)
     for parts in (("link",), ("link", "volume"), ("a", "file", "below")):
-        with pytest.raises(OSError, match=r"a link took its place|Not a directory"):
+        with pytest.raises(OSError, match=r"replaced by a symbolic link|Not a directory"):
             opened(volume, parts)
 
 
 def test_an_unserved_volume_is_refused_in_words(pod: Any, tmp_path: Path) -> None:
     found = volume(pod, {"fc": {"targetWWNs": ["5"], "lun": 0}})
-    with pytest.raises(VolumeError, match=r'MountVolume\.SetUp failed for volume "v" : its source is not served'):
+    with pytest.raises(VolumeError, match=r'MountVolume\.SetUp failed for volume "v" : unsupported volume source'):
         Volumes(tmp_path).set_up(found, around())
 
 

@@ -51,4 +51,4 @@ async def test_a_volume_that_takes_long_to_measure_is_measured_seldom(pod: Any) 
     assert (sample.name, sample.used_bytes, sample.watched_only) == ("data", 3 << 20, True)
     (stats,) = usage.of_pod(user.key)
     assert stats["pvcRef"] == {"name": "data", "namespace": "default"}
-    assert b"holds 3Mi, more than the 1Mi" in events[0]
+    assert b"uses 3Mi, which exceeds its capacity of 1Mi" in events[0]

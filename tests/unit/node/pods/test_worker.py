@@ -514,7 +514,7 @@ async def test_a_secret_that_is_no_text_is_named_where_a_variable_wants_it(node:
     worker = await node.start(pod(containers=[{"name": "main", "image": "busybox", "env": [variable]}]))
     waiting = main(worker.status())["state"]["waiting"]
     assert waiting["reason"] == "CreateContainerConfigError"
-    assert "key raw in Secret default/keys holds bytes that are no UTF-8 text" in waiting["message"]
+    assert "key raw in Secret default/keys is not valid UTF-8" in waiting["message"]
 
 
 async def test_a_full_disk_stops_no_container_and_its_record_follows(node: Any, pod: Any, monkeypatch: Any) -> None:

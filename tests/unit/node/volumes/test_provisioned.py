@@ -78,7 +78,7 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
     made.look()
     name, why = await failed.get()
     assert name == "pvc-3"
-    assert "is gone" in why
+    assert "no longer exists" in why
     assert changed.is_set()
     assert made.names() == [name_on_node("pvc-1"), name_on_node("pvc-2")]
     assert (tmp_path / "pvc-2" / "row").read_text() == "kept"
