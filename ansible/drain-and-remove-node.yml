@@ -49,7 +49,7 @@
       ansible.builtin.command: "{{ steersman_steer }} cluster remove {{ host }}"
       register: removed
       changed_when: removed.rc == 0
-      failed_when: removed.rc != 0 and 'no member' not in removed.stderr
+      failed_when: removed.rc != 0 and 'NotFound' not in removed.stderr
       when: host in groups['control']
 
 - name: Clean up the host
