@@ -36,7 +36,7 @@ def generate(include: Path, pattern: str, out: Path) -> None:
         outputs += [f"--mypy_out={out}", f"--mypy_grpc_out={out}"]
     code = protoc.main(["protoc", f"-I{include}", f"-I{well_known}", *plugins, *outputs, *files])
     if code != 0:
-        raise RuntimeError(f"protoc ended with {code} for {files}")
+        raise RuntimeError(f"protoc exited with code {code} for {files}")
 
 
 class StubsBuildHook(BuildHookInterface[Any]):

@@ -1,6 +1,6 @@
-"""Steersman's client library: typed objects, an asynchronous and a synchronous client, watch caches.
+"""Steersman's client library: typed objects, an asynchronous and a synchronous client, and watch caches.
 
-What it offers is imported when it is first asked for: gRPC takes longer to load than many commands take to run.
+The exported names are imported on first use, because gRPC takes longer to load than many commands take to run.
 """
 
 from __future__ import annotations

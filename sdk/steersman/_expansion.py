@@ -13,7 +13,7 @@ _PIECE: Final = 1 << 20
 
 
 class ExpansionError(ValueError):
-    """An archive expands to more than is accepted."""
+    """An archive expands beyond the size limit."""
 
 
 def copy_expanded(source: IO[bytes], target: IO[bytes], compressed_size: int) -> None:

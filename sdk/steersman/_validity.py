@@ -47,7 +47,7 @@ def read(path: Path) -> Validity:
 
 
 def validity_of_pem(text: str) -> Validity:
-    """Raises ValueError."""
+    """The validity of the first certificate in PEM text. Raises ValueError."""
     block = re.search(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", text, re.DOTALL)
     if block is None:
         raise ValueError("it contains no PEM certificate")
@@ -62,7 +62,7 @@ def validity_of(der: bytes) -> Validity:
         not_before, not_after = _elements(fields[3])  # after serial number, signature algorithm and issuer
         return Validity(_time(*not_before), _time(*not_after))
     except (IndexError, ValueError):
-        raise ValueError("the certificate is damaged") from None
+        raise ValueError("the certificate is corrupt") from None
 
 
 def _elements(der: bytes) -> list[tuple[int, bytes]]:

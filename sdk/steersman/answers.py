@@ -1,4 +1,4 @@
-"""Answers to "why?": the cause, what to do, and what both rest on."""
+"""The result types of `steer why` and `AsyncClient.why`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from steersman.types.meta import View
 
 
 class Finding(View, frozen=True):
-    """One thing that was found, with its causes.
+    """One piece of evidence, with its own causes.
 
     Attributes:
         text: as people read it.
@@ -25,7 +25,7 @@ class Finding(View, frozen=True):
 
 
 class LogReference(View, frozen=True):
-    """The output that says more; `previous`: of the instance before the last restart."""
+    """The container log that shows the cause. `previous` selects the instance before the last restart."""
 
     pod: str
     container: str
@@ -33,7 +33,7 @@ class LogReference(View, frozen=True):
 
 
 class Answer(View, frozen=True):
-    """Why an object is as it is.
+    """An explanation of an object's state: the cause, the remedy and the evidence.
 
     Attributes:
         state: "wrong" (it will not fix itself), "waiting" (something is in progress), "fine", "gone", or "unknown": the

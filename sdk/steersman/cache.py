@@ -37,7 +37,7 @@ Subscriber = Callable[[K | None, K | None], None]
 
 
 class Cache(Generic[K]):
-    """The objects of one kind that match the selectors.
+    """An in-memory copy of the objects of one kind that match the selectors, kept current by a watch.
 
     Args:
         client: the client to read from.
@@ -84,9 +84,7 @@ class Cache(Generic[K]):
         self._entropy = entropy or SystemEntropy()
 
     def add_index(self, name: str, function: Index[K]) -> None:
-        """Let objects be found by what `function` names, too. The first function of a name stays (client-go's
-        AddIndexers).
-        """
+        """Add an index, as client-go's AddIndexers does. If the name is already in use, the existing index is kept."""
         if name in self._functions:
             return
         self._functions[name], self._indexes[name] = function, {}
@@ -95,24 +93,24 @@ class Cache(Generic[K]):
                 self._indexes[name].setdefault(value, {})[key] = obj
 
     def index_labels(self) -> None:
-        """From now on `list` of a namespace, by a selector with an equality, reads only the objects that have such a label."""
+        """Index objects by label, to speed up `list` in one namespace with an equality selector."""
         self.add_index(_LABELS, lambda obj: _labelled(obj.metadata.namespace, obj.metadata.labels))
 
     # --- reading ---
 
     def get(self, namespace: str, name: str) -> K | None:
-        """The object, or None; namespace is "" for cluster-scoped kinds."""
+        """Return an object, or None. The namespace is "" for cluster-scoped kinds."""
         return self._objects.get(f"{namespace}/{name}" if namespace else name)
 
     def list(self, namespace: str = "", selector: Selector = EVERYTHING) -> list[K]:
-        """Objects of a namespace, or of all, that the selector matches; in no promised order."""
+        """Return the matching objects of one namespace, or of all, in no particular order."""
         found: Iterable[K] = self._namespaces.get(namespace, {}).values() if namespace else self._objects.values()
         if namespace and _LABELS in self._indexes and (labels := _labelled(namespace, selector.equalities())):
             found = min((self._indexes[_LABELS].get(label, {}) for label in labels), key=len).values()
         return [obj for obj in found if selector.matches(obj.metadata.labels)] if selector else list(found)
 
     def by_index(self, index: str, value: str) -> builtins.list[K]:
-        """Objects that the index function names with `value`."""
+        """Return the objects that an index has under `value`."""
         return list(self._indexes[index].get(value, {}).values())
 
     def __len__(self) -> int:
@@ -123,11 +121,11 @@ class Cache(Generic[K]):
         return self._synced.is_set()
 
     async def synced(self) -> None:
-        """Wait until the first complete state is here."""
+        """Wait until the initial list has been loaded."""
         await self._synced.wait()
 
     async def reached(self, revision: int) -> None:
-        """Wait until the cache shows everything up to `revision`: what a writer waits for before it decides again.
+        """Wait until the cache includes all changes up to `revision`, such as the caller's own writes.
 
         A cache of a quiet kind learns of a revision from the server's bookmarks.
         """
@@ -155,7 +153,7 @@ class Cache(Generic[K]):
         self._gap_callbacks.append(callback)
 
     async def run(self) -> None:
-        """Follow until cancelled. Raises ApiError only for what no retry can fix (Forbidden, NotFound kind)."""
+        """Keep the cache current until cancelled. Raises ApiError only for permanent errors, such as Forbidden."""
         failures = 0
         while True:
             fresh: dict[str, K] | None = {} if self.revision == 0 else None
@@ -242,7 +240,7 @@ class Cache(Generic[K]):
         try:
             return self.kind.decode(message.json)
         except Exception:
-            log.exception("%s %s cannot be read and is left out", self.kind.KIND, _key(message))
+            log.exception("skipping %s %s: it cannot be decoded", self.kind.KIND, _key(message))
             return None
 
     def _put(self, key: str, old: K | None, obj: K) -> bool:
@@ -250,7 +248,7 @@ class Cache(Generic[K]):
         try:
             found = [(name, tuple(function(obj))) for name, function in self._functions.items()]
         except Exception:
-            log.exception("%s %s makes no sense and is left out", self.kind.KIND, key)
+            log.exception("skipping %s %s: it cannot be indexed", self.kind.KIND, key)
             return False
         self._objects[key] = obj
         self._namespaces.setdefault(obj.metadata.namespace, {})[key] = obj
@@ -289,7 +287,7 @@ class Cache(Generic[K]):
                     subscriber(old, new)
                 except Exception:
                     key = (new or old).key  # type: ignore[union-attr]
-                    log.exception("a change of %s %s was not taken in", self.kind.KIND, key)
+                    log.exception("a subscriber failed to handle a change to %s %s", self.kind.KIND, key)
 
 
 def _labelled(namespace: str, labels: Mapping[str, str]) -> list[str]:

@@ -1,4 +1,4 @@
-"""What differs between two states of an object, field by field.
+"""Field-by-field differences between two states of an object.
 
 Lists whose items have names (containers, ports, conditions, environment variables, …) are compared by name, so that an
 item that is put before others is one change; other lists are compared by position. Fields that every write changes
@@ -40,7 +40,7 @@ ABSENT: Final = _Absent()
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A field that differs; `before` or `after` is ABSENT when it came or went."""
+    """A changed field. `before` is ABSENT for an added field, and `after` for a removed one."""
 
     path: str
     before: Any

@@ -55,7 +55,7 @@ RESUME_BACKOFF_S = (0.02, 0.1, 0.3, 1.0)  # between tries to resume a watch; the
 
 @dataclass(frozen=True, slots=True)
 class ObjectList(Generic[T]):
-    """One consistent list: all items show the state at `revision`."""
+    """The result of a list request. All items show the state at `revision`."""
 
     items: tuple[T, ...]
     revision: int
@@ -70,7 +70,7 @@ class ObjectList(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class WatchEvent(Generic[T]):
-    """`type` is ADDED, MODIFIED, DELETED or BOOKMARK (whose object is None)."""
+    """One change from a watch. `type` is ADDED, MODIFIED, DELETED or BOOKMARK (whose object is None)."""
 
     type: str
     object: T
@@ -80,7 +80,9 @@ class WatchEvent(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class WriteResult:
-    """How one write ended: `outcome` is CREATED, CHANGED, UNCHANGED, DELETED, DELETING, or "" when `error` is set."""
+    """The result of one write. `outcome` is CREATED, CHANGED, UNCHANGED, DELETED, DELETING, or "" when `error` is
+    set.
+    """
 
     outcome: str
     object: pb.Object | None
@@ -96,8 +98,9 @@ class WriteResult:
 
 
 def type_of(kind: type[KubeObject] | str) -> pb.Type:
-    """A kind's name on the wire. A string may be kind, plural, singular, short name, each with `.group` or as
-    `group/version/kind`.
+    """Convert a view class or a string to the API's type identifier.
+
+    A string may be a kind, plural, singular or short name, optionally with `.group`, or `group/version/kind`.
     """
     if not isinstance(kind, str):
         return pb.Type(api_version=kind.API_VERSION, kind=kind.KIND)
@@ -122,7 +125,7 @@ def encode(obj: KubeObject | Document) -> bytes:
 
 
 class AsyncClient:
-    """A client of one cluster.
+    """The asyncio client for one cluster.
 
     Args:
         transport: how calls travel; `connect` makes the usual one.
@@ -147,7 +150,7 @@ class AsyncClient:
 
     @classmethod
     def connect(cls, cluster: str = "", *, path: Path | None = None) -> AsyncClient:
-        """A client of a cluster in the configuration file (`steersman.config`).
+        """Create a client for a cluster in the configuration file (`steersman.config`), by default the current one.
 
         Raises:
             ConfigError: there is none, or its files cannot be read.
@@ -156,7 +159,7 @@ class AsyncClient:
         return cls(GrpcTransport.from_config(found), namespace=found.namespace)
 
     def acting_as(self, actor: str) -> AsyncClient:
-        """The same client, its writes caused by `actor`."""
+        """Return a client on the same connection whose writes are attributed to `actor`."""
         return AsyncClient(self.transport, namespace=self.namespace, actor=actor, entropy=self._entropy)
 
     async def __aenter__(self) -> Self:
@@ -223,11 +226,10 @@ class AsyncClient:
         at: str = "",
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Any:
-        """Read one object, now, or as it was at a revision or a time (`at`: "10m" ago, an RFC 3339 time, a revision).
+        """Read one object.
 
-        With `subresource="scale"` it is the object's Scale.
-
-        A past that is not kept any more is refused with `Expired`.
+        `revision` or `at` reads an earlier state. `at` is a duration ago ("10m"), an RFC 3339 time or a revision. A
+        compacted state raises ApiError `Expired`. With `subresource="scale"`, the result is the object's Scale.
         """
         request = pb.GetRequest(
             type=type_of(kind),
@@ -283,8 +285,9 @@ class AsyncClient:
         stale_ok: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> ObjectList[Any]:
-        """Read objects of one kind, of one namespace or ("") of all, now or at a revision or a time (`at`, see
-        `get`).
+        """List the objects of one kind in a namespace, or in all namespaces ("").
+
+        `revision` or `at` reads an earlier state, as in `get`.
         """
         request = pb.ListRequest(
             type=type_of(kind),
@@ -309,7 +312,7 @@ class AsyncClient:
         fields: str = "",
         revision: int = 0,
     ) -> AsyncIterator[pb.WatchResponse]:
-        """The server's watch stream as it is: no resuming, whole revisions per response."""
+        """Open a raw watch stream. Each response holds whole revisions, and a broken stream is not resumed."""
         request = pb.WatchRequest(
             type=type_of(kind),
             namespace=namespace,
@@ -323,10 +326,10 @@ class AsyncClient:
     async def watch(
         self, kind: type[K] | str, namespace: str = "", *, labels: str = "", fields: str = "", revision: int = 0
     ) -> AsyncIterator[WatchEvent[Any]]:
-        """Follow changes without end, from after `revision`; 0 begins with ADDED events of what there is.
+        """Watch for changes after `revision`. Revision 0 starts with an ADDED event for each existing object.
 
-        A broken stream is resumed where it broke, at another member if need be. Ends only with ApiError `Expired`: the
-        place to resume was compacted while the connection was down, and what is known must be listed again.
+        A broken stream is resumed, on another member if necessary. ApiError `Expired` means that the revision to
+        resume from has been compacted, and the caller must list again.
         """
         failures = 0
         while True:
@@ -352,11 +355,11 @@ class AsyncClient:
             await asyncio.sleep(pause * (0.5 + self._entropy.jitter() / 2))
 
     async def kinds(self, *, timeout: float = DEFAULT_TIMEOUT_S) -> Sequence[pb.KindInfo]:
-        """The kinds that the cluster serves."""
+        """List the kinds that the cluster serves."""
         return (await self._objects("Kinds", pb.KindsRequest(), timeout)).kinds
 
     async def schema(self, kind: type[KubeObject] | str, *, timeout: float = DEFAULT_TIMEOUT_S) -> pb.SchemaResponse:
-        """What the fields of a kind are: its OpenAPI schema, and those that it refers to."""
+        """Return a kind's OpenAPI schema, and the schemas that it refers to."""
         return await self._objects("Schema", pb.SchemaRequest(type=type_of(kind)), timeout)
 
     async def history(
@@ -368,15 +371,15 @@ class AsyncClient:
         limit: int = 0,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> pb.HistoryResponse:
-        """What became of an object, newest write first: when, who, caused by what, and which fields changed."""
+        """List the writes to an object, newest first, with their time, author, cause and changed fields."""
         request = pb.HistoryRequest(
             type=type_of(kind), namespace=self._namespace(kind, namespace), name=name, limit=limit
         )
         return await self._objects("History", request, timeout)
 
     async def moment(self, at: str = "", *, timeout: float = DEFAULT_TIMEOUT_S) -> pb.MomentResponse:
-        """Which revision was the newest at a given time (`at`, see `get`; empty: now), and how far back the past can be
-        read.
+        """Return the revision at a point in time (`at`, see `get`; empty means now), and the oldest readable
+        revision.
         """
         return await self._objects("Moment", pb.MomentRequest(at=at), timeout)
 
@@ -393,11 +396,11 @@ class AsyncClient:
         refusal: str = "",
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Answer:
-        """Why an object is as it is, or is not there.
+        """Explain an object's state, or why it does not exist.
 
-        `at`: as of a point in time (see `get`); `since`: also what changed since then; `client`: of a Service, whether
-        this pod ("NAME" or "NAMESPACE/NAME") reaches it. Instead: whether the caller may do something with it (`verb`),
-        or what is behind the message of a `refusal`.
+        `at` explains an earlier state (see `get`). `since` adds what has changed since that point. For a Service,
+        `client` checks whether that pod ("NAME" or "NAMESPACE/NAME") can reach it. `verb` explains the caller's
+        permission instead, and `refusal` explains an error message.
         """
         request = pb.WhyRequest(
             type=type_of(kind),
@@ -414,23 +417,23 @@ class AsyncClient:
     async def changes(
         self, namespace: str = "", *, limit: int = 0, timeout: float = DEFAULT_TIMEOUT_S
     ) -> builtins.list[Finding]:
-        """What people changed lately, newest first; the writes of one command are one change, known by its revision."""
+        """List recent changes made by users, newest first. All writes of one command form one change."""
         answer = await self._objects("Changes", pb.ChangesRequest(namespace=namespace, limit=limit), timeout)
         return builtins.list(Finding.decode_all(answer.json))
 
     async def trace(self, change: pb.ChangeName, *, timeout: float = DEFAULT_TIMEOUT_S) -> Trace:
-        """What a change led to, until its containers were ready, with the time of each step."""
+        """Return the timeline of a change, from the write until its containers were ready."""
         return Trace.decode((await self._objects("Trace", pb.TraceRequest(change=change), timeout)).json)
 
     async def undo(
         self, change: pb.ChangeName, *, dry_run: bool = False, timeout: float = DEFAULT_TIMEOUT_S
     ) -> Undoing:
-        """Take a change back, whole or, where somebody worked on the same fields since, not at all."""
+        """Revert a change. Nothing is reverted if the same fields have been changed since."""
         request = pb.UndoRequest(change=change, dry_run=dry_run)
         return Undoing.decode((await self._objects("Undo", request, timeout, idempotent=False)).json)
 
     async def table(self, request: pb.ListRequest, *, timeout: float = DEFAULT_TIMEOUT_S) -> Document:
-        """A list as people read it: a meta.k8s.io/v1 Table."""
+        """List objects as a meta.k8s.io/v1 Table, with the columns that `steer get` prints."""
         request.as_table = True
         return msgspec.json.decode((await self._objects("List", request, timeout)).table)
 
@@ -445,9 +448,7 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Any:
-        """Create an object; return it as stored, as the same view or document. AlreadyExists when the name is
-        taken.
-        """
+        """Create an object, and return it as stored. Raises ApiError `AlreadyExists` if the name is taken."""
         request = pb.CreateRequest(
             object=pb.Object(json=encode(obj)),
             namespace=namespace or self.namespace,
@@ -465,7 +466,7 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Any:
-        """Replace an object whole. Conflict when its resourceVersion is not the current one."""
+        """Replace an object. Raises ApiError `Conflict` if its resourceVersion is out of date."""
         request = pb.UpdateRequest(
             object=pb.Object(json=encode(obj)), subresource=subresource, options=self.options(cause, dry_run=dry_run)
         )
@@ -488,7 +489,7 @@ class AsyncClient:
         check: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> builtins.list[WriteResult]:
-        """Make objects as a manifest says, creating or changing what is needed, in the manifest's order.
+        """Create or update the objects in a manifest, in the manifest's order.
 
         Returns one result per document, errors among them; raises only when the manifest itself cannot be read, or,
         with `check`, the first refusal: the documents before it have then been applied, and those after it have not.
@@ -531,9 +532,7 @@ class AsyncClient:
         cause: int = 0,
         dry_run: bool = False,
     ) -> pb.PatchRequest:
-        """The message of a patch, for `patch` and `batch`. A `metadata.resourceVersion` in the patch must be
-        current.
-        """
+        """Build a patch request for `batch`. A `metadata.resourceVersion` in the patch acts as a precondition."""
         return pb.PatchRequest(
             type=type_of(kind),
             namespace=self._namespace(kind, namespace),
@@ -557,7 +556,7 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> Any:
-        """Change parts of an object; return it as stored."""
+        """Patch an object, and return it as stored."""
         request = self.patch_request(
             kind, name, patch, namespace, format=format, subresource=subresource, cause=cause, dry_run=dry_run
         )
@@ -576,9 +575,7 @@ class AsyncClient:
         cause: int = 0,
         dry_run: bool = False,
     ) -> pb.DeleteRequest:
-        """The message of a deletion, for `delete` and `batch`; `uid` and `revision` are preconditions, `grace`
-        seconds.
-        """
+        """Build a delete request for `batch`. `uid` and `revision` are preconditions, and `grace` is in seconds."""
         request = pb.DeleteRequest(
             type=type_of(kind),
             namespace=self._namespace(kind, namespace),
@@ -605,7 +602,7 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> WriteResult:
-        """Delete an object; DELETING when finalizers or the grace period hold it for now."""
+        """Delete an object. The outcome is DELETING while finalizers or a grace period delay the deletion."""
         request = self.delete_request(
             kind,
             name,
@@ -625,7 +622,7 @@ class AsyncClient:
         *,
         timeout: float = DEFAULT_TIMEOUT_S,
     ) -> builtins.list[WriteResult]:
-        """Many independent writes in one trip through the log; one result each, in order, errors among them."""
+        """Send many independent writes in one request. Returns a result for each in order, including failures."""
         request = pb.BatchRequest()
         for write in writes:
             request.writes.add(**{_BATCH_FIELD[type(write)]: write})
@@ -640,7 +637,7 @@ class AsyncClient:
     def create_request(
         self, obj: KubeObject | Document, namespace: str = "", *, subresource: str = "", name: str = "", cause: int = 0
     ) -> pb.CreateRequest:
-        """The message of a creation, for `batch`."""
+        """Build a create request for `batch`."""
         return pb.CreateRequest(
             object=pb.Object(json=encode(obj)),
             namespace=namespace or self.namespace,
@@ -652,7 +649,7 @@ class AsyncClient:
     # --- streams and the cluster ---
 
     def logs(self, request: streams_pb2.LogsRequest) -> AsyncIterator[streams_pb2.LogsResponse]:
-        """A container's log as byte chunks."""
+        """Stream a container's log as chunks of bytes."""
         return self.transport.stream("Streams", "Logs", request)
 
     async def exec(self, start: streams_pb2.ExecStart) -> Duplex:
@@ -662,15 +659,17 @@ class AsyncClient:
         return duplex
 
     async def attach(self, start: streams_pb2.AttachStart) -> Duplex:
-        """The streams of a container's own process; frames as with `exec`. `exit` says only that its output ended."""
+        """Attach to a container's main process. Frames are as in `exec`, but `exit` only means that the output has
+        ended.
+        """
         duplex = self.transport.duplex("Streams", "Attach")
         await duplex.send(streams_pb2.StreamFrame(attach=start))
         return duplex
 
     async def port_forward(self, pod: str, port: int, namespace: str = "") -> Duplex:
-        """One connection to a port of a pod: send stdin and close_stdin frames, receive stdout and exit.
+        """Open one connection to a pod's port. Send stdin and close_stdin frames, and receive stdout and exit.
 
-        `steersman.streams.PortForward` makes local ports of it.
+        To listen on local ports, use `steersman.streams.PortForward`.
         """
         duplex = self.transport.duplex("Streams", "PortForward")
         start = streams_pb2.DialStart(namespace=namespace or self.namespace, pod=pod, port=port)
@@ -678,14 +677,14 @@ class AsyncClient:
         return duplex
 
     async def offers(self, scheduler: str, *, wait_s: int = 20) -> scheduling_pb2.OffersResponse:
-        """For a custom scheduler: the pods that name it, and the room that there is. Waits for pods to come."""
+        """For a custom scheduler: wait for its pending pods, and return them with the nodes' free capacity."""
         request = scheduling_pb2.OffersRequest(scheduler_name=scheduler, wait_seconds=wait_s)
         return await self.transport.unary("Scheduling", "Offers", request, timeout=wait_s + DEFAULT_TIMEOUT_S)
 
     async def bind(
         self, places: Iterable[tuple[pb.Object, str]], *, together: bool = False, timeout: float = DEFAULT_TIMEOUT_S
     ) -> Sequence[str]:
-        """Put pods on nodes; return for each the reason for failure, or "". `together`: all of them or none."""
+        """Bind pods to nodes. Returns the reason for each failure, or "". With `together`, all are bound or none."""
         request = scheduling_pb2.BindRequest(together=together)
         for pod, node in places:
             request.placements.add(namespace=pod.namespace, name=pod.name, uid=pod.uid, node=node)
@@ -693,7 +692,7 @@ class AsyncClient:
         return tuple(answer.refused)
 
     def over(self, transport: Transport) -> AsyncClient:
-        """The same client over another transport."""
+        """Return a client with the same settings on another transport."""
         return AsyncClient(
             transport,
             namespace=self.namespace,
@@ -703,7 +702,7 @@ class AsyncClient:
         )
 
     async def pause(self, seconds: float) -> bool:
-        """Let time pass where the cluster is; False: it is a simulation, and nothing changes there any more."""
+        """Sleep on the cluster's clock. Returns False if the cluster is a simulation that has stopped changing."""
         pause = getattr(self.transport, "pause", None)
         if pause is not None:
             return bool(await pause(seconds))
@@ -711,7 +710,7 @@ class AsyncClient:
         return True
 
     async def cluster_status(self, *, timeout: float = DEFAULT_TIMEOUT_S) -> cluster_pb2.ClusterStatus:
-        """Members, leader, term, revision."""
+        """Return the control plane's members, leader, Raft term and revision."""
         answer = await self.transport.unary("Cluster", "Status", cluster_pb2.ClusterStatusRequest(), timeout=timeout)
         return answer
 
@@ -728,41 +727,41 @@ class AsyncClient:
         return addresses
 
     async def members(self, *, timeout: float = DEFAULT_TIMEOUT_S) -> cluster_pb2.MembersResponse:
-        """The members as the leader knows them: how far each is, and how many are healthy."""
+        """List the members with their health and replication progress, as seen by the leader."""
         return await self.transport.unary("Cluster", "Members", cluster_pb2.MembersRequest(), timeout=timeout)
 
     async def add_member(
         self, name: str, raft_address: str, *, timeout: float = DEFAULT_TIMEOUT_S
     ) -> cluster_pb2.MembersResponse:
-        """Let a new member, at host:port, receive the log; it votes once it is promoted. Idempotent."""
+        """Add a learner with the Raft address host:port. It does not vote until it is promoted. Idempotent."""
         request = cluster_pb2.AddMemberRequest(name=name, raft_address=raft_address)
         return await self.transport.unary("Cluster", "AddMember", request, timeout=timeout)
 
     async def promote_member(self, name: str, *, timeout: float = DEFAULT_TIMEOUT_S) -> cluster_pb2.MembersResponse:
-        """Let a member vote. Raises ApiError BadRequest, with the numbers, when it is not ready or a majority would
-        be lost.
+        """Promote a learner to a voter. Raises ApiError `BadRequest` if it has not caught up, or quorum would be
+        lost.
         """
         request = cluster_pb2.PromoteMemberRequest(name=name)
         return await self.transport.unary("Cluster", "PromoteMember", request, timeout=timeout)
 
     async def remove_member(self, name: str, *, timeout: float = DEFAULT_TIMEOUT_S) -> cluster_pb2.MembersResponse:
-        """Take a member out; a leader hands over first. Raises ApiError BadRequest when a majority would be lost."""
+        """Remove a member, transferring its leadership first. Raises ApiError `BadRequest` if quorum would be lost."""
         request = cluster_pb2.RemoveMemberRequest(name=name)
         return await self.transport.unary("Cluster", "RemoveMember", request, timeout=timeout, idempotent=False)
 
     async def transfer_leader(self, name: str, *, timeout: float = DEFAULT_TIMEOUT_S) -> cluster_pb2.ClusterStatus:
-        """Make another member the leader; returns when it leads."""
+        """Transfer leadership to a member, and wait until it is the leader."""
         request = cluster_pb2.TransferLeaderRequest(member=name)
         return await self.transport.unary("Cluster", "TransferLeader", request, timeout=timeout)
 
     def snapshot_parts(self) -> AsyncIterator[cluster_pb2.SnapshotPart]:
-        """The whole state as a stream, for `steersman.snapshots.save`. Raises ApiError; never resumes."""
+        """Stream a snapshot of the cluster's state, for `steersman.snapshots.save`. A broken stream raises ApiError."""
         return self.transport.stream("Cluster", "SaveSnapshot", cluster_pb2.SaveSnapshotRequest())
 
     async def create_join_token(
         self, *, ttl_seconds: int = 0, uses: int = 0, description: str = "", timeout: float = DEFAULT_TIMEOUT_S
     ) -> cluster_pb2.JoinToken:
-        """A token with which nodes may join."""
+        """Create a token that nodes can use to join the cluster."""
         request = cluster_pb2.CreateJoinTokenRequest(ttl_seconds=ttl_seconds, uses=uses, description=description)
         return await self.transport.unary("Cluster", "CreateJoinToken", request, timeout=timeout, idempotent=False)
 

@@ -1,4 +1,4 @@
-"""Time and randomness, injected.
+"""Injectable sources of time and randomness.
 
 Decisions are pure functions of the log; code that decides is handed the time and never reads it. This module is the
 only place that touches the machine's clocks and entropy (a lint rule holds everyone else to that), so that tests and
@@ -17,7 +17,7 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """What time it is."""
+    """A source of wall-clock and monotonic time."""
 
     def now(self) -> dt.datetime:
         """The wall-clock time, UTC, time-zone aware; may jump."""
@@ -29,7 +29,7 @@ class Clock(Protocol):
 
 
 class Entropy(Protocol):
-    """Where identities and jitter come from."""
+    """A source of random identifiers and jitter."""
 
     def uid(self) -> str:
         """A fresh RFC 4122 version 4 UUID, as Kubernetes writes metadata.uid."""
@@ -108,7 +108,7 @@ class ManualClock:
 
 
 class SeededEntropy:
-    """The same identities for the same seed: for tests and the simulator."""
+    """Deterministic entropy from a seed, for tests and the simulator."""
 
     def __init__(self, seed: int = 0) -> None:
         self._random = random.Random(seed)
@@ -127,13 +127,13 @@ class SeededEntropy:
 
 
 def rfc3339(moment: dt.datetime) -> str:
-    """Write a time as Kubernetes' metav1.Time does: seconds, UTC, "Z"."""
+    """Format a time as Kubernetes' metav1.Time does: whole seconds in UTC, ending in "Z"."""
     utc = moment if moment.tzinfo is dt.UTC else moment.astimezone(dt.UTC)
     return utc.isoformat(timespec="seconds").removesuffix("+00:00") + "Z"
 
 
 def rfc3339_micro(moment: dt.datetime) -> str:
-    """Write a time as Kubernetes' metav1.MicroTime does (leases, event times)."""
+    """Format a time as Kubernetes' metav1.MicroTime does, for leases and event times."""
     return moment.astimezone(dt.UTC).isoformat(timespec="microseconds").removesuffix("+00:00") + "Z"
 
 

@@ -1,4 +1,4 @@
-"""Clusters' addresses and the user's credentials for them: the SDK's configuration file.
+"""The client configuration file, with the addresses and credentials of clusters.
 
 `$STEERSMAN_CONFIG`, else `~/.steersman/config.yaml`:
 
@@ -32,7 +32,7 @@ class ConfigError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ClusterConfig:
-    """One cluster as one user sees it: paths are absolute."""
+    """The addresses and credentials of one cluster. Paths are absolute."""
 
     name: str
     members: tuple[str, ...]
@@ -44,12 +44,12 @@ class ClusterConfig:
 
 
 def default_path() -> Path:
-    """The file that is read when none is named."""
+    """The path of the configuration file: $STEERSMAN_CONFIG, or ~/.steersman/config.yaml."""
     return Path(os.environ.get("STEERSMAN_CONFIG") or Path.home() / ".steersman" / "config.yaml")
 
 
 def read(path: Path) -> dict[str, Any]:
-    """The file's document, or an empty one when there is no file.
+    """Read a configuration file. A missing file counts as empty.
 
     Raises:
         ConfigError: it is not YAML of the form above.
@@ -66,7 +66,7 @@ def read(path: Path) -> dict[str, Any]:
 
 
 def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
-    """The named cluster, or the current one.
+    """Load the configuration of the named cluster, or of the current one.
 
     Raises:
         ConfigError: there is none, or a field is missing.
@@ -75,14 +75,17 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
     document = read(path)
     name = cluster or document.get("current") or ""
     if not name:
-        raise ConfigError(f"{path} names no current cluster: start one with `steer lab up`, or set `current`")
+        raise ConfigError(
+            f"{path} has no current cluster: start one with `steer lab up`, or select one with `steer config "
+            "use-context NAME`"
+        )
     entry = document["clusters"].get(name)
     if not isinstance(entry, dict):
         known = ", ".join(sorted(document["clusters"])) or "none"
-        raise ConfigError(f"{path} has no cluster {name!r} (it has: {known})")
+        raise ConfigError(f"{path} has no cluster {name!r} (configured clusters: {known})")
     missing = [key for key in ("members", "ca", "certificate", "key") if not entry.get(key)]
     if missing:
-        raise ConfigError(f"{path}: clusters.{name} lacks {', '.join(missing)}")
+        raise ConfigError(f"{path}: clusters.{name} is missing {', '.join(missing)}")
     base = path.parent
     return ClusterConfig(
         name=name,
@@ -103,7 +106,7 @@ def _write(path: Path, document: dict[str, Any]) -> None:
 
 
 def save(cluster: ClusterConfig, path: Path | None = None, *, make_current: bool = True) -> None:
-    """Add or replace a cluster; the file is replaced whole, so that a reader never sees half of it."""
+    """Add or replace a cluster. The file is replaced atomically."""
     path = path or default_path()
     document = read(path)
     document["clusters"][cluster.name] = {
@@ -120,7 +123,7 @@ def save(cluster: ClusterConfig, path: Path | None = None, *, make_current: bool
 
 
 def forget(name: str, path: Path | None = None) -> None:
-    """Remove a cluster; `current` goes with it."""
+    """Remove a cluster. If it was the current one, the first remaining cluster becomes current."""
     path = path or default_path()
     document = read(path)
     if document["clusters"].pop(name, None) is None:

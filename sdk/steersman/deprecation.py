@@ -26,11 +26,11 @@ R = TypeVar("R")
 
 
 def _warn(old: str, new: str) -> None:
-    warnings.warn(f"{old} is called {new} now", DeprecationWarning, stacklevel=3)
+    warnings.warn(f"{old} is deprecated: use {new} instead", DeprecationWarning, stacklevel=3)
 
 
 def renamed(old: str, new: Callable[P, R]) -> Callable[P, R]:
-    """A function under the name it had."""
+    """Wrap a function so that it can be called by its old name, with a warning."""
 
     @wraps(new)
     def call(*args: P.args, **kwargs: P.kwargs) -> R:
@@ -41,7 +41,7 @@ def renamed(old: str, new: Callable[P, R]) -> Callable[P, R]:
 
 
 def renamed_parameters(**names: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
-    """Take parameters also by the names they had: old="new"."""
+    """Accept a function's parameters by their old names too, given as old="new"."""
 
     def decorate(function: Callable[P, R]) -> Callable[P, R]:
         called = function.__qualname__
@@ -52,7 +52,7 @@ def renamed_parameters(**names: str) -> Callable[[Callable[P, R]], Callable[P, R
                 if old not in kwargs:
                     continue
                 if new in kwargs:
-                    raise TypeError(f"{called}() got both {old} and {new}: they are one parameter")
+                    raise TypeError(f"{called}() got both {old} and {new}: pass only {new}")
                 _warn(f"the parameter {old} of {called}()", new)
                 kwargs[new] = kwargs.pop(old)
             return function(*args, **kwargs)

@@ -1,4 +1,4 @@
-"""The one error of the API, the same on both sides of the wire.
+"""`ApiError`, the exception for every failed API request, and constructors for its common reasons.
 
 An `ApiError` is Kubernetes' meta/v1 Status: an HTTP code, a reason that programs test, a sentence that people read, and
 for invalid objects one cause per field. In gRPC it travels as a `steersman.v1.Status` in the standard
@@ -58,7 +58,7 @@ _REASON_OF_GRPC = {
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """What is wrong with one field; `reason` is FieldValueRequired, FieldValueInvalid, FieldValueNotSupported, …"""
+    """The problem with one field of an invalid object. `reason` is FieldValueRequired, FieldValueInvalid and so on."""
 
     reason: str
     message: str
@@ -115,7 +115,7 @@ class ApiError(Exception):
         return REASONS.get(self.reason, (0, grpc.StatusCode.UNKNOWN))[1]
 
     def to_proto(self) -> pb.Status:
-        """The error as it travels."""
+        """Convert the error to a protobuf Status message."""
         return pb.Status(
             code=self.code,
             reason=self.reason,
@@ -142,7 +142,7 @@ class ApiError(Exception):
         )
 
     def to_document(self) -> dict[str, Any]:
-        """Kubernetes' Status document."""
+        """Convert the error to Kubernetes' JSON Status object."""
         details: dict[str, Any] = {}
         if self.name:
             details["name"] = self.name
@@ -204,7 +204,7 @@ def already_exists(resource: str, name: str, *, group: str = "") -> ApiError:
 
 
 def conflict(resource: str, name: str, why: str, *, group: str = "") -> ApiError:
-    """`why` says what differs and what to do: usually read the object again and repeat the change on it."""
+    """A Conflict error. `why` says what differs and what to do."""
     return ApiError(
         "Conflict",
         f'Operation cannot be fulfilled on {_quoted(resource, group)} "{name}": {why}',
@@ -215,9 +215,7 @@ def conflict(resource: str, name: str, why: str, *, group: str = "") -> ApiError
 
 
 def invalid(kind: str, name: str, causes: Iterable[Cause], *, group: str = "") -> ApiError:
-    """One sentence that names every wrong field, as Kubernetes does: `Pod "x" is invalid: spec.a: Required value:
-    …`.
-    """
+    """An Invalid error that lists every wrong field, in Kubernetes' format."""
     found = tuple(causes)
     messages = [f"{c.field}: {c.message}" if c.field else c.message for c in found]
     text = messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]"

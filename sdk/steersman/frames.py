@@ -1,4 +1,4 @@
-"""Frames that this library and the servers exchange with their own processes: a four-byte length, then the bytes."""
+"""Length-prefixed frames for talking to child processes: a four-byte length, then the bytes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ LENGTH: Final = 4
 
 
 def framed(data: bytes) -> bytes:
-    """A frame."""
+    """Prefix data with its length."""
     return len(data).to_bytes(LENGTH, "big") + data
 
 

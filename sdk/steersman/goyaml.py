@@ -1,4 +1,4 @@
-"""YAML as Kubernetes reads it: with the values that Go's library (sigs.k8s.io/yaml) makes of what is not quoted.
+"""Parses YAML exactly as Kubernetes does (sigs.k8s.io/yaml).
 
 It is neither YAML 1.1 nor 1.2: `yes`, `on` and `y` are true, `0400` and `0o400` are octal, `1_000` is a number, and
 `12:30`, dates, `=` and MAC addresses are strings. A number without a fraction is an integer, however it is written.
@@ -38,7 +38,7 @@ _LONGEST: Final = 70  # characters in a 64-bit integer, in any base
 
 
 class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
-    """Makes nodes; what is not quoted keeps the tag _PLAIN.
+    """A YAML loader that limits nesting, and leaves the type of unquoted scalars open.
 
     Nesting is counted while nodes are made, because the C library recurses without a limit and would crash the process.
     """
@@ -53,7 +53,7 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mis
         self._depth += 1
         self._nodes += 1
         if self._depth > _DEPTH_LIMIT + 1:  # scalars are one level below the deepest collection
-            raise _fault(parent, f"nested too deep: at most {_DEPTH_LIMIT} levels are accepted")
+            raise _fault(parent, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
         if self._nodes > self._node_limit:
             raise _fault(parent, f"more than {self._node_limit} keys and values: split it into several objects")
 
@@ -67,7 +67,7 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mis
 
 
 def documents(text: str, repeated: list[str] | None = None) -> Iterator[Any]:
-    """The values of all documents that hold something.
+    """Parse each non-empty document of a YAML text.
 
     Args:
         text: one document or several.
@@ -90,10 +90,10 @@ def documents(text: str, repeated: list[str] | None = None) -> Iterator[Any]:
 
 
 def load(text: str) -> Any:
-    """The value of a text with one document; None: it is empty. Raises ValueError as `documents`."""
+    """Parse a YAML text with one document. An empty text gives None. Raises ValueError, as `documents` does."""
     found = list(documents(text))
     if len(found) > 1:
-        raise YamlTextError(f"one document is wanted, and here are {len(found)}, parted by ---")
+        raise YamlTextError(f"expected one YAML document, found {len(found)} separated by ---")
     return found[0] if found else None
 
 
@@ -101,7 +101,7 @@ def number(text: str) -> int | float:
     """A number of JSON's form as Kubernetes keeps it: an integer where it has no fraction and fits 64 bits."""
     value: int | float = int(text) if len(text) <= _LONGEST and text.lstrip("-").isdecimal() else float(text)
     if not math.isfinite(value):
-        raise YamlTextError(f"the number {text[:_LONGEST]} is too large: put quotes around it if it is a text")
+        raise YamlTextError(f"the number {text[:_LONGEST]} is too large: quote it if it is a string")
     return _kept(value)
 
 
@@ -149,12 +149,12 @@ def scalar(node: Any) -> Any:
     elif tag in _WANTED:
         value = plain(text)
         if not isinstance(value, _WANTED[tag]):
-            raise _fault(node, f"{text!r} is no !!{tag.removeprefix(_TAG)}")
+            raise _fault(node, f"{text!r} is not a valid !!{tag.removeprefix(_TAG)}")
     elif tag == f"{_TAG}binary":
         try:
             return base64.b64decode("".join(text.split()), validate=True).decode(errors="replace")
         except ValueError:
-            raise _fault(node, "!!binary wants base64") from None
+            raise _fault(node, "a !!binary value must be base64") from None
     else:
         return text
     if isinstance(value, float) and not math.isfinite(value):
@@ -174,19 +174,21 @@ def key(node: Any) -> str:
     """The key that a node stands for: a string, as in JSON. Raises YamlTextError."""
     if not isinstance(node, yaml.ScalarNode):
         raise _fault(
-            node, "a key must be a text. Is this a template, with {{ }}? Render it first, as by `helm template`"
+            node,
+            "a key must be a string. If this is a template with {{ }}, render it first, for example with `helm "
+            "template`",
         )
     if node.tag != _PLAIN:
         return str(node.value)
     if node.value[:1] in BLANKS and node.value:
         raise _fault(node, BLANKS[node.value[0]])
     if node.value[:1] in CURLY_QUOTES and node.value:
-        raise _fault(node, f'typographic quotes, which quote nothing here: write " in place of {node.value[0]}')
+        raise _fault(node, f'typographic quotes are not valid YAML quotes: replace {node.value[0]} with "')
     value = _resolved(node.value)
     if isinstance(value, str):
         return value
     if value is None:
-        raise _fault(node, f"a key cannot be {node.value or 'empty'}: put quotes around it")
+        raise _fault(node, f"a key cannot be {node.value or 'empty'}: quote it")
     if isinstance(value, bool):
         return str(value).lower()
     return str(value) if isinstance(value, int) else _float_key(value)
@@ -222,10 +224,10 @@ class _Values:
         if isinstance(node, yaml.ScalarNode):
             return scalar(node), len(node.value) + 3, 0
         if id(node) in self._open:
-            raise _fault(node, "this value contains itself by an alias")
+            raise _fault(node, "recursive alias: this value contains itself")
         made = self._made.get(id(node))
         if depth + (made[2] if made else 1) > _DEPTH_LIMIT:
-            raise _fault(node, f"nested too deep: at most {_DEPTH_LIMIT} levels are accepted")
+            raise _fault(node, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
         if made is None:
             self._open.add(id(node))
             make = self._sequence if isinstance(node, yaml.SequenceNode) else self._mapping
@@ -251,7 +253,9 @@ class _Values:
             if name_node.tag == MERGE:
                 for one in reversed(value if isinstance(value, list) else [value]):
                     if not isinstance(one, dict):
-                        raise _fault(value_node, "a merge key (<<) takes mappings")
+                        raise _fault(
+                            value_node, "the value of a merge key (<<) must be a mapping or a list of mappings"
+                        )
                     result |= one
                 continue
             name = key(name_node)
@@ -263,10 +267,10 @@ class _Values:
 
     def _sum(self, node: Any, total: int) -> int:
         if total > self._room:
-            raise _fault(node, f"written out, its aliases make more than {_ALIAS_LIMIT >> 20} MiB")
+            raise _fault(node, f"its aliases expand to more than {_ALIAS_LIMIT >> 20} MiB")
         return total
 
     def _twice(self, node: Any, name: str) -> None:
         if self._repeated is None:
-            raise _fault(node, f"key {name!r} stands twice")
-        self._repeated.append(f"line {node.start_mark.line + 1}: key {name!r} stands twice, the last one counts")
+            raise _fault(node, f"duplicate key {name!r}")
+        self._repeated.append(f"line {node.start_mark.line + 1}: duplicate key {name!r}; the last value is used")

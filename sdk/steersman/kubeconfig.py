@@ -1,4 +1,4 @@
-"""Kubeconfigs: how Kubernetes' tools reach a cluster, made from this client's own configuration.
+"""Generates and merges kubeconfigs from the client configuration.
 
 A kubeconfig holds its certificates in itself, so that it can be copied; whoever can read it is the user. Merging
 replaces the cluster, user and context of the same names, keeps everything else, and makes the context the current one.
@@ -121,7 +121,7 @@ def read(path: Path) -> Document:
         raise ConfigError(f"{path} is not a kubeconfig")
     for key in _LISTS:
         if any(not isinstance(entry, dict) for entry in found.get(key) or ()):
-            raise ConfigError(f"{path} is not a kubeconfig: {key} must hold named entries")
+            raise ConfigError(f"{path} is not a kubeconfig: {key} must be a list of named entries")
     return found
 
 

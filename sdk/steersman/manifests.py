@@ -1,4 +1,4 @@
-"""Manifests: the documents of YAML or JSON text, as Kubernetes reads it."""
+"""Parses YAML and JSON manifests as Kubernetes does."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ _SURROGATE: Final = re.compile(r"\\u[dD][89a-fA-F]")
 
 
 def manifests(source: str | bytes | Document | Iterable[Any]) -> list[Document]:
-    """The documents of a manifest: YAML or JSON text (several documents, or a List), one document, or a sequence of
-    them.
+    """Split a manifest into its objects. It may be YAML or JSON text, one document, a List or a sequence of
+    documents.
 
     Raises:
         ValueError: the text is not YAML, or a document is not an object.
@@ -52,7 +52,7 @@ def flattened(loaded: Iterable[Any]) -> list[Document]:
     for document in loaded:
         if not isinstance(document, dict):
             raise ValueError(
-                f"a manifest is a mapping with apiVersion, kind and metadata; found {type(document).__name__}"
+                f"a manifest must be a mapping with apiVersion, kind and metadata; found {type(document).__name__}"
             )
         kind, items = str(document.get("kind", "")), document.get("items", ())
         if kind.endswith("List") and (items is None or isinstance(items, list)):
@@ -91,14 +91,14 @@ def _json_documents(text: str, repeated: list[str] | None) -> list[Any] | None:
     except json.JSONDecodeError as error:
         wrong = _after_space(text, error.pos)
         if text.startswith(("//", "/*"), wrong):
-            raise YamlTextError(f"{place(text, wrong)}: a comment, which JSON does not have: leave it out") from None
+            raise YamlTextError(f"{place(text, wrong)}: JSON does not allow comments: remove it") from None
         return None
     except RecursionError:
         return None
     if twice and repeated is None:
-        raise YamlTextError(f"key {twice[0]!r} stands twice")
+        raise YamlTextError(f"duplicate key {twice[0]!r}")
     if repeated is not None:
-        repeated.extend(f"key {name!r} stands twice, the last one counts" for name in twice)
+        repeated.extend(f"duplicate key {name!r}; the last value is used" for name in twice)
     if _SURROGATE.search(text):  # a lone surrogate becomes the replacement character, as in Go
         whole = json.dumps(found, ensure_ascii=False).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
         return list(json.loads(whole))

@@ -1,4 +1,4 @@
-"""Traces for OpenTelemetry: sent by its own library, which the extra `tracing` brings, to where its environment variables say."""
+"""Exports traces to the OTLP endpoint in OpenTelemetry's environment variables. Needs the `tracing` extra."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ def export(found: Trace, now: dt.datetime) -> int:
         from opentelemetry.sdk.trace.export import SimpleSpanProcessor, SpanExportResult  # noqa: PLC0415
         from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter  # noqa: PLC0415
     except ImportError as error:
-        raise ValueError("to send traces, install OpenTelemetry: pip install 'steersman[tracing]'") from error
+        raise ValueError(
+            "exporting traces needs OpenTelemetry: pip install opentelemetry-sdk opentelemetry-exporter-otlp-proto-http"
+        ) from error
     made = InMemorySpanExporter()
     provider = TracerProvider(resource=Resource.create({"service.name": "steersman"}))
     provider.add_span_processor(SimpleSpanProcessor(made))
@@ -32,7 +34,7 @@ def export(found: Trace, now: dt.datetime) -> int:
     exporter = OTLPSpanExporter()
     try:
         if exporter.export(spans) is not SpanExportResult.SUCCESS:
-            raise OSError("the OTLP endpoint did not take the trace")
+            raise OSError("the OTLP endpoint did not accept the trace")
     finally:
         exporter.shutdown()  # type: ignore[no-untyped-call]
     return len(spans)

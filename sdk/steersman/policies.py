@@ -1,4 +1,5 @@
-"""Rules in Python for a running cluster: functions with a decorator, in a file that `steer policy apply limits.py` puts there.
+"""Decorators for Python policies: admission rules, controllers and scheduling rules, installed with `steer policy
+apply`.
 
     from steersman.policies import controller, mutate, node_filter, node_score, validate
 
@@ -42,7 +43,7 @@ WRITES: Final = ("CREATE", "UPDATE")
 
 @dataclass(frozen=True)
 class Request:
-    """What is known of a write beside the object.
+    """The details of the write that a policy function is called for.
 
     Attributes:
         operation: CREATE, UPDATE or DELETE.
@@ -59,7 +60,9 @@ class Request:
 
 @dataclass(frozen=True)
 class Function:
-    """A decorated function, as the cluster knows it. `role`: the decorator's name. `resources`: as "deployments.apps"."""
+    """A registered policy function. `role` is the decorator's name, and `resources` are names such as
+    "deployments.apps".
+    """
 
     name: str
     role: str
@@ -67,7 +70,7 @@ class Function:
     operations: Sequence[str] = ()
 
     def described(self) -> Document:
-        """For the PythonPolicy's spec."""
+        """The function's entry in a PythonPolicy's spec."""
         return {
             name: list(value) if isinstance(value, tuple) else value for name, value in asdict(self).items() if value
         }
@@ -79,33 +82,34 @@ FUNCTIONS: dict[str, tuple[Function, Callable[..., Any]]] = {}  # of the file th
 def _add(role: str, function: F, resources: Sequence[str] = (), operations: Sequence[str] = ()) -> F:
     name = function.__name__
     if name in FUNCTIONS:
-        raise ValueError(f"two functions are called {name}: give one of them another name")
+        raise ValueError(f"two policy functions are named {name}: rename one of them")
     FUNCTIONS[name] = Function(name, role, tuple(resources), tuple(operations)), function
     return function
 
 
 def validate(*resources: str, operations: Sequence[str] = WRITES) -> Callable[[F], F]:
-    """Refuse a write by returning why, in a sentence; return nothing to let it pass."""
+    """Register a validating function. It returns a message to reject the write, or None to allow it."""
     return lambda function: _add("validate", function, resources, operations)
 
 
 def mutate(*resources: str, operations: Sequence[str] = WRITES) -> Callable[[F], F]:
-    """Change an object before it is stored: in place, or by returning another."""
+    """Register a mutating function. It changes the object in place, or returns a replacement."""
     return lambda function: _add("mutate", function, resources, operations)
 
 
 def controller(resource: str) -> Callable[[F], F]:
-    """For each object, return those that should exist beside it; they go when it goes, and are made again when they are
-    missing.
+    """Register a function that returns the objects that should exist for each object of a resource.
+
+    They are recreated when they are missing, and deleted together with that object.
     """
     return lambda function: _add("controller", function, (resource,))
 
 
 def node_filter(function: F) -> F:
-    """Keep a pod off a node by returning why."""
+    """Register a scheduling filter. It returns a reason to keep the pod off the node, or None."""
     return _add("node_filter", function)
 
 
 def node_score(function: F) -> F:
-    """Rate a node for a pod, from 0 to 100."""
+    """Register a scheduling score. It rates a node for a pod, from 0 to 100."""
     return _add("node_score", function)

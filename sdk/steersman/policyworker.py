@@ -1,4 +1,4 @@
-"""The process that one file of policies runs in: it reads requests and writes responses, and can do little else.
+"""The sandboxed process that runs the functions of one policy file.
 
 It has bounds of memory and of open files, writes none, starts no processes, and reaches no network. Started by root it
 becomes nobody, so that it cannot read what a member keeps for itself. What a function prints goes to standard error.
@@ -48,7 +48,7 @@ def _answered(work: Callable[[], Any]) -> dict[str, Any]:
     try:
         return {"result": work()}
     except MemoryError:
-        return {"error": "it needs more memory than it may have"}
+        return {"error": "it exceeded its memory limit"}
     except Exception as error:
         places = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith("policy ")]
         where = ", ".join(f"line {frame.lineno} in {frame.name}" for frame in places[-SHOWN:])

@@ -18,7 +18,7 @@ _PATTERN = re.compile(r"([+-]?(?:\d+(?:\.\d*)?|\.\d+))(?:([KMGTPE]i)|([numkMGTPE
 
 @lru_cache(maxsize=4096)
 def parse(text: str | int) -> Decimal:
-    """The exact value.
+    """Parse a quantity to its exact value.
 
     Raises:
         ValueError: it is not a quantity.
@@ -30,7 +30,7 @@ def parse(text: str | int) -> Decimal:
     match = _PATTERN.fullmatch(text)
     if match is None:
         raise ValueError(
-            f"{text!r} is not a quantity: write a number with an optional suffix, as 100m, 1.5, 64Mi or 2G"
+            f"{text!r} is not a quantity: use a number with an optional suffix, such as 100m, 1.5, 64Mi or 2G"
         )
     number, binary, decimal, exponent = match.groups()
     if binary:
@@ -43,7 +43,7 @@ _SUFFIX_OF_EXPONENT = {-9: "n", -6: "u", -3: "m", 0: "", 3: "k", 6: "M", 9: "G",
 
 @lru_cache(maxsize=4096)
 def canonical(text: str | int) -> str:
-    """The one spelling in which Kubernetes keeps a quantity: no fraction, the largest suffix that allows it.
+    """Return Kubernetes' canonical form of a quantity: no fraction, and the largest possible suffix.
 
     >>> canonical("0.5"), canonical("1024Mi"), canonical("1000m"), canonical("1.5Gi")
     ('500m', '1Gi', '1', '1536Mi')
@@ -76,12 +76,12 @@ def canonical(text: str | int) -> str:
 
 
 def millis(text: str | int) -> int:
-    """Thousandths, rounded up: what CPU is counted in."""
+    """Convert a quantity to thousandths, rounded up, as for millicores."""
     return int((parse(text) * 1000).to_integral_value(rounding=ROUND_CEILING))
 
 
 def units(text: str | int) -> int:
-    """Whole units, rounded up: bytes, pods."""
+    """Convert a quantity to whole units, rounded up, as for bytes."""
     return int(parse(text).to_integral_value(rounding=ROUND_CEILING))
 
 

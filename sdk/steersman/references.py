@@ -1,6 +1,4 @@
-"""Which ConfigMaps, Secrets and volume claims a pod names: what a node needs to hold to run it, and what must reach it
-first. Pure.
-"""
+"""Finds the ConfigMaps, Secrets and PersistentVolumeClaims that a pod refers to."""
 
 from __future__ import annotations
 

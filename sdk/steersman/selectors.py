@@ -17,7 +17,9 @@ EQUALS, NOT_EQUALS, IN, NOT_IN, EXISTS, ABSENT, GREATER, LESS = "=", "!=", "in",
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """One term: `values` has one entry for = != > <, any number for in and notin, none for exists and !."""
+    """One term of a selector. `values` has one entry for = != > <, any number for in and notin, and none for exists
+    and !.
+    """
 
     key: str
     operator: str
@@ -54,7 +56,7 @@ class Requirement:
 
 @dataclass(frozen=True, slots=True)
 class Selector:
-    """All requirements must hold; none at all selects everything."""
+    """A parsed selector. All its requirements must hold, and an empty selector matches everything."""
 
     requirements: tuple[Requirement, ...] = ()
 
@@ -88,7 +90,7 @@ def key_problem(key: str) -> str | None:
     """Why `key` is not a label key, or None when it is one (a qualified name, optionally with a DNS prefix)."""
     prefix, slash, name = key.rpartition("/")
     if slash and (len(prefix) > 253 or not _PREFIX.fullmatch(prefix)):
-        return f"prefix part {prefix!r} must be a DNS subdomain of at most 253 characters, as example.com"
+        return f"prefix part {prefix!r} must be a DNS subdomain of at most 253 characters, such as example.com"
     if not _LABEL_NAME.fullmatch(name):
         return (
             f"name part {name!r} must be 1 to 63 characters: letters, digits, '-', '_' and '.', "

@@ -1,4 +1,4 @@
-"""What would happen if: a copy of the cluster's state, on which the real admission, controllers and scheduler run.
+"""Simulates changes on a copy of the cluster, with the real admission checks, controllers and scheduler.
 
     async with simulate(client) as copy:
         await copy.client.apply(manifest)
@@ -30,28 +30,28 @@ METHODS: Final = objects.DESCRIPTOR.services_by_name["Objects"].methods_by_name
 
 
 class Simulation:
-    """One copy. Attributes: client: like any other, of the copy."""
+    """A simulated copy of a cluster. Its `client` attribute reads and writes the copy."""
 
     def __init__(self, client: AsyncClient, stream: Duplex) -> None:
         self._transport = SimulatedTransport(stream)
         self.client = client.over(self._transport)
 
     async def kill_nodes(self, *names: str) -> None:
-        """Let nodes fall silent, as hosts without power do. Raises ApiError."""
+        """Simulate a power loss on nodes. Raises ApiError."""
         await self._transport.ask(pb.SimulationRequest(kill_nodes=pb.SimulationRequest.KillNodes(names=names)))
 
     async def pause(self, seconds: float) -> bool:
-        """Let time pass, at least until something changes; False: nothing does any more."""
+        """Advance the simulated clock, at least until something changes. Returns False if nothing changes any more."""
         return await self._transport.pause(seconds)
 
     async def foretell(self) -> pb.Forecast:
-        """Let time pass until nothing changes any more; return how the copy then differs from the cluster."""
+        """Run the simulation until it stops changing, and return how it differs from the cluster."""
         return (await self._transport.ask(pb.SimulationRequest(foretell=pb.SimulationRequest.Foretell()))).forecast
 
 
 @asynccontextmanager
 async def simulate(client: AsyncClient) -> AsyncIterator[Simulation]:
-    """A copy for as long as the context lasts. Raises ApiError."""
+    """Start a simulation of the client's cluster, for the duration of the context. Raises ApiError."""
     stream = client.transport.duplex("Simulation", "Simulate")
     try:
         yield Simulation(client, stream)
@@ -117,4 +117,6 @@ class SimulatedTransport:
 
 
 def _not_here(service: str, method: str) -> NoReturn:
-    raise ApiError("MethodNotAllowed", f"a simulation has no {service}.{method}: only objects can be read and written")
+    raise ApiError(
+        "MethodNotAllowed", f"{service}.{method} is not available in a simulation: only objects can be read and written"
+    )

@@ -1,4 +1,4 @@
-"""A snapshot of a cluster's state as a file: writing what a member streams, and checking what a file holds.
+"""Saves, reads and verifies snapshot files of a cluster's state.
 
 Layout, integers little-endian: magic, then frames of kind (1 byte), length u32, CRC-32 of the payload u32, payload.
 
@@ -41,12 +41,12 @@ MAX_FRAME_BYTES: Final = 64 << 20
 
 
 class SnapshotFileError(Exception):
-    """The file is not a whole, undamaged snapshot; the message says where and what to do."""
+    """A snapshot is incomplete or corrupt. The message says where, and what to do."""
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What a snapshot was found to hold."""
+    """The contents of a verified snapshot, in counts."""
 
     header: pb.SnapshotHeader
     chunks: int
@@ -67,7 +67,7 @@ async def save(
         OSError: the file exists, or cannot be written.
     """
     if path.exists():  # noqa: ASYNC240 - a look at one name
-        raise FileExistsError(f"{path} exists, and is never overwritten: choose another name")
+        raise FileExistsError(f"{path} already exists: choose another name")
     partial = path.with_name(path.name + ".partial")
     try:
         with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
@@ -102,21 +102,23 @@ async def _write(
             case "chunk" if header is not None:
                 chunk = part.chunk
                 if chunk.number != count or zlib.crc32(chunk.data) != chunk.crc32:
-                    raise SnapshotFileError(f"chunk {count} arrived damaged or out of order: save the snapshot again")
+                    raise SnapshotFileError(f"chunk {count} arrived corrupt or out of order: save the snapshot again")
                 digest.update(chunk.data)
                 _put(file, CHUNK, chunk.data)
                 count, total = count + 1, total + len(chunk.data)
                 progress(total)
             case "trailer" if header is not None:
                 if part.trailer != pb.SnapshotTrailer(chunks=count, bytes=total, sha256=digest.digest()):
-                    raise SnapshotFileError("what arrived is not what was sent: save the snapshot again")
+                    raise SnapshotFileError(
+                        "the received snapshot does not match its checksum: save the snapshot again"
+                    )
                 _put(file, TRAILER, part.trailer.SerializeToString())
                 return header
             case _:
                 raise SnapshotFileError(
-                    "the member sent something unknown: is it of a newer version than this program?"
+                    "the member sent an unknown message: it may be newer than this client, so upgrade steer"
                 )
-    raise SnapshotFileError("the snapshot ended before it was whole: save it again")
+    raise SnapshotFileError("the snapshot stream ended early: save the snapshot again")
 
 
 def _put(file: BinaryIO, kind: bytes, payload: bytes) -> None:
@@ -135,17 +137,20 @@ def read(path: Path) -> tuple[pb.SnapshotHeader, Iterator[bytes]]:
         begin = file.read(ETCD_MARK_AT + len(ETCD_MARK))
         if begin.endswith(ETCD_MARK) and len(begin) == ETCD_MARK_AT + len(ETCD_MARK):
             raise SnapshotFileError(
-                f"{path} is a snapshot of etcd: `etcdctl snapshot status {path}` verifies it, `… restore` restores it"
+                f"{path} is an etcd snapshot: verify it with `etcdctl snapshot status {path}`, and restore it with "
+                "`etcdctl snapshot restore`"
             )
         if not begin.startswith(MAGIC):
-            raise SnapshotFileError(f"{path} is not a snapshot: it does not begin as one")
+            raise SnapshotFileError(f"{path} is not a snapshot: its file signature is wrong")
         file.seek(len(MAGIC))
         kind, payload = _frame(path, file)
         if kind != HEADER:
             raise _damaged(path, file, "its header is missing")
         header = _message(path, file, pb.SnapshotHeader(), payload)
         if header.format != FORMAT:
-            raise SnapshotFileError(f"{path} has format {header.format}, this version reads {FORMAT}: upgrade")
+            raise SnapshotFileError(
+                f"{path} has format {header.format}, but this version reads format {FORMAT}: upgrade Steersman"
+            )
     except BaseException:
         file.close()
         raise
@@ -160,15 +165,15 @@ def _chunks(path: Path, file: BinaryIO) -> Iterator[bytes]:
             if kind == TRAILER:
                 break
             if kind != CHUNK:
-                raise _damaged(path, file, f"a part of unknown kind {kind!r}")
+                raise _damaged(path, file, f"it has a frame of unknown kind {kind!r}")
             digest.update(payload)
             count, total = count + 1, total + len(payload)
             yield payload
         found = pb.SnapshotTrailer(chunks=count, bytes=total, sha256=digest.digest())
         if _message(path, file, pb.SnapshotTrailer(), payload) != found:
-            raise _damaged(path, file, "its chunks are not those that its end tells of")
+            raise _damaged(path, file, "its chunks do not match the checksum in its trailer")
         if file.read(1):
-            raise _damaged(path, file, "it goes on after its end")
+            raise _damaged(path, file, "it has extra data after its trailer")
 
 
 def verify(path: Path) -> Report:
@@ -184,7 +189,9 @@ def verify(path: Path) -> Report:
         digest.update(data)
         count, total = count + 1, total + len(data)
         if zlib.crc32(data[5:]).to_bytes(4, "big") != data[1:5]:
-            raise SnapshotFileError(f"{path}: chunk {count - 1} was damaged before it was saved: save another snapshot")
+            raise SnapshotFileError(
+                f"{path}: chunk {count - 1} was already corrupt when it was saved: save another snapshot"
+            )
         try:
             content: Any = msgspec.msgpack.decode(data[5:])
         except msgspec.DecodeError as error:
@@ -203,20 +210,24 @@ def verify(path: Path) -> Report:
         ("keys", header.keys, len(living)),
     ):
         if announced != found:
-            raise SnapshotFileError(f"{path} announces {announced} {what} and holds {found}: save another snapshot")
+            raise SnapshotFileError(
+                f"{path} should have {announced} {what} according to its header, but has {found}: save another snapshot"
+            )
     if newest > header.revision or (header.revision > header.compacted and newest != header.revision):
-        raise SnapshotFileError(f"{path} is of revision {header.revision}, but its newest change is of {newest}")
+        raise SnapshotFileError(
+            f"{path} is marked as revision {header.revision}, but its newest change has revision {newest}"
+        )
     return Report(header, count, total, records, len(living), sum(living.values()), digest.hexdigest())
 
 
 def _frame(path: Path, file: BinaryIO) -> tuple[bytes, bytes]:
     head = file.read(FRAME.size)
     if len(head) < FRAME.size:
-        raise _damaged(path, file, "it ends too early")
+        raise _damaged(path, file, "it is truncated")
     kind, length, checksum = FRAME.unpack(head)
     payload = file.read(length) if length <= MAX_FRAME_BYTES else b""
     if len(payload) != length or zlib.crc32(payload) != checksum:
-        raise _damaged(path, file, "a checksum does not match, or it ends too early")
+        raise _damaged(path, file, "a checksum does not match, or it is truncated")
     return kind, payload
 
 
@@ -224,9 +235,9 @@ def _message(path: Path, file: BinaryIO, into: Any, payload: bytes) -> Any:
     try:
         into.ParseFromString(payload)
     except DecodeError:
-        raise _damaged(path, file, "a part cannot be decoded") from None
+        raise _damaged(path, file, "a frame cannot be decoded") from None
     return into
 
 
 def _damaged(path: Path, file: BinaryIO, what: str) -> SnapshotFileError:
-    return SnapshotFileError(f"{path} is damaged before byte {file.tell()}: {what}; use another snapshot")
+    return SnapshotFileError(f"{path} is corrupt before byte {file.tell()}: {what}; use another snapshot")

@@ -1,4 +1,4 @@
-"""What programs do with streams: run a command to its end, reach a pod's port, copy files.
+"""Runs commands in containers, forwards ports and copies files.
 
     done = await run(client, "web-1", ["cat", "/etc/hostname"])
     async with PortForward(client, "web-1", [(0, 8080)]) as forward:
@@ -38,7 +38,7 @@ MessageCallback = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True)
 class Completed:
-    """The result of a command."""
+    """The exit code and output of a command."""
 
     code: int
     stdout: bytes
@@ -58,7 +58,7 @@ def ended(frame: pb.StreamFrame | None) -> int:
         case "refused":
             assert frame is not None
             raise ApiError(frame.refused.reason, frame.refused.message, code=frame.refused.code)
-    raise ApiError("InternalError", "the stream ended without an exit code: the node or its agent went away")
+    raise ApiError("InternalError", "the stream ended without an exit code: the connection to the node was lost")
 
 
 async def run(
@@ -70,7 +70,7 @@ async def run(
     container: str = "",
     stdin: bytes | None = None,
 ) -> Completed:
-    """Run a command in a container and wait for its end. Raises ApiError: it could not be run."""
+    """Run a command in a container, and wait until it exits. Raises ApiError if it cannot be run."""
     start = pb.ExecStart(
         namespace=namespace or client.namespace,
         pod=pod,
@@ -114,7 +114,7 @@ async def _stopped(task: asyncio.Future[Any] | None) -> None:
 
 
 class PortForward:
-    """Local ports that lead to a pod's, while the context lasts.
+    """An asynchronous context manager that forwards local ports to a pod.
 
     Args:
         ports: pairs of a local port (0: any free one) and the pod's.
@@ -257,9 +257,7 @@ async def copy_to(
         if packing.done():
             packing.result()
         if code != 0:
-            raise ApiError(
-                "InternalError", stderr.decode(errors="replace").strip() or f"tar ended with exit code {code}"
-            )
+            raise ApiError("InternalError", stderr.decode(errors="replace").strip() or f"tar exited with code {code}")
     finally:
         await _stopped(packing)
         duplex.cancel()
@@ -339,9 +337,7 @@ async def copy_from(
             os.close(writing)
         found = await asyncio.gather(unpacking, return_exceptions=True)
         if code := ended(frame):
-            raise ApiError(
-                "InternalError", stderr.decode(errors="replace").strip() or f"tar ended with exit code {code}"
-            )
+            raise ApiError("InternalError", stderr.decode(errors="replace").strip() or f"tar exited with code {code}")
         if isinstance(found[0], BaseException):
             raise found[0]
         return found[0]

@@ -1,4 +1,4 @@
-"""The synchronous client: the asynchronous one on an event loop in a thread of its own.
+"""The synchronous client. It runs `AsyncClient` on an event loop in a background thread.
 
     with Client.connect() as client:
         client.apply(open("web.yaml").read())
@@ -51,7 +51,9 @@ if sys.platform != "win32":
 
 
 class Client:
-    """A client of one cluster for code without an event loop. Safe to use from several threads."""
+    """The blocking, thread-safe client for one cluster. Its methods take the same arguments as those of
+    `AsyncClient`.
+    """
 
     def __init__(self, make: Callable[[], AsyncClient]) -> None:
         self._loop = _background()
@@ -59,7 +61,7 @@ class Client:
 
     @classmethod
     def connect(cls, cluster: str = "", *, path: Path | None = None) -> Client:
-        """A client of a cluster in the configuration file. Raises ConfigError."""
+        """Create a client for a cluster in the configuration file, by default the current one. Raises ConfigError."""
         return cls(lambda: AsyncClient.connect(cluster, path=path))
 
     def __enter__(self) -> Self:
@@ -93,7 +95,7 @@ class Client:
                 asyncio.run_coroutine_threadsafe(source.aclose(), self._loop)
 
     def call(self, work: Callable[[AsyncClient], Coroutine[Any, Any, R]]) -> R:
-        """Do with the asynchronous client what this one has no method for."""
+        """Run a coroutine function with the underlying `AsyncClient`, and return its result."""
         return self._run(work(self._client))
 
     # --- reads ---
@@ -196,17 +198,17 @@ class Client:
     # --- streams and the cluster ---
 
     def logs(self, request: streams_pb2.LogsRequest) -> Iterator[bytes]:
-        """A container's log as byte chunks."""
+        """Stream a container's log as chunks of bytes."""
         for response in self._iterate(self._client.logs(request)):
             yield response.data
 
     def run(self, pod: str, command: Sequence[str], **options: Any) -> streams.Completed:
-        """Run a command in a container and wait for its end (`steersman.streams.run`)."""
+        """Run a command in a container, and wait until it exits (`steersman.streams.run`)."""
         return self._run(streams.run(self._client, pod, command, **options))
 
     @contextmanager
     def port_forward(self, pod: str, port: int, *, local: int = 0, namespace: str = "") -> Iterator[int]:
-        """A local port that leads to a pod's, while the context lasts; yields its number."""
+        """Forward a local port to a pod for the duration of the context. Yields the local port number."""
         forward = streams.PortForward(self._client, pod, [(local, port)], namespace=namespace)
         self._run(forward.__aenter__())
         try:

@@ -30,22 +30,22 @@ BEGINS: Final = "2026-01-01T00:00:00Z"
 
 
 class SimulatedCluster:
-    """Attributes: client: does everything that administrators may, on objects."""
+    """A simulated cluster for a test. Its `client` attribute has an administrator's permissions on objects."""
 
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
         self._transport = SimulatedTransport(_Pipes(process))
         self.client = Client(lambda: AsyncClient(self._transport))
 
     def settle(self) -> pb.Forecast:
-        """Let time pass until nothing changes any more; return what differs from the initial state."""
+        """Run the simulation until it stops changing, and return how it differs from the initial state."""
         return self._ask(pb.SimulationRequest(foretell=pb.SimulationRequest.Foretell())).forecast
 
     def pause(self, seconds: float) -> None:
-        """Let time pass, at least until something changes."""
+        """Advance the simulated clock, at least until something changes."""
         self._ask(pb.SimulationRequest(wait=pb.SimulationRequest.Wait(seconds=seconds)))
 
     def kill_nodes(self, *names: str) -> None:
-        """Let nodes fall silent. Raises ApiError."""
+        """Simulate a power loss on nodes. Raises ApiError."""
         self._ask(pb.SimulationRequest(kill_nodes=pb.SimulationRequest.KillNodes(names=names)))
 
     def _ask(self, request: pb.SimulationRequest) -> pb.SimulationResponse:
@@ -54,7 +54,8 @@ class SimulatedCluster:
 
 @contextmanager
 def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) -> Iterator[SimulatedCluster]:
-    """A cluster with the namespace `default` and so many nodes of 4 cores and 8 GiB: node-1, node-2, …
+    """Start a simulated cluster with the namespace `default` and nodes of 4 cores and 8 GiB, named node-1, node-2 and
+    so on.
 
     Raises:
         RuntimeError: the servers are not installed.
@@ -62,7 +63,10 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
     try:
         import steersman_servers  # noqa: PLC0415 - only this needs them
     except ImportError:
-        raise RuntimeError("simulated clusters need Steersman's servers: pip install steersman") from None
+        raise RuntimeError(
+            "simulated clusters need Steersman's servers, but only the client is installed: run `pip install "
+            ".` in a clone of the repository"
+        ) from None
     process = subprocess.Popen(steersman_servers.command("simulation"), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     try:
         assert process.stdin is not None
@@ -75,7 +79,7 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
         try:
             read_frame(process.stdout)
         except EOFError:
-            raise RuntimeError("the simulation did not start; what it printed says why") from None
+            raise RuntimeError("the simulation failed to start: see its output above") from None
         cluster = SimulatedCluster(process)
         for file in policies:
             _apply(cluster, Path(file))

@@ -1,4 +1,4 @@
-"""Users' files as text: UTF-8, or UTF-16 that says so by its byte order mark, as PowerShell and Notepad write it.
+"""Reads text files in UTF-8, or in UTF-16 with a byte order mark, as PowerShell and Notepad write them.
 
 Anything else is refused with the place, the code page that it looks like, and how to fix it: guessing would store
 wrong characters.
@@ -30,30 +30,33 @@ def read_text(path: Path) -> str:
 def decoded(data: bytes) -> str:
     """The text that bytes stand for. Raises ValueError as `read_text`."""
     if len(data) > SIZE_LIMIT:
-        raise ValueError(f"it has more than {SIZE_LIMIT >> 20} MiB, which is the most that is read: split it")
+        raise ValueError(f"it is larger than the limit of {SIZE_LIMIT >> 20} MiB: split it")
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         try:
             return data.decode("utf-16")
         except UnicodeDecodeError:
-            raise ValueError("it begins as UTF-16 and is cut off or damaged: save it as UTF-8") from None
+            raise ValueError("it starts as UTF-16 but is truncated or corrupt: save it as UTF-8") from None
     try:
         text = data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        raise ValueError(f"it is no UTF-8 text: {_why(error.object, error.start)}") from None
+        raise ValueError(f"it is not UTF-8 text: {_why(error.object, error.start)}") from None
     if "\0" in text:
-        raise ValueError("it is no UTF-8 text: it has zero bytes, as UTF-16 without its mark has: save it as UTF-8")
+        raise ValueError(
+            "it is not UTF-8 text: it contains zero bytes, so it may be UTF-16 without a byte order mark: save "
+            "it as UTF-8"
+        )
     return text
 
 
 def _why(data: bytes, at: int) -> str:
     """What an invalid UTF-8 byte suggests about the file."""
     if _CONTROL.search(data):
-        return "it holds binary data"
+        return "it contains binary data"
     start = data.rfind(b"\n", 0, at) + 1
     line = data.count(b"\n", 0, at) + 1
     place = f"byte 0x{data[at]:02x} in line {line}, column {len(data[start:at].decode(errors='replace')) + 1}"
     if _mostly_utf8(data):
-        return f"{place}, though the rest is: the letter there is damaged, type it again"
+        return f"{place}. The rest is valid UTF-8, so retype that character"
     name, codec = _code_page(data)
     letter = data[at : at + 4].decode(codec, "replace")[0]  # no more of it: it may be a secret
     return f'{place}. It looks like {name}, where this is "{letter}": save it as UTF-8'
@@ -74,6 +77,6 @@ def _code_page(data: bytes) -> tuple[str, str]:
     beyond = b"".join(runs)
     if len(beyond) > 2 * len(runs):  # words of such letters alone: no Latin script
         cyrillic = sum(byte >= 0xC0 for byte in beyond) > 0.9 * len(beyond)
-        return ("Windows-1251", "cp1251") if cyrillic else ("a code page of East Asia", "gb18030")
+        return ("Windows-1251", "cp1251") if cyrillic else ("an East Asian code page", "gb18030")
     dos = sum(0x80 <= byte <= 0x9A or 0xA0 <= byte <= 0xA5 for byte in beyond)
     return ("DOS code page 850", "cp850") if 2 * dos > len(beyond) else ("Windows-1252", "cp1252")

@@ -1,4 +1,4 @@
-"""Traces: from one change through every decision to each container's first readiness, with the time of each step."""
+"""The result types of `steer trace` and `AsyncClient.trace`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from steersman.types.meta import View
 
 
 class Span(View, frozen=True):
-    """One step.
+    """One timed step in a trace.
 
     Attributes:
         name: as people read it: "pull nginx:1.27".
@@ -29,7 +29,7 @@ class Span(View, frozen=True):
 
 
 class Trace(View, frozen=True):
-    """What a change led to.
+    """The timeline of a change, until its pods were ready.
 
     Attributes:
         span: the change itself, with all that followed inside.

@@ -1,4 +1,4 @@
-"""How calls reach a control plane: over gRPC to any of its members, or straight to the handlers inside one.
+"""The transport layer: carries calls to a control plane over gRPC, with retries and failover between members.
 
 `GrpcTransport` keeps one channel per member and talks to one of them until it fails. A call that a member refused
 without acting on it (`ServiceUnavailable`: no leader yet) or that never reached one is tried again at the next
@@ -85,7 +85,7 @@ _STUBS: dict[str, Any] = {
 
 
 class Duplex(Protocol):
-    """Both directions of a byte stream."""
+    """A bidirectional stream of frames."""
 
     async def send(self, frame: Message) -> None: ...
     async def receive(self) -> Any:
@@ -96,7 +96,7 @@ class Duplex(Protocol):
 
 
 class Transport(Protocol):
-    """What the client needs: calls by service and method name, with messages of `steersman.v1`."""
+    """The interface that `AsyncClient` sends its calls through, by service and method name."""
 
     async def unary(
         self,
@@ -107,11 +107,11 @@ class Transport(Protocol):
         timeout: float = DEFAULT_TIMEOUT_S,
         idempotent: bool = True,
     ) -> Any:
-        """One answer. Raises ApiError, also for an exceeded deadline (reason Timeout)."""
+        """Make a call with one response. Raises ApiError, with the reason `Timeout` if the deadline is exceeded."""
         ...
 
     def stream(self, service: str, method: str, request: Message) -> AsyncIterator[Any]:
-        """Many answers. Raises ApiError; never resumes by itself."""
+        """Make a call with a stream of responses. Raises ApiError, and never resumes by itself."""
         ...
 
     def duplex(self, service: str, method: str) -> Duplex: ...
@@ -120,7 +120,7 @@ class Transport(Protocol):
 
 
 class GrpcTransport:
-    """Mutual TLS to a set of members.
+    """A gRPC transport with mutual TLS that fails over between members.
 
     Args:
         members: gRPC addresses, host:port.
@@ -167,7 +167,7 @@ class GrpcTransport:
         patience_s: float = math.inf,
         connect_timeout_s: float = CONNECT_TIMEOUT_S,
     ) -> GrpcTransport:
-        """Connect as the configuration says. `metadata` goes with every call.
+        """Create a transport from a cluster's configuration. `metadata` is sent with every call.
 
         `limit_s` bounds the time-out of every unary call, and `patience_s` how long one is tried again while there is
         no connection: programs wait for a cluster to come back, people want an error.
@@ -191,7 +191,7 @@ class GrpcTransport:
         return self._members[self._at % len(self._members)]
 
     def use_members(self, members: Sequence[str]) -> None:
-        """Ask these addresses (host:port) from now on; streams under way go on where they are.
+        """Send new calls to these addresses (host:port). Open streams are not affected.
 
         Raises:
             ValueError: there is none.
@@ -311,15 +311,15 @@ def _never_sent(error: grpc.aio.AioRpcError) -> bool:
 def _unreached(problem: ApiError, member: str, timeout: float) -> ApiError:
     """A failure that did not come from a server, with the address and what to check."""
     if problem.reason == "Timeout" and timeout > 0:
-        return ApiError("Timeout", f"{member} did not answer within {timeout:g} s")
+        return ApiError("Timeout", f"{member} did not respond within {timeout:g} s")
     if problem.reason == "ServiceUnavailable":
         why = problem.message.rpartition("last error: ")[2]
         if "CERTIFICATE_VERIFY_FAILED" in why:
-            ask = "is this the cluster whose CA certificate is configured, and is the clock right?"
+            ask = "check that the configured CA certificate belongs to this cluster, and that the clock is correct."
         elif "Socket closed" in why:  # how TLS 1.3 refuses a client looks the same as a server that ends
-            ask = "is the cluster up, and did its CA sign the client's certificate?"
+            ask = "check that the cluster is running, and that its CA signed the client certificate."
         else:
-            ask = "is the cluster up, and is this its address?"
+            ask = "check that the cluster is running at this address."
             if member.startswith(_LOOPBACK_PREFIXES):
                 ask += " After a reboot or `steer lab stop`, resume a lab with `steer lab start`."
         return ApiError(
@@ -354,7 +354,7 @@ class GrpcDuplex:
 
 
 def credentials(ca: Path, certificate: Path, key: Path) -> grpc.ChannelCredentials:
-    """Mutual TLS from PEM files.
+    """Load mutual TLS credentials from PEM files.
 
     Raises:
         ConfigError: a file cannot be read.

@@ -1,4 +1,4 @@
-"""What taking a change back does, object by object."""
+"""The result types of `steer undo` and `AsyncClient.undo`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from steersman.types.meta import View
 
 
 class Step(View, frozen=True):
-    """One object.
+    """What an undo does to one object.
 
     Attributes:
         action: "change", "create" (it was deleted), "delete" (it was created), or "none": it is as before already.
@@ -24,7 +24,7 @@ class Step(View, frozen=True):
 
 
 class Undoing(View, frozen=True):
-    """The inverse of one change.
+    """The result of reverting one change.
 
     Attributes:
         revision, actor, time: of the change that is taken back.

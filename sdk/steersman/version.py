@@ -1,4 +1,4 @@
-"""Which Steersman this is, in all its parts, and whose API it speaks. pyproject.toml reads it."""
+"""Steersman's version, and the version of Kubernetes whose API it serves. pyproject.toml reads it."""
 
 VERSION = "0.3.0"
 KUBERNETES_VERSION = "v1.37.0"

@@ -1,4 +1,4 @@
-"""What is wrong with a text that should be YAML or JSON: the cause, its place, and how to fix it."""
+"""Explains YAML and JSON syntax errors: the cause, its position, and how to fix it."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from typing import Final
 import yaml
 
 BLANKS: Final = {
-    sign: f"{name} in the indentation: YAML takes plain spaces only. Replace it; it often comes from copying a web page"
+    sign: (
+        f"{name} in the indentation: YAML allows only plain spaces. Replace it; it often comes from copying a web page"
+    )
     for sign, name in {
         "\u00a0": "a non-breaking space",
         "\u202f": "a narrow non-breaking space",
@@ -23,7 +25,7 @@ _BLANK_FIRST: Final = re.compile(f"[ \t]*([{''.join(BLANKS)}])")
 _BLANK_AFTER: Final = re.compile("[^:]*:([\u00a0\u202f\u2003\u2002\u200b\u3000])")
 CURLY_QUOTES: Final = "\u201c\u201d\u201e\u2018\u2019"  # word processors substitute them for plain ones
 _TAB_FIRST: Final = re.compile(r" *\t")
-_FENCE: Final = "a Markdown fence: leave out the lines that begin with ```"
+_FENCE: Final = "a Markdown code fence: remove the lines that begin with ```"
 
 
 class YamlTextError(ValueError):
@@ -45,14 +47,15 @@ def explained(text: str, error: yaml.YAMLError) -> str:
             return f"line {number + 1}, column {line.index('`') + 1}: {_FENCE}"
         if line.lstrip().startswith(("//", "/*")):
             return (
-                f"line {number + 1}: a comment that neither YAML nor JSON has: leave it out, or begin it with # in YAML"
+                f"line {number + 1}: // and /* comments are not valid YAML or JSON: remove the comment, or start it "
+                "with # in YAML"
             )
         if found := _BLANK_FIRST.match(line):
             return f"line {number + 1}, column {found.end()}: {BLANKS[found[1]]}"
         if found := _BLANK_AFTER.match(line):
-            return f"line {number + 1}, column {found.end()}: a plain space must stand here, not U+{ord(found[1]):04X}"
+            return f"line {number + 1}, column {found.end()}: expected a plain space, found U+{ord(found[1]):04X}"
         if number == mark.line and (found := _TAB_FIRST.match(line)):
-            return f"line {number + 1}, column {found.end()}: a tab in the indentation: YAML takes spaces only"
+            return f"line {number + 1}, column {found.end()}: a tab in the indentation: YAML allows only spaces"
     parts = [part for part in (getattr(error, "context", None), getattr(error, "problem", None)) if part]
     return f"line {mark.line + 1}, column {mark.column + 1}: {', '.join(parts)}"
 

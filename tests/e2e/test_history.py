@@ -63,7 +63,7 @@ def test_a_diff_shows_what_changed_and_ends_with_one(lab: Lab, namespace: str, p
     assert [entry["change"] for entry in found] == ["deleted"]
     same = lab.run("-n", namespace, "diff", "--from", green, "--to", green, "cm", "colour")
     assert (same.returncode, same.stdout) == (0, "")
-    assert "not there at either moment" in lab.run("-n", namespace, "diff", "--from", red, "cm", "nobody").stderr
+    assert "not found at either point in time" in lab.run("-n", namespace, "diff", "--from", red, "cm", "nobody").stderr
 
 
 def test_history_shows_who_did_what_and_each_state(lab: Lab, namespace: str, painted: list[int]) -> None:
@@ -134,7 +134,7 @@ def test_secrets_are_on_no_disk_and_their_key_can_be_changed(lab: Lab, namespace
 
     eventually(taken_up, "every member encrypts with the new key")
     output = lab.steer("cluster", "rotate-encryption")
-    assert f"nothing needs key {old.id} any more" in output
+    assert f"key {old.id} is no longer needed" in output
     assert disks_with(lab, b"st1" + old.id.encode()) == []
     files.change_keys(key_files[0], key_files[1:], drop=old.id)
     assert SECRET in lab.steer("-n", namespace, "get", "secret", "db", "-o", "yaml")

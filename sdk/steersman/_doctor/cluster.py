@@ -41,7 +41,10 @@ async def check(
     clock: Clock,
     metadata: Sequence[tuple[str, str]] = (),
 ) -> list[Finding]:
-    """`config_file` is named in advice. `metadata` goes with every call, for impersonation."""
+    """Check a cluster, and return the findings.
+
+    `config_file` is named in advice. `metadata` goes with every call, for impersonation.
+    """
     try:
         known, context = _read_credentials(config)
     except ValueError as problem:
@@ -53,7 +56,10 @@ async def check(
 
     addresses = (server_of(config), *map(str, config.members))
     rest, *members = await asyncio.gather(*(endpoints.probe(address, context, clock) for address in addresses))
-    renew = "the member renews it by itself: look for the error with `journalctl -u steersman-control` on that host"
+    renew = (
+        "the member should renew it automatically: look for the error with `journalctl -u "
+        "steersman-control` on that host"
+    )
     known += [Certificate(f"the certificate of {m.address}", m.validity, renew) for m in members if m.validity]
     findings = certificates.judge(known, clock.now())
 
@@ -77,11 +83,11 @@ async def check(
                 return findings + (proxies.judge_grpc(captured, connected=False) or [_failed_call(problem, config)])
             status = None
         versions = f" (server {status.version}, client {VERSION})" if status else ""
-        findings.append(ok(endpoints.CHECK, f"{transport.member} answers{versions}"))
+        findings.append(ok(endpoints.CHECK, f"connected to {transport.member}{versions}"))
         findings += proxies.judge_grpc(captured, connected=True)
         findings += _judge_rest(rest, config_file, environment)
         if status is not None and not status.leader:
-            message = f"{status.answering_member} knows no leader: a majority of the members is down or unreachable"
+            message = f"{status.answering_member} has no leader: a majority of the members is down or unreachable"
             fix = "start the other members, which `steer cluster status` lists; if they are lost, see `steer cluster recover`"
             return [*findings, error("members", message, fix)]
         answers = await asyncio.gather(
@@ -92,7 +98,7 @@ async def check(
 
 
 def _read_credentials(config: ClusterConfig) -> tuple[list[Certificate], ssl.SSLContext]:
-    """Raises ValueError that names the file."""
+    """Load the certificates and the key. Raises a ValueError that names the unusable file."""
     renew = _validity.how_to_renew(config.certificate)
     path = config.ca
     try:
@@ -115,8 +121,10 @@ def _host(endpoint: Endpoint) -> str:
 
 def _failed_call(problem: ApiError, config: ClusterConfig) -> Finding:
     if "Socket closed" in problem.message or problem.reason == "Unauthorized":
-        message = f"the server accepts connections, but refuses the client certificate {config.certificate}"
-        return error(endpoints.CHECK, message, "get a certificate of this cluster's CA with `steer-control pki user`")
+        message = f"the server accepts connections, but rejects the client certificate {config.certificate}"
+        return error(
+            endpoints.CHECK, message, "get a certificate signed by this cluster's CA with `steer-control pki user`"
+        )
     fix = "on the control hosts, run `sudo steer doctor` and `journalctl -u steersman-control`; in a lab, `steer lab status`"
     return error(endpoints.CHECK, problem.message, fix)
 
@@ -124,7 +132,7 @@ def _failed_call(problem: ApiError, config: ClusterConfig) -> Finding:
 def _judge_rest(rest: Endpoint, config_file: str, environment: Mapping[str, str]) -> list[Finding]:
     captured = _host(rest) != "localhost" and proxy_for(rest.address, environment) is not None
     if captured and rest.problem:
-        return [skipped("clock skew", f"{rest.address} is reachable only through the proxy, if at all")]
+        return [skipped("clock skew", f"{rest.address} is reachable only through the HTTP proxy, if at all")]
     variable = "NO_PROXY" if environment.get("NO_PROXY") or not environment.get("no_proxy") else "no_proxy"
     return endpoints.judge_rest(rest, config_file) + (proxies.judge_kubectl(_host(rest), variable) if captured else [])
 

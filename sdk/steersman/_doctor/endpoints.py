@@ -40,7 +40,9 @@ class Endpoint:
 
 
 def tls_context(config: ClusterConfig) -> ssl.SSLContext:
-    """Raises OSError if a file cannot be read, or the key does not belong to the certificate."""
+    """The TLS settings for a cluster. Raises OSError if a file cannot be read, or the key does not match the
+    certificate.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(config.ca)
     context.load_cert_chain(config.certificate, config.key, password="")  # never prompt
@@ -72,10 +74,10 @@ async def probe(address: str, context: ssl.SSLContext, clock: Clock) -> Endpoint
                 writer.transport.abort()
     except ssl.SSLCertVerificationError as problem:
         return Endpoint(
-            address, f"its certificate is refused ({problem.verify_message.rstrip('.')})", problem.verify_code
+            address, f"its certificate was rejected ({problem.verify_message.rstrip('.')})", problem.verify_code
         )
     except TimeoutError:
-        return Endpoint(address, f"no answer within {TIMEOUT_S:g} s")
+        return Endpoint(address, f"no response within {TIMEOUT_S:g} s")
     except socket.gaierror:
         return Endpoint(address, f"the name {host} does not resolve")
     except (ssl.SSLError, ConnectionResetError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ValueError):
@@ -135,7 +137,10 @@ def _fix(endpoint: Endpoint, config_file: str) -> str:
         host, _ = split(endpoint.address)
         return f"use the member's own address in {config_file}, or remove member.crt and member.key {new_certificate} {host}`"
     if endpoint.verify_code:
-        return f"another cluster answers there, or this one was recreated: correct the address or `ca` in {config_file}"
+        return (
+            "a different cluster is at this address, or this cluster was recreated: correct the address or "
+            f"`ca` in {config_file}"
+        )
     return (
         f"check the address in {config_file} and the firewall in between; "
         "on that host, run `sudo systemctl status steersman-control` and `sudo steer doctor`"

@@ -31,7 +31,10 @@ def _in_range(host: str, entry: str) -> bool:
 
 
 def judge_grpc(captured: Mapping[str, str], *, connected: bool) -> list[Finding]:
-    """`captured`: host -> variable. The variable's value is never shown, because it may contain a password."""
+    """Report the hosts whose gRPC connections go through an HTTP proxy.
+
+    `captured`: host -> variable. The variable's value is never shown, because it may contain a password.
+    """
     if not captured:
         return []
     message = f"{next(iter(captured.values()))} sends steer's connections to {', '.join(captured)} through a proxy"

@@ -1,4 +1,4 @@
-"""Annotations for what Kubernetes has no field for."""
+"""Steersman's annotations, for settings that Kubernetes has no field for."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ending tasks. gRPC raises CancelledError also for calls that ended, which is no reason to stop."""
+"""Task cancellation. gRPC also raises CancelledError for calls that have ended, which must not stop the task."""
 
 from __future__ import annotations
 

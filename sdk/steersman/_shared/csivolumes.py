@@ -1,4 +1,4 @@
-"""How the control plane and the nodes know volumes of drivers (CSI), with Kubernetes' names."""
+"""Kubernetes' naming conventions for CSI volumes, shared by the control plane and the nodes."""
 
 from __future__ import annotations
 

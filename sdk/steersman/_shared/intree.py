@@ -1,4 +1,4 @@
-"""Sources of volumes that once were built into Kubernetes, and the CSI drivers that took their place."""
+"""Kubernetes' removed in-tree volume plug-ins, and the CSI drivers that replace them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the kernel allows a process."""
+"""Process resource limits."""
 
 import sys
 

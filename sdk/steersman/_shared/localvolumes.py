@@ -1,4 +1,4 @@
-"""How the control plane and the nodes know the volumes that a cluster makes itself: directories on its nodes."""
+"""The annotations and finalizers of local volumes, shared by the control plane and the nodes."""
 
 from __future__ import annotations
 
@@ -71,7 +71,9 @@ def name_on_node(volume: str) -> str:
 
 def missing_message(volume: KubeObject, path: PurePath) -> str:
     """Says that a volume's data is not where it was, and what to do."""
-    return f"The volume's data at {path} on {node_of(volume)} is gone: mount the disk that has it, or {_accept(volume)}"
+    return (
+        f"The volume's data at {path} on {node_of(volume)} is missing: mount the disk that has it, or {_accept(volume)}"
+    )
 
 
 def node_gone_message(volume: KubeObject) -> str:

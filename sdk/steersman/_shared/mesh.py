@@ -1,4 +1,4 @@
-"""The mesh: which Services are in it, and what they ask for. Pure.
+"""Which Services are in the mesh, and their mesh settings. Pure.
 
     label steersman.io/mesh: enabled     of a Namespace: all of its Services; of a Service: this one
                              strict      likewise, and their pods take connections from the mesh alone

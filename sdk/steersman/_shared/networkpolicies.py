@@ -1,4 +1,4 @@
-"""What NetworkPolicies mean: which pods they concern, whom they let through, and which one decides about a connection. Pure.
+"""Evaluates NetworkPolicies: which pods they select, and which policy allows or denies a connection. Pure.
 
 A pod that no policy of a direction selects takes, or makes, every connection of that direction. Once one selects it,
 only those go through that a rule of any of them allows. A connection between two pods needs both: egress of the one,
@@ -78,7 +78,7 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """A NetworkPolicy. `rules` has an entry for each direction that it covers."""
+    """A parsed NetworkPolicy. `rules` has an entry for each direction that it covers."""
 
     key: str
     subjects: Group
@@ -101,7 +101,7 @@ class Policy:
 
 
 def read(policy: NetworkPolicy) -> Policy:
-    """The meaning of a NetworkPolicy. Raises ValueError for what the API would have refused."""
+    """Parse a NetworkPolicy. Raises ValueError if it is invalid."""
     spec, namespace = policy.spec, policy.namespace
     # Without types it is about ingress, and about egress if there are rules for it.
     types = spec.policy_types or ((INGRESS, EGRESS) if spec.egress else (INGRESS,))
@@ -158,7 +158,9 @@ class Party:
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """Attributes:
+    """Whether a connection is allowed, and by which policy.
+
+    Attributes:
     allowed: whether the connection is allowed.
     direction: in which it was decided; "" when no policy applies.
     policy: the one whose rule lets it through, or one that selects the pod and does not allow it; "namespace/name".
@@ -172,10 +174,10 @@ class Decision:
 
     def __str__(self) -> str:
         if not self.direction:
-            return "no NetworkPolicy is about this connection"
+            return "no NetworkPolicy applies to this connection"
         if self.allowed:
             return f"NetworkPolicy {self.policy} allows it: spec.{self.direction.lower()}[{self.rule}]"
-        return f"no rule allows it, and NetworkPolicy {self.policy} keeps the pod to rules for {self.direction}"
+        return f"no rule allows it, and NetworkPolicy {self.policy} isolates the pod for {self.direction}"
 
 
 def decide(

@@ -1,1 +1,3 @@
-"""What `steer volume` does: `listing` compares the store with the nodes' disks, `recovery` resolves the differences."""
+"""The logic of `steer volume`: `listing` compares the store with the nodes' disks, `recovery` resolves the
+differences.
+"""

@@ -50,7 +50,7 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """`unsearched`: the nodes that could not be searched for orphans, each with the reason."""
+    """The volumes that were found. `unsearched` maps each node that could not be searched for orphans to the reason."""
 
     volumes: list[Volume]
     unsearched: dict[str, str]
@@ -87,7 +87,7 @@ async def _on_disk(client: AsyncClient, node: str, parents: Sequence[str]) -> li
     except ApiError as error:
         return error.message
     except TimeoutError:
-        return f"it did not answer within {NODE_TIMEOUT_S:g} s"
+        return f"it did not respond within {NODE_TIMEOUT_S:g} s"
     finally:
         stream.cancel()
     if status != 200:

@@ -41,7 +41,7 @@ def select(volumes: Iterable[Volume], name: str, namespace: str, *, orphans_firs
     if len(matches) > 1:
         choices = ", ".join(f"{volume.name} on {volume.node}" for volume in matches)
         raise VolumeError(
-            f'"{name}" matches several volumes: {choices}. Give the volume\'s name, and --node if necessary'
+            f'"{name}" matches several volumes: {choices}. Specify the volume name, and --node if necessary'
         )
     return matches[0]
 
@@ -61,7 +61,7 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
         )
     sizes = [size, volume.capacity, claim["spec"]["resources"]["requests"]["storage"] if claim else ""]
     if not any(sizes):
-        raise VolumeError(f"the size of {volume.name} is not recorded: give it with --size")
+        raise VolumeError(f"the size of {volume.name} is not recorded: specify it with --size")
     orphan = volume.status == ORPHANED
     document = await _document_for(client, volume) if orphan else volume.document
     spec = document["spec"]
@@ -115,7 +115,7 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
 
     await _until(node_knows, f"{volume.node} has not taken over {name}")
     if (await client.get(VOLUMES, name))["spec"].get("claimRef") != reference:
-        raise VolumeError(f"a claim has just taken {name}, so it was not deleted")
+        raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
     await client.patch(VOLUMES, name, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
     await _delete_object(client, name)
     await _until(gone, f"{volume.node} has not finished deleting {name}")
@@ -182,7 +182,7 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
     nodes = {node.name: node for node in (await client.list(Node)).items}
     if not volume.node or volume.node in nodes:
         if target not in ("", volume.node):
-            raise VolumeError(f"{volume.node} is still in the cluster, so the volume stays there: leave out --to")
+            raise VolumeError(f"{volume.node} is still in the cluster, so the volume stays there: omit --to")
         annotations = {local.LOSS_ACCEPTED: "true", local.PROBLEM: None, local.PROBLEM_MESSAGE: None}
         metadata = {"resourceVersion": volume.document["metadata"]["resourceVersion"], "annotations": annotations}
         await client.patch(VOLUMES, volume.name, {"metadata": metadata})
@@ -191,7 +191,9 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
     usable = sorted(name for name, node in nodes.items() if node.ready and not node.spec.unschedulable)
     target = target or next((name for name in usable if not nodes[name].spec.taints), "")
     if target not in usable:
-        raise VolumeError(f"name a Ready, schedulable node with --to; there are: {', '.join(usable) or 'none'}")
+        raise VolumeError(
+            f"specify a Ready, schedulable node with --to; available nodes: {', '.join(usable) or 'none'}"
+        )
     await _recreate_on(client, volume.document, nodes[target])
     return target
 

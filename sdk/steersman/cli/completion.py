@@ -1,4 +1,4 @@
-"""`completion`: what makes a shell complete `steer`'s commands and options."""
+"""`completion`: shell completion for `steer`'s commands and options."""
 
 from __future__ import annotations
 
@@ -11,7 +11,13 @@ from steersman.cli.common.session import program
 @click.command()
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 def completion(shell: str) -> None:
-    """Print a script for your shell: `source <(steer completion bash)`."""
+    """Print the shell completion script for bash, zsh or fish.
+
+    \b
+    Examples:
+      source <(steer completion bash)
+      steer completion fish > ~/.config/fish/completions/steer.fish
+    """
     made = get_completion_class(shell)
     assert made is not None  # the choices are click's
     name = program()

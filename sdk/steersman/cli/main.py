@@ -78,6 +78,24 @@ COMMANDS = {
     "why": "insight.why",
 }
 
+# The headings of `steer --help`, after kubectl's. `lab` and `drill` are plug-ins, and are listed only where installed.
+SECTIONS = {
+    "Basic commands": ("create", "expose", "run", "set", "explain", "get", "edit", "delete"),
+    "Deploy commands": ("apply", "rollout", "scale", "autoscale", "image", "compose", "package"),
+    "Cluster management commands": (
+        *("lab", "cluster", "cluster-info", "token", "certificate", "volume"),
+        *("top", "cordon", "uncordon", "drain", "taint", "drill"),
+    ),
+    "Troubleshooting and debugging commands": (
+        *("doctor", "why", "ui", "describe", "events", "logs", "attach", "exec", "port-forward", "cp", "debug"),
+        *("auth", "report", "replay"),
+    ),
+    "Change commands": ("diff", "whatif", "history", "trace", "undo"),
+    "Advanced commands": ("patch", "replace", "wait", "policy"),
+    "Settings commands": ("label", "annotate", "config", "kubeconfig", "completion"),
+    "Information commands": ("api-resources", "api-versions", "version"),
+}
+
 
 class _Steer(ExtensibleGroup):
     """Reads command lines as users of kubectl write them."""
@@ -89,20 +107,34 @@ class _Steer(ExtensibleGroup):
 @click.group(
     cls=_Steer,
     modules=COMMANDS,
+    sections=SECTIONS,
     extensions="steersman.commands",
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120},
 )
-@click.option("-n", "--namespace", default="", help="Namespace of the objects; the configuration's when not given.")
-@click.option("--cluster", default="", help="Cluster in the configuration file; the current one when not given.")
+@click.option("-n", "--namespace", default="", help="Namespace for this request.  [default: the current context's]")
 @click.option(
-    "--config", type=click.Path(path_type=Path), help="Configuration file instead of ~/.steersman/config.yaml."
+    "--cluster", default="", help="Name of a cluster in the configuration file.  [default: the current context]"
 )
 @click.option(
-    "--as", "user", default="", metavar="USER", help="Act as this user, or system:serviceaccount:NAMESPACE:NAME."
+    "--config",
+    type=click.Path(path_type=Path),
+    help="Path of the configuration file.  [default: $STEERSMAN_CONFIG or ~/.steersman/config.yaml]",
 )
-@click.option("--as-group", "groups", multiple=True, metavar="GROUP", help="Act as one of this group.")
-@click.option("--as-uid", "uid", default="", metavar="UID", help="Act as the user of this uid.")
-@click.option("--request-timeout", default="30", show_default=True, help="How long one request may take: 5, 30s, 2m.")
+@click.option(
+    "--as",
+    "user",
+    default="",
+    metavar="USER",
+    help="User to impersonate. For a service account, use system:serviceaccount:NAMESPACE:NAME.",
+)
+@click.option("--as-group", "groups", multiple=True, metavar="GROUP", help="Group to impersonate. Can be repeated.")
+@click.option("--as-uid", "uid", default="", metavar="UID", help="UID to impersonate.")
+@click.option(
+    "--request-timeout",
+    default="30",
+    show_default=True,
+    help="How long to wait for a single request, such as 5, 30s or 2m.",
+)
 @click.pass_context
 def steer(
     ctx: click.Context,
@@ -114,7 +146,16 @@ def steer(
     groups: tuple[str, ...],
     uid: str,
 ) -> None:
-    """Steersman: a small, fast, readable Kubernetes."""
+    """Control Steersman clusters. Most commands work like kubectl's.
+
+    Run `steer COMMAND --help` for a command's options and examples.
+
+    \b
+    Examples:
+      steer apply -f web.yaml
+      steer get pods -n shop
+      steer why pod/web-1
+    """
     acting = (("user", user), *(("group", group) for group in groups), ("uid", uid))
     ctx.obj = Session(
         cluster=cluster,
@@ -128,7 +169,9 @@ def steer(
 def _seconds(text: str) -> float:
     seconds = seconds_of(text)
     if not seconds > 0:
-        raise click.BadParameter(f"{text!r} is no time: write 5, 30s or 2m", param_hint="--request-timeout")
+        raise click.BadParameter(
+            f"{text!r} is not a positive duration such as 5, 30s or 2m", param_hint="--request-timeout"
+        )
     return seconds
 
 

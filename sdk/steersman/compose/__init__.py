@@ -1,4 +1,4 @@
-"""Compose files on a cluster: what Docker Compose runs on one machine, as Kubernetes' objects.
+"""Converts Docker Compose projects to Kubernetes objects, and runs them.
 
     project.py      a project, read by Docker's own docker-compose: interpolation, .env, extends, include, profiles
     convert.py      a project as objects, and what has no counterpart

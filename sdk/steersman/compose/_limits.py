@@ -24,7 +24,7 @@ _RANGE: Final = re.compile(r"(?:^|:)(\d{1,5})-(\d{1,5})(?:/\w+)?$")  # the conta
 
 
 def check_file(file: Path) -> None:
-    """Raises ValueError: the file expands too much. Other mistakes are left to docker-compose to report."""
+    """Raise ValueError if a file expands beyond the limits. Other mistakes are left to docker-compose to report."""
     try:
         loader = goyaml.Loader(file.read_text(encoding="utf-8-sig")) if file.is_file() else None
     except (OSError, ValueError, yaml.YAMLError):
@@ -42,7 +42,7 @@ def check_file(file: Path) -> None:
 
 
 def check_project(document: Mapping[str, Any]) -> None:
-    """Raises ValueError: what docker-compose made of the files has too many ports."""
+    """Raise ValueError if the resolved project publishes too many ports."""
     _check_ports({name: len(service.get("ports") or ()) for name, service in (document.get("services") or {}).items()})
 
 
@@ -50,11 +50,11 @@ def _check_ports(counts: Mapping[str, int]) -> None:
     for name, count in counts.items():
         if count > PORT_LIMIT:
             raise ValueError(
-                f"service {name} publishes {count} ports, and at most {PORT_LIMIT} are accepted: "
-                "narrow the range, or use `network_mode: host`"
+                f"service {name} publishes {count} ports, but the limit is {PORT_LIMIT}: narrow the range, or use "
+                "`network_mode: host`"
             )
     if (total := sum(counts.values())) > PROJECT_PORT_LIMIT:
-        raise ValueError(f"the services publish {total} ports, and at most {PROJECT_PORT_LIMIT} are accepted")
+        raise ValueError(f"the services publish {total} ports, but the limit is {PROJECT_PORT_LIMIT}")
 
 
 def _expanded_size(node: Any, sizes: dict[int, tuple[int, int] | None]) -> tuple[int, int]:
@@ -64,7 +64,7 @@ def _expanded_size(node: Any, sizes: dict[int, tuple[int, int] | None]) -> tuple
     where = f"line {node.start_mark.line + 1}"
     if id(node) in sizes:
         if (known := sizes[id(node)]) is None:
-            raise ValueError(f"{where}: this value contains itself by an alias")
+            raise ValueError(f"{where}: recursive alias: this value contains itself")
         return known
     sizes[id(node)] = None
     children = node.value if isinstance(node, yaml.SequenceNode) else [part for pair in node.value for part in pair]
@@ -74,8 +74,8 @@ def _expanded_size(node: Any, sizes: dict[int, tuple[int, int] | None]) -> tuple
         values, characters = values + more_values, characters + more_characters
     if values > VALUE_LIMIT or characters > TEXT_LIMIT:
         raise ValueError(
-            f"{where}: with its aliases written out, this has more than {VALUE_LIMIT} values or {TEXT_LIMIT >> 20} MiB: "
-            "use fewer nested aliases"
+            f"{where}: with its aliases expanded, this has more than {VALUE_LIMIT} values or {TEXT_LIMIT >> 20} "
+            "MiB: use fewer nested aliases"
         )
     sizes[id(node)] = values, characters
     return values, characters

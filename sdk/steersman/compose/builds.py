@@ -1,4 +1,4 @@
-"""The images of services that have a `build` section."""
+"""Builds the images of services that have a `build` section."""
 
 from __future__ import annotations
 
@@ -51,7 +51,9 @@ def build_images(
 
 
 def digests(project: Project, cluster: ClusterConfig) -> dict[str, str]:
-    """What the cluster's own registry has for the services' images: when it changes, their containers are replaced."""
+    """The digest of each service's image in the cluster's registry. When a digest changes, the service's pods are
+    replaced.
+    """
     found = {}
     with Registry.of(cluster) as registry:
         for name in project.services:

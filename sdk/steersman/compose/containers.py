@@ -1,4 +1,4 @@
-"""A service's container."""
+"""Converts a Compose service to a container."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def _security(service: Document, notes: Notes) -> Document:
         if text.isdecimal():
             context[key] = int(text)
         elif text:
-            notes.leave_out(f"a user has to be given by number here, not as {text!r}", "user")
+            notes.leave_out(f"the user or group must be numeric, not {text!r}", "user")
     if service.get("privileged"):
         context["privileged"] = True
     if service.get("read_only"):
@@ -113,7 +113,7 @@ def _security(service: Document, notes: Notes) -> Document:
             case ["seccomp", "unconfined"]:
                 context["seccompProfile"] = {"type": "Unconfined"}
             case _:
-                notes.leave_out(f"{option!r} has no counterpart", "security_opt")
+                notes.leave_out(f"{option!r} is not supported", "security_opt")
     return context
 
 

@@ -1,4 +1,4 @@
-"""A Compose project as Kubernetes' objects.
+"""Converts a Compose project to Kubernetes objects.
 
 | Compose | Kubernetes |
 |---|---|
@@ -92,7 +92,9 @@ _KNOWN: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Conversion:
-    """Attributes:
+    """The Kubernetes objects of a Compose project, and the warnings from converting it.
+
+    Attributes:
     shared: objects of the whole project: volumes, files, networks.
     services: the objects of each service, its workload last.
     order: names of the services, each after those that it depends on.
@@ -191,7 +193,9 @@ def _surroundings(service: Document, notes: Notes) -> Document:
             case None | "" | "bridge" | "default" | "private" | "shareable":
                 pass
             case other:
-                notes.leave_out(f"{other!r} has no counterpart: containers of different services share nothing", key)
+                notes.leave_out(
+                    f"{other!r} is not supported: containers of different services cannot share namespaces", key
+                )
     if found.get("hostNetwork"):
         found["dnsPolicy"] = "ClusterFirstWithHostNet"
     if service.get("hostname"):

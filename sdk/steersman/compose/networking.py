@@ -1,4 +1,4 @@
-"""How services are reached: by their names, at published ports, and by whom."""
+"""Converts a Compose project's service names, published ports and networks to Services and NetworkPolicies."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ NETWORK: Final = "compose.steersman.io/network-"  # label of a pod: which networ
 
 
 def links(project: Document) -> dict[str, list[str]]:
-    """What services are called by others that link to them as `db:database`."""
+    """The aliases that `links` (such as `db:database`) give to each service."""
     found: dict[str, list[str]] = {}
     for service in (project.get("services") or {}).values():
         for link in service.get("links") or ():
@@ -24,7 +24,7 @@ def links(project: Document) -> dict[str, list[str]]:
 
 
 def names(name: str, service: Document, linked: Iterable[str] = ()) -> list[str]:
-    """What other services call it: its name, its aliases on any network, and those of links."""
+    """The DNS names of a service: its own name, its network aliases and its link aliases."""
     aliases = [
         alias for network in (service.get("networks") or {}).values() for alias in (network or {}).get("aliases") or ()
     ]
@@ -62,12 +62,14 @@ def published(name: str, service: Document, selector: Document, labelled: Labell
 
 
 def labels(service: Document) -> Document:
-    """Which networks a pod is on."""
+    """The pod labels that record a service's networks."""
     return {f"{NETWORK}{object_name(network)}": "true" for network in service.get("networks") or {}}
 
 
 def policies(project: Document, labelled: Labelled) -> list[Document]:
-    """What keeps services apart that share no network; nothing where all share one."""
+    """The NetworkPolicies that isolate networks from each other. There are none if all services share the same
+    networks.
+    """
     services = (project.get("services") or {}).values()
     used = {network for service in services for network in service.get("networks") or {}}
     if len({frozenset(service.get("networks") or {}) for service in services}) < 2 and not _internal(project, used):

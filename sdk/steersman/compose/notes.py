@@ -1,4 +1,4 @@
-"""What a Compose file says and Kubernetes has no word for."""
+"""Collects warnings about Compose keys that have no Kubernetes equivalent."""
 
 from __future__ import annotations
 
@@ -29,4 +29,4 @@ class Notes:
         """Name the keys of `given` that are set and not `known`."""
         for key, value in given.items():
             if key not in known and value not in (None, [], {}, "", False):
-                self.leave_out("it has no counterpart", *path, key)
+                self.leave_out("this key is not supported", *path, key)

@@ -1,4 +1,4 @@
-"""A converted project in a cluster: brought up in order, watched until it runs, taken down."""
+"""Starts a converted project in dependency order, waits for it, and removes it."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class StartError(Exception):
 
 
 class Running:
-    """One project in one namespace."""
+    """Starts and removes one Compose project in one namespace."""
 
     def __init__(self, client: AsyncClient, project: str, namespace: str, say: Say) -> None:
         self._client = client
@@ -130,7 +130,7 @@ class Running:
             if job.spec.template.metadata.labels.get(SERVICE) != service:
                 continue
             if any(one.type == "Failed" and one.status == "True" for one in job.status.conditions):
-                raise StartError(f"service {service} failed: `steer compose logs {service}` shows what it said")
+                raise StartError(f"service {service} failed: see `steer compose logs {service}`")
             done = any(one.type == "Complete" and one.status == "True" for one in job.status.conditions)
             if done or (job.status.ready and not ended):
                 return None
@@ -186,10 +186,11 @@ class Running:
                 if _binds.BIND_SOURCE in claim["metadata"].get("annotations", {})
             ]
             if named := [name for name in names if name not in binds]:
-                self._say(f"volumes stay: {', '.join(named)}; `down --volumes` removes them")
+                self._say(f"volumes were kept: {', '.join(named)}; `down --volumes` deletes them")
             if binds:
                 self._say(
-                    f"the data of bind mounts stays; `steer -n {self._namespace} delete pvc {' '.join(binds)}` deletes it"
+                    f"the data of bind mounts was kept; `steer -n {self._namespace} delete pvc {' '.join(binds)}` "
+                    "deletes it"
                 )
             return
         await self._client.delete("namespaces", self._namespace)

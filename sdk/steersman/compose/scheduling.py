@@ -1,4 +1,4 @@
-"""The keys below `deploy`, which are Swarm's: how many, where, and how they are replaced."""
+"""Converts a service's `deploy` section: replicas, placement and update strategy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a service mounts: named volumes that last, files of this machine, configs and secrets."""
+"""Converts a service's named volumes, bind mounts, configs and secrets."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SMALL: Final = 1 << 20  # bytes of a file that fits into a ConfigMap
 
 
 class Storage:
-    """What the services of a project mount. Collects the objects that this needs.
+    """Collects the claims, ConfigMaps and Secrets that a project's services mount.
 
     Args:
         local: whether nodes see this machine's files, as a lab's do.
@@ -138,15 +138,16 @@ class Storage:
             case "bind" if volume["source"] in self._bind_claims and not _is_global(service):
                 claim = self._bind_claims[volume["source"]]
                 add(claim, {"persistentVolumeClaim": {"claimName": claim}}, at, readOnly=read_only)
-                copied = "; the files that are here are not copied" if _binds.has_files(Path(volume["source"])) else ""
+                copied = "; the existing local files are not copied" if _binds.has_files(Path(volume["source"])) else ""
                 notes.change(
-                    f"nodes don't see {volume['source']} of this machine, so {at} is kept in the claim {claim}{copied}",
+                    f"nodes cannot access {volume['source']} on this machine, so {at} is stored in the claim "
+                    f"{claim}{copied}",
                     "volumes",
                 )
             case "bind":
                 self._copied(name, number, volume, add, notes)
             case other:
-                notes.leave_out(f"volumes of type {other} have no counterpart", "volumes")
+                notes.leave_out(f"volumes of type {other} are not supported", "volumes")
 
     def _copied(self, name: str, number: int, volume: Document, add: Callable[..., None], notes: Notes) -> None:
         """A small file of this machine, for nodes that don't see it."""
@@ -154,8 +155,8 @@ class Storage:
         if not path.is_file() or path.stat().st_size > SMALL or not os.access(path, os.R_OK):
             lost = "" if volume.get("read_only") else f". Data written to {volume['target']} is lost with the container"
             notes.leave_out(
-                f"nodes don't see {path} of this machine: only files up to 1 MiB are copied to a cluster of machines; "
-                f"put others into the image or a named volume{lost}",
+                f"nodes cannot access {path} on this machine, and only files up to 1 MiB are copied to the cluster; "
+                f"put other files into the image or a named volume{lost}",
                 "volumes",
             )
             return
@@ -194,7 +195,9 @@ def _contents(source: Document) -> bytes:
     if "content" in source:
         return str(source["content"]).encode()
     if "environment" in source:
-        raise ProjectError(f"a secret or config is the variable {source['environment']}, which is not set")
+        raise ProjectError(
+            f"a secret or config uses the environment variable {source['environment']}, which is not set"
+        )
     return Path(source["file"]).read_bytes()
 
 

@@ -103,7 +103,7 @@ class Authorizer:
         except (ValueError, AttributeError):
             token = None
         if not isinstance(token, str) or not token.isprintable():
-            raise RegistryError(f"token service {service}: its response holds no token")
+            raise RegistryError(f"token service {service}: the response contains no token")
         return token
 
     def _get(self, url: str, credentials: Credentials) -> Response:

@@ -45,7 +45,7 @@ def pull(name: Reference, cluster: Registry, platforms: Sequence[Platform], say:
 
         for number, (digest, size) in enumerate(parts.items(), 1):
             if not cluster.has_blob(name, digest):
-                say(f"{name.familiar}: part {number} of {len(parts)}, {size / 1e6:.1f} MB")
+                say(f"{name.familiar}: blob {number} of {len(parts)}, {size / 1e6:.1f} MB")
                 cluster.put_blob(name, digest, size, download(digest))
         for manifest in manifests:
             cluster.put_manifest(
@@ -95,7 +95,7 @@ def push(name: Reference, to: Reference, cluster: Registry, say: Progress) -> No
         with Client(endpoint, next(iter(_credentials(to)), None)) as client:
             for number, (digest, size) in enumerate(parts.items(), 1):
                 if not client.has_blob(to.path, digest):
-                    say(f"{to.familiar}: part {number} of {len(parts)}, {size / 1e6:.1f} MB")
+                    say(f"{to.familiar}: blob {number} of {len(parts)}, {size / 1e6:.1f} MB")
                     client.put_blob(to.path, digest, size, partial(read, digest))
             for manifest in manifests:
                 target = to.tag if manifest is manifests[-1] and to.tag else manifest.digest

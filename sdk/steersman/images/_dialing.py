@@ -55,7 +55,7 @@ def dial(host: str, port: int, timeout_s: float) -> socket.socket:
     try:
         addresses = _resolve(host, port, timeout_s)
     except (OSError, UnicodeError) as error:
-        why = "the DNS server did not answer" if isinstance(error, TimeoutError) else describe(error)
+        why = "the DNS server did not respond" if isinstance(error, TimeoutError) else describe(error)
         raise RegistryError(f"{Cause.DNS.value} {host}: {why}", Cause.DNS) from error
     try:
         connection = _first_to_answer(addresses, deadline)
@@ -201,10 +201,10 @@ def tunnel(proxy: SplitResult, host: str, port: int, timeout_s: float) -> socket
             response.begin()
     except (OSError, http.client.HTTPException) as error:
         connection.close()
-        raise proxy_error(proxy, f"no answer to CONNECT {target}: {describe(error)}", retryable=True) from error
+        raise proxy_error(proxy, f"no response to CONNECT {target}: {describe(error)}", retryable=True) from error
     if response.status // 100 != 2:
         connection.close()
-        problem = f"it answered CONNECT {target} with {response.status} {response.reason}"
+        problem = f"CONNECT {target} returned {response.status} {response.reason}"
         raise proxy_error(proxy, problem, retryable=response.status >= 500)
     return _as_plain_socket(connection) if isinstance(connection, ssl.SSLSocket) else connection
 

@@ -123,7 +123,7 @@ def select(top: Manifest, platform: Platform, fetch: Callable[[str], Manifest | 
         return path
     problem = f"it has {', '.join(dict.fromkeys(offered)) or 'no platform'}"
     if missing:
-        problem = f"it lists {', '.join(missing)}, but the registry holds only its other platforms"
+        problem = f"it lists {', '.join(missing)}, but the registry has only its other platforms"
     raise RegistryError(f"{Cause.PLATFORM.value} {platform} in manifest: {problem}", Cause.PLATFORM)
 
 

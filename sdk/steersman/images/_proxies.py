@@ -1,4 +1,4 @@
-"""Which proxy a request to a registry goes through, by the environment: HTTPS_PROXY, HTTP_PROXY, NO_PROXY.
+"""Selects the HTTP proxy for a request from HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
 
 NO_PROXY lists hosts, domains (with all below them), addresses and ranges, each with a port or without; `*` is everything. The
 host itself is never asked through a proxy. (https://pkg.go.dev/golang.org/x/net/http/httpproxy)

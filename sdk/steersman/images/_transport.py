@@ -40,7 +40,7 @@ class Origin(NamedTuple):
 
     @classmethod
     def of(cls, url: str) -> Origin:
-        """Raises RegistryError: it is not an HTTP URL."""
+        """The server of a URL. Raises RegistryError if it is not an HTTP URL."""
         with suppress(ValueError):
             parts = urlsplit(url)
             if parts.scheme in ("http", "https") and parts.hostname:

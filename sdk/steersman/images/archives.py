@@ -1,4 +1,4 @@
-"""Files that hold images, as people have them: what `docker save`, `podman save`, `buildah push` and `skopeo copy` write.
+"""Reads and writes image archives, such as those of `docker save`, `podman save` and `skopeo copy`.
 
     manifest.json            docker-archive: names, configuration and layers of each image
     index.json, blobs/       OCI layout: a folder, or an archive of one
@@ -40,12 +40,12 @@ PIECE: Final = 1 << 20
 
 
 class ArchiveError(ValueError):
-    """It holds no image that can be read; the message says what it is instead."""
+    """The archive contains no readable image. The message says why."""
 
 
 @dataclass(frozen=True, slots=True)
 class Blob:
-    """Some content of an image, where it lies in its file."""
+    """A layer or configuration, and its path in the archive."""
 
     digest: str
     size: int
@@ -67,7 +67,7 @@ class Image:
 
 
 class Archive:
-    """The files of an opened image file; `images` reads what they are."""
+    """An open image archive or OCI layout directory."""
 
     def __init__(self, root: Path | tarfile.TarFile) -> None:
         self._root = root
@@ -89,9 +89,11 @@ class Archive:
                 return (self._root / place).open("rb")
             file = self._root.extractfile(self._members[place])  # follows links, which old `docker save` makes
         except (KeyError, OSError) as error:
-            raise ArchiveError(f"it lacks {place}, which its manifest names: was it cut off? ({error})") from None
+            raise ArchiveError(
+                f"{place} is listed in its manifest but missing: the archive may be truncated ({error})"
+            ) from None
         if file is None:
-            raise ArchiveError(f"its {place} is no file")
+            raise ArchiveError(f"its {place} is not a regular file")
         return file
 
     def read(self, place: str) -> Any:
@@ -99,27 +101,27 @@ class Archive:
         try:
             return json.loads(self._document(place))
         except (ValueError, RecursionError) as error:
-            raise ArchiveError(f"its {place} is damaged: {error}") from None
+            raise ArchiveError(f"its {place} is corrupt: {error}") from None
 
     def _document(self, place: str) -> bytes:
         """The bytes of a manifest. Every read counts, because indexes can name each other many times over."""
         with self.open(place) as file:
             data = file.read(_DOCUMENT_LIMIT + 1)
         if len(data) > _DOCUMENT_LIMIT:
-            raise ArchiveError(f"its {place} is larger than {_DOCUMENT_LIMIT >> 20} MiB, which no manifest is")
+            raise ArchiveError(f"its {place} exceeds the manifest size limit of {_DOCUMENT_LIMIT >> 20} MiB")
         self._documents_size += max(len(data), _DOCUMENT_COST)
         if self._documents_size > _DOCUMENTS_LIMIT:
-            raise ArchiveError("its indexes name too many manifests: save fewer images in one archive")
+            raise ArchiveError("its indexes refer to too many manifests: save fewer images in one archive")
         return data
 
     def pieces(self, blob: Blob) -> Iterator[bytes]:
-        """The bytes of some content."""
+        """Read a blob in chunks."""
         with self.open(blob.place) as file:
             while piece := file.read(PIECE):
                 yield piece
 
     def images(self) -> list[Image]:
-        """What it holds. Raises ArchiveError."""
+        """List the images in the archive. Raises ArchiveError."""
         try:
             found: list[Image] = []
             if self.has("index.json"):
@@ -129,10 +131,14 @@ class Archive:
             if found:
                 return found
         except (KeyError, TypeError, AttributeError, RecursionError) as error:
-            raise ArchiveError(f"its manifest can't be understood: {error!r}") from None
+            raise ArchiveError(f"its manifest is malformed: {error!r}") from None
         raise ArchiveError(
-            "it holds no image: neither manifest.json (docker save) nor index.json (an OCI layout) is in it"
-            + (". It is a file system, as `docker export` writes: use `docker save`" if self._is_root() else "")
+            "it contains no image: there is neither a manifest.json (docker save) nor an index.json (OCI layout)"
+            + (
+                ". It looks like a file system from `docker export`: use `docker save` instead"
+                if self._is_root()
+                else ""
+            )
         )
 
     def _is_root(self) -> bool:
@@ -186,7 +192,7 @@ class Archive:
                 manifests += below[1]
             if not manifests:
                 raise ArchiveError(
-                    "it holds an index, but the layers of none of its platforms: pull the image before saving it"
+                    "it contains an index, but no layers for any platform: pull the image before saving it"
                 )
         return list(dict.fromkeys(blobs)), [*manifests, (media_type, data)]
 
@@ -210,7 +216,7 @@ def _descriptor(media_type: str, blob: Blob) -> dict[str, Any]:
 
 @contextmanager
 def opened(source: Path | IO[bytes]) -> Iterator[Archive]:
-    """An archive, a folder, or a stream of an archive. Raises ArchiveError, OSError."""
+    """Open an archive file, an OCI layout directory or an archive stream. Raises ArchiveError, OSError."""
     if isinstance(source, Path) and source.is_dir():
         yield Archive(source)
         return
@@ -222,7 +228,7 @@ def opened(source: Path | IO[bytes]) -> Iterator[Archive]:
             try:
                 archive = tarfile.open(fileobj=plain, mode="r:")  # noqa: SIM115 - closed below
             except tarfile.TarError:
-                raise ArchiveError("it is no archive: `docker save IMAGE -o FILE` writes one") from None
+                raise ArchiveError("it is not a tar archive: create one with `docker save IMAGE -o FILE`") from None
             with archive:
                 yield Archive(archive)
 
@@ -237,13 +243,13 @@ class ArchiveWriter:
         self._docker: list[dict[str, Any]] = []
 
     def add(self, digest: str, size: int, content: IO[bytes]) -> None:
-        """Add some content, once."""
+        """Add a blob, unless it is already in the archive."""
         if digest not in self._written:
             self._written.add(digest)
             self._put(_place(digest), size, content)
 
     def has(self, digest: str) -> bool:
-        """Whether some content was added already."""
+        """Whether a blob has already been added."""
         return digest in self._written
 
     def name(self, image: Reference, media_type: str, digest: str, size: int, own: dict[str, Any] | None) -> None:
@@ -274,5 +280,5 @@ class ArchiveWriter:
 
 
 def total(blobs: Iterable[Blob]) -> int:
-    """Bytes of some contents together."""
+    """The total size of blobs, in bytes."""
     return sum(blob.size for blob in blobs)

@@ -38,7 +38,7 @@ _CLUSTER_FIRST = _DIRECT + '[[registry.mirror]]\nlocation = "{cluster}/{reposito
 
 
 class BuildError(Exception):
-    """It can't be built or copied; the message says why."""
+    """An image cannot be built or copied. The message says why."""
 
 
 def ensure(say: Callable[[str], None]) -> None:
@@ -47,21 +47,21 @@ def ensure(say: Callable[[str], None]) -> None:
         return
     if sys.platform != "linux":
         raise BuildError(
-            "this needs buildah, which runs only on Linux. "
-            "Build with Docker or Podman instead, and run `docker save IMAGE | steer image load`"
+            "building images needs buildah, which runs only on Linux. Build with Docker or Podman instead, and "
+            "run `docker save IMAGE | steer image load`"
         )
     if not debian.can_install():
         raise BuildError(
-            "this needs buildah: install your system's package of that name; "
-            "images that Docker or Podman built come in by `docker save IMAGE | steer image load`"
+            "building images needs buildah: install your distribution's buildah package, or build with Docker "
+            "or Podman and run `docker save IMAGE | steer image load`"
         )
     say("Installing the package buildah, which builds images (70 MB, once)")
     if why := debian.install("buildah"):
-        raise BuildError(f"buildah can't be installed: {why}")
+        raise BuildError(f"cannot install buildah: {why}")
 
 
 class Buildah:
-    """buildah, as it works with one cluster."""
+    """Runs buildah against one cluster's registry."""
 
     def __init__(self, server: str, certificates: Path, registries: Path, cluster: ClusterConfig | None = None) -> None:
         self._cluster = cluster

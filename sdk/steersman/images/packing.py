@@ -1,4 +1,4 @@
-"""Compressed files: recognised by their first bytes, not by their names."""
+"""Decompresses files. The format is detected from the first bytes, not from the name."""
 
 from __future__ import annotations
 
@@ -40,6 +40,6 @@ def unpacked(file: IO[bytes]) -> Iterator[IO[bytes]]:
             with opener(file) as stream:
                 _expansion.copy_expanded(stream, plain, size)
         except (OSError, EOFError, lzma.LZMAError, zstandard.ZstdError) as error:
-            raise ValueError(f"it is packed, and can't be unpacked: {error}: was it cut off?") from None
+            raise ValueError(f"it cannot be decompressed and may be truncated: {error}") from None
         plain.seek(0)
         yield plain

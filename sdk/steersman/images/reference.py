@@ -30,7 +30,7 @@ class ImageNameError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """A whole reference: `tag` or `digest` is set, or both."""
+    """A normalised image reference. `tag`, `digest` or both are set."""
 
     domain: str
     path: str
@@ -54,7 +54,7 @@ class Reference:
 
     @property
     def familiar(self) -> str:
-        """As people write it: without what Docker adds."""
+        """The short form that Docker displays, without the default registry and `library/`."""
         name = self.repository.removeprefix(f"{DEFAULT_DOMAIN}/")
         if self.domain == DEFAULT_DOMAIN and name.count("/") == 1:
             name = name.removeprefix("library/")

@@ -27,7 +27,7 @@ _REASONS: Final = {401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 413: 
 
 
 class Held(NamedTuple):
-    """An image that the registry has."""
+    """An image in the cluster's registry."""
 
     name: str
     tag: str
@@ -39,7 +39,7 @@ class Held(NamedTuple):
 
 
 class Registry:
-    """The cluster's registry. Every failure is an ApiError."""
+    """A client for the cluster's built-in image registry. Every failure raises ApiError."""
 
     def __init__(self, server: str, tls: ssl.SSLContext) -> None:
         endpoint = _transport.Endpoint(f"{server.rstrip('/')}/v2", tls=lambda: tls, direct=True)
@@ -66,7 +66,7 @@ class Registry:
     # --- reading ---
 
     def list(self) -> list[Held]:
-        """All images."""
+        """List all images."""
         with _as_api_error(), self._client.request("GET", "", "_images") as response:
             images = json.loads(response.read(_MAX_LIST_BYTES))
         return [
@@ -99,12 +99,12 @@ class Registry:
     # --- writing ---
 
     def has_blob(self, image: Reference, digest: str) -> bool:
-        """Whether some content is there already."""
+        """Whether the registry has a blob."""
         with _as_api_error():
             return self._client.has_blob(image.repository, digest)
 
     def put_blob(self, image: Reference, digest: str, size: int, content: Iterable[bytes]) -> None:
-        """Add a layer or configuration. Raises ApiError: before anything is sent, if there is no room for it."""
+        """Upload a layer or configuration. Raises ApiError, before sending anything if there is not enough space."""
         with _as_api_error():
             self._client.put_blob(image.repository, digest, size, lambda: content, query=f"?size={size}")
 
@@ -114,7 +114,7 @@ class Registry:
             self._client.put_manifest(image.repository, target or image.target, media_type, data)
 
     def remove(self, image: Reference) -> None:
-        """Forget a name. Raises ApiError NotFound."""
+        """Remove a tag. Raises ApiError `NotFound`."""
         with _as_api_error():
             _refusals.drain(self._client.request("DELETE", image.repository, f"manifests/{image.target}"))
 

@@ -1,4 +1,4 @@
-"""Images between files and the cluster's registry."""
+"""Copies images between archives and the cluster's registry."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ def load(archive: Archive, registry: Registry, names: Sequence[Reference], say: 
     """
     images = archive.images()
     if names and len(images) != 1:
-        raise ArchiveError(f"it holds {len(images)} images, and a name is for one: leave the name out")
+        raise ArchiveError(f"it contains {len(images)} images, so one name cannot be given: omit --tag")
     loaded = []
     for image in images:
         found = names or image.names
         if not found:
-            raise ArchiveError("it tells no name for its image: say one with --tag NAME")
+            raise ArchiveError("its image has no name: specify one with --tag NAME")
         for name in found:
             _load_one(archive, image, name, registry, say)
             loaded.append(name)
@@ -43,7 +43,7 @@ def load(archive: Archive, registry: Registry, names: Sequence[Reference], say: 
 def _load_one(archive: Archive, image: Image, name: Reference, registry: Registry, say: Progress) -> None:
     for number, blob in enumerate(image.blobs, 1):
         if not registry.has_blob(name, blob.digest):
-            say(f"{name.familiar}: part {number} of {len(image.blobs)}, {_mb(blob.size)}")
+            say(f"{name.familiar}: blob {number} of {len(image.blobs)}, {_mb(blob.size)}")
             registry.put_blob(name, blob.digest, blob.size, archive.pieces(blob))
     for media_type, data in image.manifests[:-1]:
         registry.put_manifest(name, media_type, data, _digest(data))

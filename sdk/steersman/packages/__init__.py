@@ -1,1 +1,1 @@
-"""Helm charts, by Helm itself as a library: `helm` and `steer package` see the same releases."""
+"""Helm charts, managed through Helm's own library, so `helm` and `steer package` see the same releases."""

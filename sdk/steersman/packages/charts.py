@@ -1,4 +1,4 @@
-"""Which chart and which values a command means."""
+"""Resolves chart references and merges values files."""
 
 from __future__ import annotations
 
@@ -20,7 +20,9 @@ class ChartError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class ChartName:
-    """Attributes:
+    """The location of a chart.
+
+    Attributes:
     reference: a path, the name of a chart in a repository, or an oci:// address.
     repository: its URL, where the reference is a name.
     """
@@ -30,7 +32,7 @@ class ChartName:
 
 
 def chart_name(text: str, repository: str = "") -> ChartName:
-    """What a user means: a folder, an archive, REPOSITORY/CHART, oci://…, or a name in `repository`. Raises ChartError."""
+    """Resolve a directory, an archive, REPOSITORY/CHART, an oci:// URL or a name in `repository`. Raises ChartError."""
     if repository:
         return ChartName(text, repository)
     if text.startswith(("oci://", "http://", "https://", "/", "./", "../")) or Path(text).exists():
@@ -41,13 +43,13 @@ def chart_name(text: str, repository: str = "") -> ChartName:
         return ChartName(chart, known[name])
     names = ", ".join(known) or "none"
     raise ChartError(
-        f"there is no chart {text}: name a folder, an archive, oci://…, or REPOSITORY/CHART of a repository that "
-        f"`steer package repo add` has added ({names})"
+        f"chart {text} not found: specify a directory, an archive, an oci:// URL or REPOSITORY/CHART "
+        f"(repositories added with `steer package repo add`: {names})"
     )
 
 
 def merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Values:
-    """Values with others over them: mappings are joined, everything else is replaced."""
+    """Merge `second` over `first`. Mappings are merged recursively, and all other values are replaced."""
     result = dict(first)
     for key, value in second.items():
         before = result.get(key)
@@ -56,7 +58,7 @@ def merged(first: Mapping[str, Any], second: Mapping[str, Any]) -> Values:
 
 
 def read_values(files: Sequence[str]) -> Values:
-    """The values of files, the later over the earlier. Raises ChartError."""
+    """Read and merge values files. Later files take precedence. Raises ChartError."""
     result: Values = {}
     for file in files:
         try:
@@ -64,6 +66,6 @@ def read_values(files: Sequence[str]) -> Values:
         except (OSError, ValueError) as error:
             raise ChartError(f"{file}: {getattr(error, 'strerror', None) or error}") from None
         if not isinstance(found, dict):
-            raise ChartError(f"{file} holds no values: it must be a mapping")
+            raise ChartError(f"{file} is not a values file: it must contain a mapping")
         result = merged(result, found)
     return result

@@ -13,7 +13,7 @@ Entry = dict[str, Any]
 
 
 def path() -> Path:
-    """Where Helm keeps them."""
+    """The path of Helm's repositories.yaml."""
     named = os.environ.get("HELM_REPOSITORY_CONFIG")
     if named:
         return Path(named)
@@ -26,7 +26,7 @@ def path() -> Path:
 
 
 def repositories() -> list[Entry]:
-    """Each with `name` and `url`."""
+    """List the repositories, each with `name` and `url`."""
     try:
         document = yaml.safe_load(path().read_text(encoding="utf-8")) or {}
     except FileNotFoundError:
@@ -35,7 +35,7 @@ def repositories() -> list[Entry]:
 
 
 def save(entries: list[Entry]) -> None:
-    """Replace them. Raises OSError."""
+    """Replace the list of repositories. Raises OSError."""
     file = path()
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     fresh = file.with_suffix(".new")

@@ -1,4 +1,4 @@
-"""Typed views of Kubernetes objects: what code reads of their JSON documents."""
+"""Typed, immutable views of Kubernetes objects."""
 
 from __future__ import annotations
 

@@ -37,7 +37,9 @@ class ReplicaSet(KubeObject, frozen=True):
 
 
 class RollingUpdateDeployment(View, frozen=True):
-    """A number of pods, or a percentage of the desired number: surge rounds up, unavailable rounds down."""
+    """The limits of a Deployment's rolling update, as pods or percentages. Surge rounds up, and unavailable rounds
+    down.
+    """
 
     max_surge: IntOrString = "25%"
     max_unavailable: IntOrString = "25%"
@@ -88,7 +90,7 @@ class ReplicationControllerSpec(View, frozen=True):
 
 
 class ReplicationController(KubeObject, frozen=True):
-    """What ReplicaSets have taken the place of."""
+    """The predecessor of ReplicaSet."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "ReplicationController"
@@ -99,7 +101,7 @@ class ReplicationController(KubeObject, frozen=True):
 
 
 class RollingUpdateStatefulSet(View, frozen=True):
-    """Pods with a lower number than `partition` (counted from the first) keep the template that they have."""
+    """The settings of a StatefulSet's rolling update. Pods with an ordinal below `partition` are not updated."""
 
     partition: int = 0
     max_unavailable: IntOrString | None = None
@@ -115,7 +117,7 @@ class StatefulSetOrdinals(View, frozen=True):
 
 
 class ClaimRetentionPolicy(View, frozen=True):
-    """What becomes of the claims made from templates: "Retain" or "Delete"."""
+    """Whether a StatefulSet's claims are kept ("Retain") or deleted ("Delete")."""
 
     when_deleted: str = "Retain"
     when_scaled: str = "Retain"
@@ -136,7 +138,9 @@ class StatefulSetSpec(View, frozen=True):
 
 
 class StatefulSetStatus(View, frozen=True):
-    """`current_revision` is what pods had before the update that is under way, `update_revision` what they get."""
+    """A StatefulSet's status. During an update, `current_revision` is the old revision and `update_revision` the new
+    one.
+    """
 
     observed_generation: int = 0
     replicas: int = 0
@@ -159,7 +163,7 @@ class StatefulSet(KubeObject, frozen=True):
 
 
 class RollingUpdateDaemonSet(View, frozen=True):
-    """A number of nodes, or a percentage of those that should run a pod, rounded up; one of the two is zero."""
+    """The limits of a DaemonSet's rolling update, as nodes or percentages (rounded up). One of the two is zero."""
 
     max_surge: IntOrString = 0
     max_unavailable: IntOrString = 1
@@ -179,7 +183,7 @@ class DaemonSetSpec(View, frozen=True):
 
 
 class DaemonSetStatus(View, frozen=True):
-    """Numbers of nodes."""
+    """A DaemonSet's status. The counts are numbers of nodes."""
 
     observed_generation: int = 0
     desired_number_scheduled: int = 0
@@ -213,7 +217,7 @@ class ControllerRevision(KubeObject, frozen=True):
 
 
 class EndpointConditions(View, frozen=True):
-    """None means unknown, which consumers read as ready (EndpointSlice API)."""
+    """The state of an endpoint. None means unknown, which consumers treat as ready."""
 
     ready: bool | None = None
     serving: bool | None = None
@@ -229,7 +233,7 @@ class ForNode(View, frozen=True):
 
 
 class EndpointHints(View, frozen=True):
-    """Whose clients an endpoint is meant for."""
+    """The zones and nodes whose clients should use an endpoint."""
 
     for_zones: tuple[ForZone, ...] = ()
     for_nodes: tuple[ForNode, ...] = ()
@@ -253,7 +257,7 @@ class EndpointPort(View, frozen=True):
 
 
 class EndpointSlice(KubeObject, frozen=True):
-    """At most 100 endpoints; the label kubernetes.io/service-name names its Service."""
+    """Up to 100 endpoints of the Service in the label kubernetes.io/service-name."""
 
     API_VERSION: ClassVar[str] = "discovery.k8s.io/v1"
     KIND: ClassVar[str] = "EndpointSlice"

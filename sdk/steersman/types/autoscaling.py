@@ -18,7 +18,7 @@ class CrossVersionObjectReference(View, frozen=True):
 
 
 class MetricTarget(View, frozen=True):
-    """`type` is Utilization (percent), Value or AverageValue (quantities)."""
+    """The target value of a metric. `type` is Utilization (percent), Value or AverageValue (quantities)."""
 
     type: str = ""
     average_utilization: int | None = None
@@ -38,7 +38,7 @@ class ResourceMetricSource(View, frozen=True):
 
 
 class MetricSource(View, frozen=True):
-    """Pods, Object (with `described_object`) and External."""
+    """A metric of type Pods, Object (with `described_object`) or External."""
 
     metric: MetricIdentifier = field(default_factory=MetricIdentifier)
     target: MetricTarget = field(default_factory=MetricTarget)

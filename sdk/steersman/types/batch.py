@@ -11,7 +11,7 @@ from steersman.types.meta import Condition, KubeObject, LabelSelector, ObjectMet
 
 
 class PodFailurePolicyOnExitCodes(View, frozen=True):
-    """`operator` is In or NotIn; without a container's name every container is asked."""
+    """Matches exit codes. `operator` is In or NotIn. Without a container name, all containers are checked."""
 
     operator: str = "In"
     values: tuple[int, ...] = ()
@@ -24,7 +24,7 @@ class PodFailurePolicyOnPodCondition(View, frozen=True):
 
 
 class PodFailurePolicyRule(View, frozen=True):
-    """`action` is Count, FailIndex, FailJob or Ignore."""
+    """One rule of a pod failure policy. `action` is Count, FailIndex, FailJob or Ignore."""
 
     action: str = "Count"
     on_exit_codes: PodFailurePolicyOnExitCodes | None = None
@@ -32,26 +32,26 @@ class PodFailurePolicyRule(View, frozen=True):
 
 
 class PodFailurePolicy(View, frozen=True):
-    """The first rule that fits a failed pod says what its failure means."""
+    """How a Job handles failed pods. The first matching rule applies."""
 
     rules: tuple[PodFailurePolicyRule, ...] = ()
 
 
 class SuccessPolicyRule(View, frozen=True):
-    """`succeeded_indexes` is written as "0,2-4"."""
+    """One rule of a success policy. `succeeded_indexes` has the form "0,2-4"."""
 
     succeeded_indexes: str | None = None
     succeeded_count: int | None = None
 
 
 class SuccessPolicy(View, frozen=True):
-    """Any of the rules that holds makes the Job succeed."""
+    """When an indexed Job succeeds. One matching rule is enough."""
 
     rules: tuple[SuccessPolicyRule, ...] = ()
 
 
 class JobSpec(View, frozen=True):
-    """Times are in seconds."""
+    """The desired state of a Job. Times are in seconds."""
 
     parallelism: int = 1
     completions: int | None = None
@@ -79,7 +79,7 @@ class UncountedTerminatedPods(View, frozen=True):
 
 
 class JobStatus(View, frozen=True):
-    """Indexes are written as "0,2-4"; None means that there is no such field."""
+    """The status of a Job. Indexes have the form "0,2-4", and None means that the field is unset."""
 
     active: int = 0
     ready: int | None = None
@@ -118,7 +118,7 @@ class JobTemplateSpec(View, frozen=True):
 
 
 class CronJobSpec(View, frozen=True):
-    """`concurrency_policy` is Allow, Forbid or Replace."""
+    """The desired state of a CronJob. `concurrency_policy` is Allow, Forbid or Replace."""
 
     schedule: str = ""
     time_zone: str | None = None

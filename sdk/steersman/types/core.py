@@ -37,7 +37,7 @@ class NamespaceStatus(View, frozen=True):
 
 
 class Taint(View, frozen=True):
-    """effect is NoSchedule, PreferNoSchedule or NoExecute."""
+    """A taint on a node. `effect` is NoSchedule, PreferNoSchedule or NoExecute."""
 
     key: str
     effect: str
@@ -46,7 +46,9 @@ class Taint(View, frozen=True):
 
 
 class Toleration(View, frozen=True):
-    """An empty key with operator Exists tolerates everything; an empty effect, every effect."""
+    """A pod's toleration. An empty key with operator Exists matches all taints, and an empty effect matches all
+    effects.
+    """
 
     key: str = ""
     operator: str = "Equal"
@@ -64,7 +66,7 @@ class NodeSpec(View, frozen=True):
 
 
 class NodeAddress(View, frozen=True):
-    """type is InternalIP, Hostname, ExternalIP, …"""
+    """An address of a node. `type` is InternalIP, ExternalIP, Hostname and so on."""
 
     type: str
     address: str
@@ -185,9 +187,7 @@ class ImageVolumeSource(View, frozen=True):
 
 
 class Volume(View, frozen=True):
-    """One of the sources is set; a source that no field stands for here is kept by the store and refused by the
-    agent.
-    """
+    """A pod's volume. One source is set. The agent rejects sources that have no field here."""
 
     name: str
     empty_dir: EmptyDirVolumeSource | None = None
@@ -295,7 +295,7 @@ class GRPCAction(View, frozen=True):
 
 
 class Probe(View, frozen=True):
-    """Seconds throughout; defaults as published."""
+    """A liveness, readiness or startup probe. Times are in seconds."""
 
     exec: ExecAction | None = None
     http_get: HTTPGetAction | None = None
@@ -328,7 +328,9 @@ class Capabilities(View, frozen=True):
 
 
 class SeccompProfile(View, frozen=True):
-    """type is Unconfined, RuntimeDefault, or Localhost with a file below the node's directory of profiles."""
+    """A seccomp profile. `type` is Unconfined, RuntimeDefault, or Localhost with a file in the node's profile
+    directory.
+    """
 
     type: str
     localhost_profile: str = ""
@@ -359,21 +361,21 @@ class PodSecurityContext(View, frozen=True):
 
 
 class ContainerResizePolicy(View, frozen=True):
-    """restart_policy is NotRequired or RestartContainer."""
+    """Whether resizing a resource restarts the container. `restart_policy` is NotRequired or RestartContainer."""
 
     resource_name: str
     restart_policy: str = "NotRequired"
 
 
 class ContainerRestartRuleOnExitCodes(View, frozen=True):
-    """operator is In or NotIn."""
+    """The exit codes that a restart rule matches. `operator` is In or NotIn."""
 
     operator: str
     values: tuple[int, ...] = ()
 
 
 class ContainerRestartRule(View, frozen=True):
-    """action is Restart or RestartAllContainers."""
+    """A container's restart rule. `action` is Restart or RestartAllContainers."""
 
     action: str
     exit_codes: ContainerRestartRuleOnExitCodes | None = None
@@ -409,7 +411,7 @@ class Container(View, frozen=True):
 
 
 class NodeSelectorRequirement(View, frozen=True):
-    """operator is In, NotIn, Exists, DoesNotExist, Gt or Lt."""
+    """A requirement on a node's labels or fields. `operator` is In, NotIn, Exists, DoesNotExist, Gt or Lt."""
 
     key: str
     operator: str
@@ -528,7 +530,9 @@ class ContainerStateRunning(View, frozen=True):
 
 
 class ContainerStateTerminated(View, frozen=True, omit_defaults=False):
-    """`signal`, `message` and `container_id` are left out of the document when unset."""
+    """The state of an exited container. `signal`, `message` and `container_id` are omitted from the document when
+    unset.
+    """
 
     exit_code: int
     reason: str = ""
@@ -540,7 +544,7 @@ class ContainerStateTerminated(View, frozen=True, omit_defaults=False):
 
 
 class ContainerState(View, frozen=True):
-    """At most one is set."""
+    """The state of a container. At most one field is set."""
 
     waiting: ContainerStateWaiting | None = None
     running: ContainerStateRunning | None = None
@@ -570,7 +574,9 @@ class HostIP(View, frozen=True):
 
 
 class PodStatus(View, frozen=True):
-    """Written by the node's agent alone, but for PodScheduled (scheduler) and DisruptionTarget (who disrupts)."""
+    """The status of a pod. The node's agent writes all of it, except the conditions PodScheduled and
+    DisruptionTarget.
+    """
 
     phase: str = "Pending"
     conditions: tuple[Condition, ...] = ()
@@ -615,7 +621,7 @@ class Pod(KubeObject, frozen=True):
 
 
 class PodTemplateSpec(View, frozen=True):
-    """A pod to be: metadata (labels, annotations) and spec."""
+    """The metadata and spec from which a workload creates its pods."""
 
     metadata: TemplateMeta = field(default_factory=lambda: TemplateMeta())
     spec: PodSpec = field(default_factory=PodSpec)
@@ -670,7 +676,7 @@ class ServiceSpec(View, frozen=True):
 
 
 class LoadBalancerIngress(View, frozen=True):
-    """Where a load balancer answers: an address, or a name of one that is not ours."""
+    """The IP address or host name of a load balancer."""
 
     ip: str = ""
     hostname: str = ""
@@ -734,7 +740,7 @@ class EventSource(View, frozen=True):
 
 
 class Event(KubeObject, frozen=True):
-    """type is Normal or Warning. The same event seen again raises `count` and `last_timestamp`."""
+    """An event about an object. `type` is Normal or Warning. A repeat updates `count` and `last_timestamp`."""
 
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Event"

@@ -52,7 +52,7 @@ def _decoder(cls: Any) -> Any:
 
 
 class OwnerReference(View, frozen=True):
-    """Who owns an object; `controller` is true for at most one owner."""
+    """A reference to an object's owner. `controller` is true for at most one owner."""
 
     api_version: str
     kind: str
@@ -63,7 +63,7 @@ class OwnerReference(View, frozen=True):
 
 
 class ObjectMeta(View, frozen=True):
-    """metadata. Times stay RFC 3339 strings: they sort, and few readers need more."""
+    """An object's metadata. Times are RFC 3339 strings."""
 
     name: str = ""
     generate_name: str = ""
@@ -117,9 +117,7 @@ class KubeObject(View, frozen=True):
 
     @property
     def key(self) -> str:
-        """ "namespace/name", or "name" for cluster-scoped kinds: unique among objects of the kind that exist
-        together.
-        """
+        """The object's key within its kind: "namespace/name", or "name" for cluster-scoped kinds."""
         return f"{self.metadata.namespace}/{self.metadata.name}" if self.metadata.namespace else self.metadata.name
 
     @property

@@ -16,7 +16,9 @@ class IPBlock(View, frozen=True):
 
 
 class NetworkPolicyPeer(View, frozen=True):
-    """Either a block of addresses, or pods: of the policy's own namespace, unless a selector of namespaces is there."""
+    """A peer in a NetworkPolicy rule: an IP block, or pods. Without a namespace selector, the pods are in the
+    policy's namespace.
+    """
 
     ip_block: IPBlock | None = field(default=None, name="ipBlock")
     pod_selector: LabelSelector | None = None
@@ -24,7 +26,7 @@ class NetworkPolicyPeer(View, frozen=True):
 
 
 class NetworkPolicyPort(View, frozen=True):
-    """`port` is a number or a container port's name; without one, every port of the protocol."""
+    """A port in a NetworkPolicy rule, by number or name. Without `port`, it matches all ports of the protocol."""
 
     protocol: str = "TCP"
     port: IntOrString | None = None
@@ -32,7 +34,7 @@ class NetworkPolicyPort(View, frozen=True):
 
 
 class NetworkPolicyIngressRule(View, frozen=True):
-    """No peers: everybody. No ports: every port."""
+    """A rule for incoming traffic. Empty peers match all sources, and empty ports match all ports."""
 
     from_: tuple[NetworkPolicyPeer, ...] = field(default=(), name="from")
     ports: tuple[NetworkPolicyPort, ...] = ()
@@ -59,7 +61,7 @@ class NetworkPolicy(KubeObject, frozen=True):
 
 
 class PodPeer(KubeObject, frozen=True):
-    """A pod as others' policies see it. Nodes are sent those that policies of their own pods name; nobody stores it."""
+    """A pod's address and labels, as sent to the nodes whose NetworkPolicies select it as a peer. It is never stored."""
 
     API_VERSION: ClassVar[str] = "steersman.io/v1"
     KIND: ClassVar[str] = "PodPeer"

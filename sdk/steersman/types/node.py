@@ -8,7 +8,7 @@ from steersman.types.meta import KubeObject
 
 
 class RuntimeClass(KubeObject, frozen=True):
-    """`handler` is what a node knows a container runtime by."""
+    """A container runtime configuration. `handler` is the runtime's name on the nodes."""
 
     API_VERSION: ClassVar[str] = "node.k8s.io/v1"
     KIND: ClassVar[str] = "RuntimeClass"

@@ -22,7 +22,7 @@ PORTS: Final = "ports"  # the name of the one ProxyPorts
 
 
 class TextMatch(View, frozen=True):
-    """What a header or query parameter must be; `kind` is exact, prefix, regex (whole) or present."""
+    """A match on a header or query parameter. `kind` is exact, prefix, regex (on the whole value) or present."""
 
     name: str
     value: str = ""
@@ -31,7 +31,9 @@ class TextMatch(View, frozen=True):
 
 
 class PathMatch(View, frozen=True):
-    """`kind` is exact, prefix (whole elements: /a matches /a and /a/b, not /ab) or regex (whole)."""
+    """A match on the path. `kind` is exact, prefix (by segment: /a matches /a/b, but not /ab) or regex (on the whole
+    path).
+    """
 
     value: str = "/"
     kind: str = "prefix"
@@ -48,7 +50,7 @@ class RequestMatch(View, frozen=True):
 
 
 class HeaderChanges(View, frozen=True):
-    """Pairs of names and values. `set` replaces what is there, `add` joins it."""
+    """Headers to set, add or remove. `set` replaces existing values, and `add` appends to them."""
 
     set: tuple[tuple[str, str], ...] = ()
     add: tuple[tuple[str, str], ...] = ()
@@ -100,7 +102,7 @@ class Backend(View, frozen=True):
 
 
 class Redirect(View, frozen=True):
-    """An answer that sends the client elsewhere; what is empty stays as it was asked for."""
+    """A redirect response. Empty fields keep their value from the request."""
 
     scheme: str = ""
     host: str = ""

@@ -146,8 +146,8 @@ async def test_a_member_joins_when_it_was_added_and_needs_nobody_to_come_back(wo
     assert (added.stdout, added.returncode) == ("member/a2 added\n", 0), added.stderr
     assert f"--join {world.member('a1').grpc}" in added.stderr
     promoted = world.steer("cluster", "promote", "a2")
-    assert promoted.stdout == "member/a2 votes\n", promoted.stderr
-    assert "2 of 2 voters are well, 2 are needed: none may be lost" in promoted.stderr
+    assert promoted.stdout == "member/a2 promoted\n", promoted.stderr
+    assert "2 of 2 voters are healthy, quorum is 2: no further failure is tolerated" in promoted.stderr
     assert await world.led("a1", "a2")
     newcomer.end(9)
     newcomer.start("--join", world.member("a1").grpc)  # the log knows its cluster: nobody is asked

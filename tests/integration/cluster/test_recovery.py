@@ -52,7 +52,7 @@ async def test_a_snapshot_is_saved_checked_and_begins_another_cluster(world):
     content[len(content) // 2] ^= 1
     damaged.write_bytes(content)
     refused = world.steer("cluster", "snapshot", "verify", str(damaged))
-    assert (refused.returncode, "is damaged before byte" in refused.stderr) == (1, True)
+    assert (refused.returncode, "is corrupt before byte" in refused.stderr) == (1, True)
 
     new = ("b1", "b2", "b3")
     cluster = world.initial(*new)
@@ -151,7 +151,7 @@ async def test_the_guide_to_recovery_says_who_is_left(world):
     await world.begin(*NAMES)
     leader = await world.led(*NAMES)
     world.config(*NAMES)
-    assert re.search(r"a\d leads: nothing needs to be recovered", world.steer("cluster", "recover").stdout)
+    assert re.search(r"a\d is the leader: no recovery is needed", world.steer("cluster", "recover").stdout)
     left, *lost = sorted(NAMES, key=lambda name: name == leader)
     for name in lost:
         world.member(name).end(9)
@@ -162,5 +162,5 @@ async def test_the_guide_to_recovery_says_who_is_left(world):
 
     await world.until(leaderless)
     output = world.steer("cluster", "recover").stdout
-    assert "No leader: 1 of 3 voters answer, 2 are needed" in output
+    assert "No leader: 1 of 3 voters respond, and quorum is 2" in output
     assert f"recover --data-dir DIR --name {left} --raft-address {world.member(left).raft} --apply" in output

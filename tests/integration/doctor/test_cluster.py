@@ -95,7 +95,7 @@ async def test_a_frozen_server_and_an_invalid_address(config, monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as frozen:
         findings = await check(replace(config, members=(f"127.0.0.1:{frozen.getsockname()[1]}", "host:port")))
     assert [finding.message.partition(": ")[2] for finding in findings] == [
-        "no answer within 0.2 s",
+        "no response within 0.2 s",
         "not a valid address",
     ]
 
@@ -103,10 +103,10 @@ async def test_a_frozen_server_and_an_invalid_address(config, monkeypatch):
 async def test_credentials_of_another_cluster(config, tmp_path):
     files.create_ca(tmp_path / "ca", CLOCK)
     (finding,) = await check(replace(config, ca=tmp_path / "ca" / "ca.crt"))
-    assert "another cluster answers" in finding.fix
+    assert "a different cluster is at this address" in finding.fix
     (finding,) = await check(user(config, tmp_path, tmp_path / "ca"))
     assert finding.status == "error"
-    assert "refuses the client certificate" in finding.message
+    assert "rejects the client certificate" in finding.message
 
 
 async def test_unusable_files_are_named(config, tmp_path):

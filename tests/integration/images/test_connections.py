@@ -103,7 +103,7 @@ def test_a_resolver_that_does_not_answer_is_not_waited_for(monkeypatch):
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_arguments, **_options: answer.wait() and [])
     with (
         Client(Endpoint("https://registry.test/v2"), first_contact=Timeouts(0.01, 0.01)) as client,
-        pytest.raises(RegistryError, match="the DNS server did not answer"),
+        pytest.raises(RegistryError, match="the DNS server did not respond"),
     ):
         client.resolve("app", "1")
     answer.set()

@@ -116,7 +116,7 @@ def test_data_is_there_after_a_boot_and_goes_with_its_volume(disk: Disk) -> None
     mounts.unmount(place)
     image = place.with_name("pvc-1.img")
     image.rename(disk.folder / "elsewhere")
-    with pytest.raises(ConfigError, match="is gone: mount the disk"):
+    with pytest.raises(ConfigError, match="is missing: mount the disk"):
         disk.plugin.set_up(use)
     (disk.folder / "elsewhere").rename(image)
     disk.plugin.set_up(use)

@@ -29,8 +29,8 @@ def test_relative_paths_are_relative_to_the_file(tmp_path: Path) -> None:
     ("text", "message"),
     [
         ("", "no current cluster"),
-        ("current: b\nclusters: {a: {}}", "no cluster 'b' \\(it has: a\\)"),
-        ("current: a\nclusters: {a: {members: [x]}}", "lacks ca, certificate, key"),
+        ("current: b\nclusters: {a: {}}", "no cluster 'b' \\(configured clusters: a\\)"),
+        ("current: a\nclusters: {a: {members: [x]}}", "is missing ca, certificate, key"),
         ("[1, 2]", "expected a mapping"),
         ("a: [", "cannot read"),
     ],

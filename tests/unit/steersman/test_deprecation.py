@@ -23,16 +23,18 @@ class Client:
 
 
 def test_a_method_is_called_by_its_old_name():
-    with pytest.warns(DeprecationWarning, match=r"Client\.search is called Client\.find now") as caught:
+    with pytest.warns(DeprecationWarning, match=r"Client\.search is deprecated: use Client\.find") as caught:
         assert Client().search("web", limit=1) == ("web", 1)
     assert caught[0].filename == __file__, "the warning points at the caller"
 
 
 def test_a_parameter_is_given_by_its_old_name_or_its_place():
     assert Client().wait("web", 5) == Client().wait("web", timeout_s=5) == ("web", 5)
-    with pytest.warns(DeprecationWarning, match=r"the parameter timeout of Client\.wait\(\) is called timeout_s now"):
+    with pytest.warns(
+        DeprecationWarning, match=r"the parameter timeout of Client\.wait\(\) is deprecated: use timeout_s"
+    ):
         assert Client().wait("web", timeout=5) == ("web", 5)
-    with pytest.raises(TypeError, match="they are one parameter"):
+    with pytest.raises(TypeError, match="pass only timeout_s"):
         Client().wait("web", timeout=5, timeout_s=5)
     assert str(inspect.signature(Client.wait)) == "(self, what, timeout_s=30, *, timeout=30)"
 
@@ -42,7 +44,7 @@ def test_a_class_is_imported_by_its_old_name(monkeypatch):
     module.Basket = Client
     module.__getattr__ = renamed_names("shop", Cart="Basket")
     monkeypatch.setitem(sys.modules, "shop", module)
-    with pytest.warns(DeprecationWarning, match=r"shop\.Cart is called Basket now"):
+    with pytest.warns(DeprecationWarning, match=r"shop\.Cart is deprecated: use Basket"):
         from shop import Cart
     assert Cart is Client
     with pytest.raises(AttributeError, match="has no attribute 'Trolley'"):

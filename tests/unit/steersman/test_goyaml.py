@@ -61,7 +61,7 @@ def test_merge_keys_act_where_they_stand():
 def test_a_repeated_key_is_noted_where_notes_are_taken():
     notes = []
     assert list(documents("a: 1\na: 2\n", notes)) == [{"a": 2}]
-    assert notes == ["line 2: key 'a' stands twice, the last one counts"]
+    assert notes == ["line 2: duplicate key 'a'; the last value is used"]
 
 
 @pytest.mark.parametrize(
@@ -69,18 +69,18 @@ def test_a_repeated_key_is_noted_where_notes_are_taken():
     [
         ("a:\n\tb: 1\n", "line 2, column 1: a tab in the indentation"),
         ("a:\n\u00a0\u00a0b: 1\n", "line 2, column 1: a non-breaking space in the indentation"),
-        ("a:\u00a0b\nc: 1\n", "line 1, column 3: a plain space must stand here, not U+00A0"),
+        ("a:\u00a0b\nc: 1\n", "line 1, column 3: expected a plain space, found U+00A0"),
         ("{\u201ca\u201d: 1}", "line 1, column 2: typographic quotes"),
-        ("```yaml\na: 1\n```\n", "line 1, column 1: a Markdown fence"),
-        ("a: 1\n```\n", "line 2, column 1: a Markdown fence"),
-        ("a: {{ .Values.a }}\n", "line 1, column 5: a key must be a text. Is this a template"),
+        ("```yaml\na: 1\n```\n", "line 1, column 1: a Markdown code fence"),
+        ("a: 1\n```\n", "line 2, column 1: a Markdown code fence"),
+        ("a: {{ .Values.a }}\n", "line 1, column 5: a key must be a string. If this is a template"),
         ("a: .inf", "line 1, column 4: the number .inf cannot be represented in JSON"),
-        ("a: &a [*a]", "line 1, column 4: this value contains itself"),
-        ("a: 1\n---\nb: 1\n", "one document is wanted, and here are 2"),
-        ("a: !!int x", "line 1, column 4: 'x' is no !!int"),
+        ("a: &a [*a]", "line 1, column 4: recursive alias: this value contains itself"),
+        ("a: 1\n---\nb: 1\n", "expected one YAML document, found 2"),
+        ("a: !!int x", "line 1, column 4: 'x' is not a valid !!int"),
         (
             "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 12)),
-            "its aliases make more than 3 MiB",
+            "its aliases expand to more than 3 MiB",
         ),
     ],
 )

@@ -22,8 +22,8 @@ def test_dates_stay_strings_as_kubernetes_reads_them() -> None:
     ("text", "message"),
     [
         ("a: [", "not YAML"),
-        ("- 1", "a manifest is a mapping"),
-        ("a: 1\na: 2", "stands twice"),
+        ("- 1", "a manifest must be a mapping"),
+        ("a: 1\na: 2", "duplicate key"),
         ("just words", "a mapping"),
     ],
 )
@@ -43,5 +43,5 @@ def test_items_of_a_typed_list_have_its_kind() -> None:
 
 
 def test_a_comment_in_json_is_reported_with_its_place() -> None:
-    with pytest.raises(ValueError, match="line 2, column 15: a comment, which JSON does not have"):
+    with pytest.raises(ValueError, match="line 2, column 15: JSON does not allow comments"):
         manifests('{\n "kind": "A", // the kind\n "apiVersion": "v1"}')

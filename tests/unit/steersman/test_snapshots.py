@@ -72,15 +72,15 @@ async def test_every_flipped_byte_and_every_missing_end_is_noticed(tmp_path):
         with pytest.raises(SnapshotFileError):
             snapshots.verify(bad)
     bad.write_bytes(content + b"x")
-    with pytest.raises(SnapshotFileError, match="goes on after its end"):
+    with pytest.raises(SnapshotFileError, match="extra data after its trailer"):
         snapshots.verify(bad)
 
 
 @pytest.mark.parametrize(
     ("header", "problem"),
-    [({"records": 4}, "announces 4 records and holds 3"), ({"keys": 2}, "announces 2 keys and holds 1"),
-     ({"revision": 4}, "is of revision 4, but its newest change is of 3"),
-      ({"format": 2}, "has format 2, this version reads 1: upgrade")],
+    [({"records": 4}, "should have 4 records .* but has 3"), ({"keys": 2}, "should have 2 keys .* but has 1"),
+     ({"revision": 4}, "is marked as revision 4, but its newest change has revision 3"),
+      ({"format": 2}, "has format 2, but this version reads format 1: upgrade")],
 )  # fmt: skip
 async def test_what_is_announced_must_be_there(tmp_path, header, problem):
     file = await saved(tmp_path / "s", parts(**header))

@@ -18,9 +18,9 @@ def test_text_is_read_in_the_encodings_that_say_what_they_are(encoding):
         ("b: Müller, schön".encode("cp850"), 'DOS code page 850, where this is "ü"'),
         ("b: Привет".encode("cp1251"), 'Windows-1251, where this is "П"'),
         ("b: これはテスト".encode("cp932"), 'Shift-JIS, where this is "こ"'),
-        ("ä: öü".encode() + b"\xeb", "line 1, column 6, though the rest is: the letter there is damaged"),
-        ("b: 1".encode("utf-16-le"), "UTF-16 without its mark"),
-        (b"\x89PNG\r\n\x1a\n\0", "it holds binary data"),
+        ("ä: öü".encode() + b"\xeb", "line 1, column 6. The rest is valid UTF-8"),
+        ("b: 1".encode("utf-16-le"), "UTF-16 without a byte order mark"),
+        (b"\x89PNG\r\n\x1a\n\0", "it contains binary data"),
     ],
 )
 def test_other_text_is_refused_with_what_it_looks_like(data, message):

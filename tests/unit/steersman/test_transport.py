@@ -88,7 +88,7 @@ async def test_calls_that_time_out_during_the_handshake_open_no_further_connecti
         address = f"127.0.0.1:{slow_member.getsockname()[1]}"
         transport = GrpcTransport([address], grpc.ssl_channel_credentials(), connect_timeout_s=600)
         for _ in range(6):
-            with pytest.raises(ApiError, match="did not answer"):
+            with pytest.raises(ApiError, match="did not respond"):
                 await transport.unary("Objects", "Get", pb.GetRequest(), timeout=0.05)
         slow_member.settimeout(60)
         with slow_member.accept()[0]:

@@ -1,4 +1,4 @@
-"""`auth`: who one is, and what one may do.
+"""`auth`: show the current user and check permissions.
 
     steer auth can-i list pods               yes, or no and exit code 1
     steer auth can-i get pods/log web -n shop
@@ -27,17 +27,25 @@ GROUP_VERSION = "authorization.k8s.io/v1"
 
 @click.group(cls=LazyGroup)
 def auth() -> None:
-    """Ask who you are and what you may do."""
+    """Inspect authorization.
+
+    \b
+    Examples:
+      steer auth whoami
+      steer auth can-i create deployments
+    """
 
 
 @auth.command("can-i")
 @click.argument("verb", required=False)
 @click.argument("resource", metavar="TYPE[/SUBRESOURCE] | PATH", required=False)
 @click.argument("name", required=False)
-@click.option("--subresource", default="", help="Of the resource, such as log or scale.")
-@click.option("-A", "--all-namespaces", is_flag=True, help="In all namespaces.")
-@click.option("-q", "--quiet", is_flag=True, help="Say it by the exit code only.")
-@click.option("--list", "listing", is_flag=True, help="Show everything that you may do in the namespace.")
+@click.option("--subresource", default="", help="Subresource to check, such as log or scale.")
+@click.option("-A", "--all-namespaces", is_flag=True, help="Check the action in all namespaces.")
+@click.option(
+    "-q", "--quiet", is_flag=True, help="Print nothing. The exit code is 0 if the action is allowed, and 1 otherwise."
+)
+@click.option("--list", "listing", is_flag=True, help="List all allowed actions in the namespace.")
 @click.pass_obj
 def can_i(
     session: Session,
@@ -49,14 +57,24 @@ def can_i(
     quiet: bool,
     listing: bool,
 ) -> None:
-    """Check whether you may do something: VERB on TYPE, perhaps of one NAME, or VERB on a PATH."""
+    """Check whether an action is allowed.
+
+    The action is a VERB on a resource TYPE, on one object of that type, or on a non-resource URL PATH.
+
+    \b
+    Examples:
+      steer auth can-i create pods --all-namespaces
+      steer auth can-i get pods/log web-1
+      steer auth can-i list secrets --as system:serviceaccount:shop:robot
+      steer auth can-i --list -n shop
+    """
     if listing:
         if verb or all_namespaces:
-            raise click.UsageError("--list shows everything in one namespace: it takes neither a verb nor -A")
+            raise click.UsageError("--list cannot be combined with a verb or --all-namespaces")
         print_rows(_rows(session.run(lambda client: _rules(session, client))))
         return
     if not verb or not resource:
-        raise click.UsageError("say what: a VERB and a TYPE or a PATH; or --list")
+        raise click.UsageError("specify a VERB and a resource TYPE or URL PATH, such as `get pods`, or use --list")
 
     async def ask(client: AsyncClient) -> Mapping[str, Any]:
         place = "" if all_namespaces else session.namespace
@@ -78,7 +96,13 @@ def can_i(
 @output_option()
 @click.pass_obj
 def whoami(session: Session, output: str | None) -> None:
-    """Show the user and the groups that the server identifies you with."""
+    """Show the user name and groups that the server authenticates you as.
+
+    \b
+    Examples:
+      steer auth whoami
+      steer auth whoami -o json
+    """
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     answer = session.run(lambda client: client.create(review, timeout=session.timeout))
     if output:
@@ -141,7 +165,7 @@ async def _rules(session: Session, client: AsyncClient) -> Mapping[str, Any]:
 
 
 def _rows(status: Mapping[str, Any]) -> list[list[str]]:
-    """One row for each thing that may be done, with all its verbs."""
+    """One row for each resource or URL, with its allowed verbs."""
     verbs: dict[tuple[str, str, str], dict[str, None]] = {}
     for rule in status.get("resourceRules") or ():
         for group in rule.get("apiGroups") or ("",):

@@ -1,4 +1,4 @@
-"""`certificate approve`, `deny`: decisions about requests to sign a certificate."""
+"""`certificate approve` and `deny`: decide on CertificateSigningRequests."""
 
 from __future__ import annotations
 
@@ -19,7 +19,12 @@ DECISIONS: Final = {"approve": ("Approved", "Denied"), "deny": ("Denied", "Appro
 
 @click.group(cls=LazyGroup)
 def certificate() -> None:
-    """Decide about requests to sign a certificate."""
+    """Approve or deny certificate signing requests.
+
+    \b
+    Examples:
+      steer certificate approve ann
+    """
 
 
 async def _decide(session: Session, client: AsyncClient, name: str, verb: str) -> None:
@@ -46,7 +51,7 @@ async def _decide(session: Session, client: AsyncClient, name: str, verb: str) -
 
 
 def _command(verb: str, text: str) -> None:
-    @certificate.command(verb, help=text)
+    @certificate.command(verb, help=f"{text}\n\n\b\nExamples:\n  steer certificate {verb} ann")
     @click.argument("names", nargs=-1, required=True, metavar="NAME…")
     @click.pass_obj
     def decide(session: Session, names: tuple[str, ...]) -> None:
@@ -57,5 +62,5 @@ def _command(verb: str, text: str) -> None:
         session.run(work)
 
 
-_command("approve", "Let the certificate be signed.")
-_command("deny", "Let it never be signed.")
+_command("approve", "Approve a certificate signing request.")
+_command("deny", "Deny a certificate signing request.")

@@ -1,4 +1,4 @@
-"""`config`: which cluster and which namespace are used when a command names none.
+"""`config`: select the default cluster and namespace.
 
 A context is a cluster of `steer`'s own configuration file (`steersman.config`). kubectl's is written by `steer
 kubeconfig`.
@@ -19,29 +19,52 @@ from steersman.cli.formats.documents import yaml_text
 
 @click.group(cls=LazyGroup)
 def config() -> None:
-    """Choose the cluster and the namespace that commands use when they name none."""
+    """View the client configuration, and select the default cluster and namespace.
+
+    \b
+    Examples:
+      steer config get-contexts
+      steer config use-context production
+    """
 
 
 @config.command()
 @click.pass_obj
 def view(session: Session) -> None:
-    """Show the configuration; keys and certificates are files beside it."""
+    """Print the configuration file.
+
+    Keys and certificates are separate files and are not printed.
+
+    \b
+    Examples:
+      steer config view
+    """
     click.echo(yaml_text(configuration.read(session.config or configuration.default_path())), nl=False)
 
 
 @config.command()
 @click.pass_obj
 def current_context(session: Session) -> None:
-    """Show the current cluster."""
+    """Print the name of the current context.
+
+    \b
+    Examples:
+      steer config current-context
+    """
     click.echo(configuration.load(session.config).name)
 
 
 @config.command()
-@click.option("-o", "--output", type=click.Choice(["name"]), help="Only the names.")
-@click.option("--no-headers", is_flag=True, help="No line of column names.")
+@click.option("-o", "--output", type=click.Choice(["name"]), help="Output format.")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
 @click.pass_obj
 def get_contexts(session: Session, output: str | None, no_headers: bool) -> None:
-    """List the configured clusters."""
+    """List the contexts. Each context is a configured cluster.
+
+    \b
+    Examples:
+      steer config get-contexts
+    """
     document = configuration.read(session.config or configuration.default_path())
     if output:
         for name in sorted(document["clusters"]):
@@ -59,7 +82,12 @@ def get_contexts(session: Session, output: str | None, no_headers: bool) -> None
 @click.argument("name")
 @click.pass_obj
 def use_context(session: Session, name: str) -> None:
-    """Use this cluster from now on."""
+    """Set the current context.
+
+    \b
+    Examples:
+      steer config use-context production
+    """
     if name not in configuration.read(session.config or configuration.default_path())["clusters"]:
         raise click.ClickException(f'no context exists with the name: "{name}"')
     configuration.save(configuration.load(session.config, name), session.config)
@@ -68,14 +96,19 @@ def use_context(session: Session, name: str) -> None:
 
 @config.command()
 @click.argument("name", required=False)
-@click.option("--current", is_flag=True, help="The cluster that is meant now.")
+@click.option("--current", is_flag=True, help="Modify the current context.")
 @click.pass_obj
 def set_context(session: Session, name: str | None, current: bool) -> None:
-    """Use another namespace from now on: `steer config set-context --current --namespace shop`."""
+    """Set the default namespace of a context.
+
+    \b
+    Examples:
+      steer config set-context --current --namespace shop
+    """
     if bool(name) == current:
-        raise click.UsageError("name a context, or say --current")
+        raise click.UsageError("specify either a context NAME or --current")
     if not session.explicit_namespace:
-        raise click.UsageError("say which --namespace")
+        raise click.UsageError("specify the new default namespace with --namespace")
     found = configuration.load(session.config, name or "")
     configuration.save(replace(found, namespace=session.namespace), session.config, make_current=False)
     print_line(f'Context "{found.name}" modified.')

@@ -1,4 +1,4 @@
-"""`kubeconfig`: let Kubernetes' tools use the cluster."""
+"""`kubeconfig`: export the credentials for kubectl and other Kubernetes tools."""
 
 from __future__ import annotations
 
@@ -14,23 +14,32 @@ from steersman.cli.common.session import Session
 
 
 @click.command()
-@click.option("--merge", is_flag=True, help="Add the cluster to an existing kubeconfig and make it the current one.")
+@click.option(
+    "--merge", is_flag=True, help="Add the cluster to an existing kubeconfig and make it the current context."
+)
 @click.option(
     "--file",
     "path",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write here instead of printing.  [with --merge: $KUBECONFIG or ~/.kube/config]",
+    help=("Write to this file instead of standard output.  [default with --merge: $KUBECONFIG or ~/.kube/config]"),
 )
-@click.option("--server", default="", metavar="URL", help="Where the REST interface is reached, if not as configured.")
-@click.option("-o", "--output", type=click.Choice(["yaml", "json"]), default="yaml", help="Form of what is printed.")
+@click.option(
+    "--server", default="", metavar="URL", help="URL of the API server, if it differs from the configured one."
+)
+@click.option("-o", "--output", type=click.Choice(["yaml", "json"]), default="yaml", help="Output format.")
 @click.pass_obj
 def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, output: str) -> None:
-    """Print a kubeconfig for the cluster, or write one: for kubectl and Kubernetes' client libraries.
+    """Print or write a kubeconfig for kubectl, Helm and client libraries.
 
-    It holds the user's key: keep it as private as the key itself.
+    The kubeconfig contains your private key. Keep it secret.
+
+    \b
+    Examples:
+      steer kubeconfig --merge
+      steer kubeconfig --file admin.kubeconfig
     """
     if server and not server.startswith("https://"):
-        raise click.UsageError(f"--server {server!r} must be a URL as https://HOST:6443")
+        raise click.UsageError(f"--server {server!r} must be a URL such as https://HOST:6443")
     cluster = configuration.load(session.config, session.cluster)
     made = kube.document(cluster, server)
     if session.namespace:
@@ -42,6 +51,6 @@ def kubeconfig(session: Session, merge: bool, path: Path | None, server: str, ou
     if merge:
         made = kube.merged(kube.read(target), made)
     elif target.exists():
-        raise click.ClickException(f"{target} is there already: --merge adds to it")
+        raise click.ClickException(f"{target} already exists: use --merge to add the cluster to it")
     kube.write(target, made)
     click.echo(f"wrote {target}: context {made['current-context']}")

@@ -1,4 +1,6 @@
-"""`cluster`, `token`, `version`: the control plane itself; commands about whole clusters are added by the lab."""
+"""`cluster`, `token` and `version`: manage the control plane. The lab adds the commands that create and delete
+clusters.
+"""
 
 from __future__ import annotations
 
@@ -18,29 +20,23 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.v1 import cluster_pb2 as pb
 
-
-class _Cluster(ExtensibleGroup):
-    """Lists commands for whole clusters separately from those for the current cluster's control plane."""
-
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        whole = self.added()
-        names = self.list_commands(ctx)
-        parts = {
-            "Whole clusters, by name": [name for name in names if name in whole],
-            "The control plane of the cluster in use": [name for name in names if name not in whole],
-        }
-        for title, shown_here in parts.items():
-            found = [(name, self.get_command(ctx, name)) for name in shown_here]
-            rows = [(name, command.get_short_help_str(200)) for name, command in found if command is not None]
-            if rows:
-                with formatter.section(title):
-                    formatter.write_dl(rows)
+# The commands of the first section come from the lab, and are listed only where it is installed.
+SECTIONS = {
+    "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
+    "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
+    "Backup and recovery commands": ("snapshot", "recover"),
+    "Encryption commands": ("encryption", "rotate-encryption"),
+}
 
 
-@click.group(cls=_Cluster, extensions="steersman.commands.cluster")
+@click.group(cls=ExtensibleGroup, sections=SECTIONS, extensions="steersman.commands.cluster")
 def cluster() -> None:
-    """Make, list, resize and delete clusters; look after a control plane: its members, its leadership, its
-    snapshots.
+    """Create and delete clusters, and manage control plane members and snapshots.
+
+    \b
+    Examples:
+      steer cluster status
+      steer cluster snapshot save backup.snap
     """
 
 
@@ -48,7 +44,12 @@ def cluster() -> None:
 @format_option
 @click.pass_obj
 def status(session: Session, output: str) -> None:
-    """Show members, leader, term and revision."""
+    """Show the control plane's members, leader, Raft term and revision.
+
+    \b
+    Examples:
+      steer cluster status
+    """
     answer = session.run(lambda client: client.cluster_status(timeout=session.timeout))
     if output == "json":
         print_json(_document(answer))
@@ -106,17 +107,30 @@ cluster.add_command(rotate_encryption)
 
 @click.group()
 def token() -> None:
-    """Tokens with which nodes join."""
+    """Manage the tokens that nodes use to join the cluster.
+
+    \b
+    Examples:
+      steer token create --ttl 1h
+      steer token list
+    """
 
 
 @token.command("create")
-@click.option("--ttl", default="24h", show_default=True, help="How long it is good for, as 30m or 24h.")
-@click.option("--uses", default=0, help="How many nodes may use it; 0: any number.")
-@click.option("--description", default="", help="What it is for.")
+@click.option("--ttl", default="24h", show_default=True, help="How long the token is valid, such as 30m or 24h.")
+@click.option("--uses", default=0, help="Maximum number of nodes that can join with the token. 0 means unlimited.")
+@click.option("--description", default="", help="Description of the token's purpose.")
 @format_option
 @click.pass_obj
 def create(session: Session, ttl: str, uses: int, description: str, output: str) -> None:
-    """Make a token, on standard output, and show the command line that joins a node with a file that holds it."""
+    """Create a join token.
+
+    The token is printed on standard output, and the command that joins a node on standard error.
+
+    \b
+    Examples:
+      steer token create --ttl 1h --uses 1 --description node-4
+    """
     ttl_seconds = int(seconds_of(ttl))
 
     async def work(client: AsyncClient) -> tuple[pb.JoinToken, pb.ClusterStatus]:
@@ -137,7 +151,12 @@ def create(session: Session, ttl: str, uses: int, description: str, output: str)
 @format_option
 @click.pass_obj
 def list_tokens(session: Session, output: str) -> None:
-    """List the tokens that are still valid."""
+    """List the valid join tokens.
+
+    \b
+    Examples:
+      steer token list
+    """
 
     async def work(client: AsyncClient) -> Any:
         return await client.transport.unary(
@@ -175,7 +194,12 @@ def list_tokens(session: Session, output: str) -> None:
 @format_option
 @click.pass_obj
 def revoke(session: Session, id_: str, output: str) -> None:
-    """Revoke a token."""
+    """Revoke a join token.
+
+    \b
+    Examples:
+      steer token revoke abc123
+    """
 
     async def work(client: AsyncClient) -> Any:
         request = pb.RevokeJoinTokenRequest(id=id_.partition(".")[0])
@@ -191,10 +215,18 @@ def revoke(session: Session, id_: str, output: str) -> None:
 
 @click.command()
 @format_option
-@click.option("--client", "client_only", is_flag=True, help="Do not ask the cluster.")
+@click.option(
+    "--client", "client_only", is_flag=True, help="Show only the client version, without contacting the cluster."
+)
 @click.pass_obj
 def version(session: Session, output: str, client_only: bool) -> int:
-    """Show the version of this program and of the cluster."""
+    """Print the client and server versions.
+
+    \b
+    Examples:
+      steer version
+      steer version --client
+    """
     document = {"clientVersion": installed_version("steersman")}
     problem: ApiError | None = None
     if not client_only:

@@ -33,14 +33,16 @@ class Machine(Protocol):
     def check_machine(self, config: configuration.ClusterConfig | None) -> list[Finding]: ...
 
     def check_lab(self, config: configuration.ClusterConfig) -> Finding | None:
-        """Why the cluster is not running, if it is a lab of this machine and it is not."""
+        """Why the cluster is not running, if it is a stopped lab on this machine."""
 
 
 @click.command()
 @click.option("--only", type=click.Choice(["machine", "cluster"]), help="Check only this machine, or only the cluster.")
 @click.option("--registry", is_flag=True, help="Also check access to Docker Hub. This contacts outside hosts.")
-@click.option("--image", "images", multiple=True, help="Also check access to this image in its registry; repeatable.")
-@click.option("--strict", is_flag=True, help="Exit with 1 on warnings too.")
+@click.option(
+    "--image", "images", multiple=True, help="Also check access to this image in its registry. Can be repeated."
+)
+@click.option("--strict", is_flag=True, help="Exit with code 1 on warnings too.")
 @format_option
 @click.pass_obj
 def doctor(
@@ -48,8 +50,14 @@ def doctor(
 ) -> int:
     """Check this machine and the current cluster, and print the fix for each problem.
 
-    It changes nothing, and contacts no host except the cluster's, unless --registry or --image is given. Without root, a
-    few checks are skipped. The exit code is 1 if a check found an error, and 0 otherwise.
+    Nothing is changed, and no host outside the cluster is contacted unless you pass --registry or --image. Without
+    root, a few checks are skipped. The exit code is 1 if a check found an error, and 0 otherwise.
+
+    \b
+    Examples:
+      steer doctor
+      steer doctor --only cluster -o json
+      steer doctor --image ghcr.io/acme/web:v1
     """
     wanted = [reference.parse(image) for image in (*([DEFAULT_IMAGE] if registry else []), *images)]
     machine = _machine()
@@ -83,10 +91,10 @@ def _load(session: Session, *, required: bool) -> tuple[configuration.ClusterCon
     path = session.config or configuration.default_path()
     try:
         if not (required or session.cluster or session.config or configuration.read(path).get("current")):
-            return None, [skipped("config", f"{path} names no cluster; `steer lab up` starts one")]
+            return None, [skipped("config", f"no cluster is configured in {path}; start one with `steer lab up`")]
         return configuration.load(path, session.cluster), []
     except configuration.ConfigError as problem:
-        return None, [error("config", str(problem), f"correct {path}, or name another file with --config")]
+        return None, [error("config", str(problem), f"correct {path}, or specify another file with --config")]
 
 
 def _check_cluster(session: Session, config: configuration.ClusterConfig, machine: Machine | None) -> list[Finding]:
@@ -97,7 +105,7 @@ def _check_cluster(session: Session, config: configuration.ClusterConfig, machin
 
 
 def _without_repeats(findings: Sequence[Finding], of_machine: Sequence[Finding]) -> list[Finding]:
-    """Nodes on this machine report its problems again, with their names in front."""
+    """Drop the cluster findings that repeat a problem of this machine, as reported by the nodes that run on it."""
     shown = tuple(f": {finding.message}" for finding in of_machine if finding.is_problem)
     return [finding for finding in findings if not finding.message.endswith(shown)]
 
@@ -126,7 +134,7 @@ def _document(
 def _print(
     sections: Mapping[str, list[Finding]], counts: Counter[Status], config: configuration.ClusterConfig | None
 ) -> None:
-    """Lines are not wrapped, so that commands can be copied."""
+    """Print the findings. Lines are not wrapped, so that commands can be copied."""
     titles = {
         "registry": "Registries",
         "machine": "This machine",

@@ -1,4 +1,4 @@
-"""`cordon`, `uncordon`, `drain`: nodes that take no new pods, and lose those that they have."""
+"""`cordon`, `uncordon` and `drain`: stop scheduling pods on nodes, and evict their pods."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def _set_unschedulable(client: AsyncClient, name: str, *, wanted: bool, dr
 async def _meant(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
     """The nodes named, or those with some labels. Raises click.ClickException: neither or both are given."""
     if bool(names) == bool(selector):
-        raise click.UsageError("name nodes, or give --selector, not both")
+        raise click.UsageError("specify either node names or --selector")
     return names or tuple(node.name for node in (await client.list(Node, labels=selector)).items)
 
 
@@ -55,7 +55,12 @@ def _schedulable(session: Session, names: tuple[str, ...], selector: str, *, wan
 @selector_option
 @click.pass_obj
 def cordon(session: Session, names: tuple[str, ...], selector: str) -> None:
-    """Mark nodes as unschedulable."""
+    """Mark nodes as unschedulable.
+
+    \b
+    Examples:
+      steer cordon node-1
+    """
     _schedulable(session, names, selector, wanted=True)
 
 
@@ -64,25 +69,48 @@ def cordon(session: Session, names: tuple[str, ...], selector: str) -> None:
 @selector_option
 @click.pass_obj
 def uncordon(session: Session, names: tuple[str, ...], selector: str) -> None:
-    """Mark nodes as schedulable again."""
+    """Mark nodes as schedulable.
+
+    \b
+    Examples:
+      steer uncordon node-1
+    """
     _schedulable(session, names, selector, wanted=False)
 
 
 @click.command()
 @click.argument("names", nargs=-1, metavar="NODE…")
 @selector_option
-@click.option("--ignore-daemonsets", is_flag=True, help="Leave pods of DaemonSets where they are.")
-@click.option("--force", is_flag=True, help="Also pods that nothing will replace.")
-@click.option("--delete-emptydir-data", is_flag=True, help="Also pods whose emptyDir data will be lost.")
-@click.option("--pod-selector", default="", help="Only pods with these labels.")
-@click.option("--grace-period", default=-1, help="Seconds that pods get to end; -1: their own.")
+@click.option("--ignore-daemonsets", is_flag=True, help="Ignore DaemonSet-managed pods.")
+@click.option("--force", is_flag=True, help="Also evict pods that have no controller. They are not recreated.")
 @click.option(
-    "--timeout", type=DURATION, default=0.0, help="How long for all of it, as 90s or 5m; 0: as long as it takes."
+    "--delete-emptydir-data", is_flag=True, help="Also evict pods that use emptyDir volumes. Their data is deleted."
+)
+@click.option("--pod-selector", default="", help="Evict only the pods that match this label selector.")
+@click.option(
+    "--grace-period",
+    default=-1,
+    help="Seconds that each pod is given to terminate. If negative, the pod's own grace period is used.",
+)
+@click.option(
+    "--timeout",
+    type=DURATION,
+    default=0.0,
+    help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
 )
 @dry_run_option()
 @click.pass_obj
 def drain(session: Session, /, names: tuple[str, ...], selector: str, **options: Any) -> None:
-    """Cordon nodes and evict their pods, one after the other, so that they can be taken away."""
+    """Drain nodes in preparation for maintenance.
+
+    All the nodes are cordoned first. Then their pods are evicted, one node at a time, respecting
+    PodDisruptionBudgets.
+
+    \b
+    Examples:
+      steer drain node-1 --ignore-daemonsets
+      steer drain -l zone=a --ignore-daemonsets --delete-emptydir-data --timeout 5m
+    """
 
     async def work(client: AsyncClient) -> None:
         meant = await _meant(client, names, selector)
@@ -166,8 +194,8 @@ async def _evict_all(
 
 
 def _partition_pods(pods: list[Pod]) -> tuple[list[Pod], list[str], list[str], list[str]]:
-    """The pods to evict; the names of those of DaemonSets, which stay, of those that nothing replaces, and of those
-    with local data.
+    """Return the pods to evict, and the names of DaemonSet pods, of pods without a controller, and of pods with local
+    data.
     """
     leaving, daemons, alone, local = [], [], [], []
     for pod in pods:

@@ -1,4 +1,4 @@
-"""`cluster encryption`, `cluster rotate-encryption`: the keys that secrets are encrypted with on the members' disks."""
+"""`cluster encryption` and `cluster rotate-encryption`: manage the keys that encrypt Secrets at rest."""
 
 from __future__ import annotations
 
@@ -20,7 +20,12 @@ POLL_S = 0.5
 @format_option
 @click.pass_obj
 def encryption(session: Session, output: str) -> None:
-    """Show which member holds which encryption keys, and which its disk needs."""
+    """Show the encryption keys that each member has, and the keys that its stored data needs.
+
+    \b
+    Examples:
+      steer cluster encryption
+    """
 
     async def work(client: AsyncClient) -> pb.EncryptionStatusResponse:
         request = pb.EncryptionStatusRequest()
@@ -30,14 +35,18 @@ def encryption(session: Session, output: str) -> None:
 
 
 @click.command("rotate-encryption")
-@click.option("--timeout", default="5m", show_default=True, help="How long to wait for every member.")
+@click.option("--timeout", default="5m", show_default=True, help="How long to wait for all members to finish.")
 @format_option
 @click.pass_obj
 def rotate_encryption(session: Session, timeout: str, output: str) -> None:
-    """Have every member rewrite its disk with the first key of its file, and say which keys can be dropped then.
+    """Re-encrypt the stored data on every member with the newest key.
 
-    First put a new key on every member: `steer-control pki encryption-key --rotate --dir P`, and copy
-    encryption-keys.json.
+    First create a key with `steer-control pki encryption-key --rotate --dir PKI_DIR`, and copy encryption-keys.json
+    to every member. Afterwards this command lists the old keys that can be removed.
+
+    \b
+    Examples:
+      steer cluster rotate-encryption --timeout 10m
     """
     patience = seconds_of(timeout)
 
@@ -57,7 +66,8 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
         except TimeoutError:
             late = ", ".join(member.name for member in answer.members if member.rewritten < requested)
             raise click.ClickException(
-                f"{late}: not done within {timeout}; they go on, `steer cluster encryption` shows how far they are"
+                f"re-encryption on {late} did not finish within {timeout} and continues in the background; check it "
+                "with `steer cluster encryption`"
             ) from None
         return answer
 
@@ -65,12 +75,13 @@ def rotate_encryption(session: Session, timeout: str, output: str) -> None:
     _show(answer, output)
     for key in answer.droppable if output == "text" else ():
         click.echo(
-            f"nothing needs key {key} any more: `steer-control pki encryption-key --drop {key} --dir P` removes it"
+            f"key {key} is no longer needed: remove it with `steer-control pki encryption-key --drop {key} "
+            "--dir PKI_DIR`"
         )
 
 
 def document(answer: pb.EncryptionStatusResponse) -> dict[str, Any]:
-    """For programs; `rewritten` is null before the first rotation."""
+    """The status for `-o json`. `rewritten` is null before the first rotation."""
     return {
         "requested": answer.requested,
         "done": answer.done,

@@ -21,7 +21,12 @@ POLL_S: Final = 0.5  # how often a member that is catching up is checked
 @format_option
 @click.pass_obj
 def members(session: Session, output: str) -> None:
-    """List the members as the leader knows them."""
+    """List the control plane's members, with their health and replication lag.
+
+    \b
+    Examples:
+      steer cluster members
+    """
     answer = session.run(lambda client: client.members(timeout=session.timeout))
     if output == "json":
         print_json(_document(answer))
@@ -62,18 +67,18 @@ def _etcd_rows(answer: pb.MembersResponse) -> list[list[str]]:
 
 
 def lag(answer: pb.MembersResponse, member: pb.Member) -> int:
-    """How many entries of the log a member has still to get."""
+    """The number of log entries that a member is behind the leader."""
     return int(max(0, answer.last_index - member.match_index))
 
 
 def margin(answer: pb.MembersResponse) -> str:
-    """What the cluster can lose, in one sentence."""
+    """One sentence that says how many more voters can fail."""
     spare = answer.well - answer.majority
-    who = "voters of etcd" if answer.etcd else "voters"
-    voters = f"{answer.well} of {answer.voters} {who} are well, {answer.majority} are needed"
+    who = "etcd voters" if answer.etcd else "voters"
+    voters = f"{answer.well} of {answer.voters} {who} are healthy, quorum is {answer.majority}"
     if spare < 0:
-        return f"{voters}: nothing can be written"
-    return f"{voters}: {spare} more may be lost" if spare else f"{voters}: none may be lost"
+        return f"{voters}: quorum is lost, so writes fail"
+    return f"{voters}: {spare} more can fail" if spare else f"{voters}: no further failure is tolerated"
 
 
 def _document(answer: pb.MembersResponse) -> dict[str, Any]:
@@ -105,7 +110,7 @@ def _document(answer: pb.MembersResponse) -> dict[str, Any]:
 
 
 def member_document(member: pb.Member) -> dict[str, Any]:
-    """A member for programs."""
+    """A member for `-o json`."""
     return {
         "name": member.name,
         "role": pb.Member.Role.Name(member.role).lower(),
@@ -123,7 +128,14 @@ def member_document(member: pb.Member) -> dict[str, Any]:
 @format_option
 @click.pass_obj
 def add(session: Session, name: str, address: str, output: str) -> None:
-    """Add a member that listens for the others on HOST:PORT; it gets the log and does not vote yet."""
+    """Add a member as a learner.
+
+    HOST:PORT is the new member's Raft address. A learner receives the log but does not vote until it is promoted.
+
+    \b
+    Examples:
+      steer cluster add control-4 10.0.0.4:7444
+    """
     answer = session.run(lambda client: client.add_member(name, address, timeout=session.timeout))
     if output == "json":
         print_json(_document(answer))
@@ -131,20 +143,28 @@ def add(session: Session, name: str, address: str, output: str) -> None:
     print_line(f"member/{name} added")
     servers = ",".join(member.grpc_address for member in answer.members if member.grpc_address)
     click.echo(
-        f"Start it with `steer-control run --name {name} --raft-listen {address} --join {servers} …` on an empty data folder\n"
-        f"(its certificate: `steer-control pki member --name {name} …`), then `steer cluster promote {name}`.",
+        f"Start the member on an empty data directory: `steer-control run --name {name} --raft-listen {address} "
+        f"--join {servers} …`\nIts certificate comes from `steer-control pki member --name {name} …`. "
+        f"Then run `steer cluster promote {name}`.",
         err=True,
     )
 
 
 @click.command()
 @click.argument("name")
-@click.option("--wait/--no-wait", default=True, help="Wait until it has caught up.")
-@click.option("--timeout", type=DURATION, default="10m", show_default=True, help="How long to wait.")
+@click.option("--wait/--no-wait", default=True, help="Wait until the learner has caught up with the leader.")
+@click.option(
+    "--timeout", type=DURATION, default="10m", show_default=True, help="How long to wait for the learner to catch up."
+)
 @format_option
 @click.pass_obj
 def promote(session: Session, name: str, wait: bool, timeout: float, output: str) -> None:
-    """Make an added member a voter, once it has caught up."""
+    """Promote a learner to a voting member.
+
+    \b
+    Examples:
+      steer cluster promote control-4
+    """
 
     async def work(client: AsyncClient) -> pb.MembersResponse:
         printed = ""
@@ -164,7 +184,7 @@ def promote(session: Session, name: str, wait: bool, timeout: float, output: str
     if output == "json":
         print_json(_document(answer))
         return
-    print_line(f"member/{name} votes")
+    print_line(f"member/{name} promoted")
     click.echo(margin(answer), err=True)
 
 
@@ -173,13 +193,20 @@ def promote(session: Session, name: str, wait: bool, timeout: float, output: str
 @format_option
 @click.pass_obj
 def remove(session: Session, name: str, output: str) -> None:
-    """Take a member out for good; a leader hands over first."""
+    """Remove a member from the control plane.
+
+    If the member is the leader, leadership is transferred first.
+
+    \b
+    Examples:
+      steer cluster remove control-2
+    """
     answer = session.run(lambda client: client.remove_member(name, timeout=session.timeout))
     if output == "json":
         print_json(_document(answer))
         return
     print_line(f"member/{name} removed")
-    click.echo(f"{margin(answer)}; stop {name}, and empty its data folder before it is added again", err=True)
+    click.echo(f"{margin(answer)}. Stop {name}, and empty its data directory before you add it again", err=True)
 
 
 @click.command("transfer-leader")
@@ -187,9 +214,14 @@ def remove(session: Session, name: str, output: str) -> None:
 @format_option
 @click.pass_obj
 def transfer_leader(session: Session, name: str, output: str) -> None:
-    """Make another member the leader."""
+    """Transfer leadership to another member.
+
+    \b
+    Examples:
+      steer cluster transfer-leader control-2
+    """
     answer = session.run(lambda client: client.transfer_leader(name, timeout=session.timeout))
     if output == "json":
         print_json({"leader": answer.leader, "term": answer.term})
         return
-    print_line(f"member/{answer.leader} leads")
+    print_line(f"member/{answer.leader} is now the leader")

@@ -1,8 +1,8 @@
 """`cluster snapshot save|verify|restore` and `cluster recover`: back up, verify and restore the cluster's state.
 
-Saving is done over the network. Restoring and recovering work on the folders of members that do not run, by
-`steer-control` on their own hosts; the commands here check what can be checked from afar and print exactly what is to
-be run where.
+Snapshots are saved over the network. Restoring and recovering change the data directories of stopped members, which
+only `steer-control` on their hosts can do. The commands here check what they can remotely, and print what to run
+where.
 """
 
 from __future__ import annotations
@@ -31,7 +31,13 @@ ASK_TIMEOUT_S = 3.0  # for one member's status: those that are lost do not answe
 
 @click.group()
 def snapshot() -> None:
-    """Keep the whole state in a file, check such a file, begin a cluster with it."""
+    """Save, verify and restore snapshots of the cluster's state.
+
+    \b
+    Examples:
+      steer cluster snapshot save backup.snap
+      steer cluster snapshot verify backup.snap
+    """
 
 
 @snapshot.command()
@@ -39,7 +45,14 @@ def snapshot() -> None:
 @format_option
 @click.pass_obj
 def save(session: Session, file: Path, output: str) -> None:
-    """Save the state, with everything acknowledged up to now, to a new FILE."""
+    """Save a snapshot of the cluster's state to a new file.
+
+    The snapshot contains every write that has been acknowledged. It does not contain the data in volumes.
+
+    \b
+    Examples:
+      steer cluster snapshot save backup.snap
+    """
 
     async def work(client: AsyncClient) -> pb.SnapshotHeader:
         columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())
@@ -68,8 +81,9 @@ def save(session: Session, file: Path, output: str) -> None:
         return
     print_line(f"snapshot/{file} saved")
     click.echo(
-        f"revision {header.revision}, {header.keys} keys, {file.stat().st_size} bytes, of cluster {header.cluster_id}, "
-        f"given by {header.member}; `steer cluster snapshot verify {file}` reads it back",
+        f"revision {header.revision}, {header.keys} keys, {file.stat().st_size} bytes, from member "
+        f"{header.member} of cluster {header.cluster_id}. Check it with `steer cluster snapshot verify "
+        f"{file}`",
         err=True,
     )
 
@@ -78,7 +92,12 @@ def save(session: Session, file: Path, output: str) -> None:
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
 @format_option
 def verify(file: Path, output: str) -> None:
-    """Read FILE from end to end and verify its checksums and counts."""
+    """Verify the checksums and counts of a snapshot file.
+
+    \b
+    Examples:
+      steer cluster snapshot verify backup.snap
+    """
     report = _verified(file)
     header = report.header
     document: dict[str, Any] = {
@@ -103,7 +122,7 @@ def verify(file: Path, output: str) -> None:
         print_json(document)
         return
     print_rows([[name, str(value)] for name, value in document.items()])
-    click.echo(f"\n{file} is whole")
+    click.echo(f"\n{file} is valid")
 
 
 def _verified(file: Path) -> snapshots.Report:
@@ -118,14 +137,19 @@ def _verified(file: Path) -> snapshots.Report:
 @click.option(
     "--initial-cluster", required=True, metavar="NAME=HOST:PORT,…", help="Raft addresses of the new cluster's members."
 )
-@click.option("--data-dir", required=True, help="Where each member keeps its log, on its own host; must be empty.")
+@click.option("--data-dir", required=True, help="Data directory on each member's host. It must be empty.")
 @format_option
 def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> None:
-    """Check FILE and print what to run on each member's host to begin a new cluster with it."""
+    """Verify a snapshot and print the commands that restore it on each member's host.
+
+    \b
+    Examples:
+      steer cluster snapshot restore backup.snap --initial-cluster control-1=10.0.0.1:7444 --data-dir /var/lib/steersman
+    """
     report = _verified(file)
     names = [part.partition("=")[0].strip() for part in initial_cluster.split(",") if part.strip()]
     if not names or any("=" not in part for part in initial_cluster.split(",")):
-        raise click.UsageError("--initial-cluster: write NAME=HOST:PORT,…")
+        raise click.UsageError("--initial-cluster must have the form NAME=HOST:PORT,…")
     token = SystemEntropy().token(12)
     commands = {
         name: f"steer-control snapshot restore {file.name} --data-dir {data_dir} --name {name} "
@@ -140,15 +164,16 @@ def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> Non
         )
         return
     click.echo(
-        f"# {file} is whole: revision {report.header.revision}, {report.keys} keys. With every member stopped, copy it to each "
-        "host and run there:"
+        f"# {file} is valid: revision {report.header.revision}, {report.keys} keys. Stop every member, copy "
+        "the file to each host, and run there:"
     )
     for command in commands.values():
         click.echo(command)
-    click.echo(f"# then start them all, with --data-dir {data_dir} --initial-cluster {initial_cluster}")
+    click.echo(f"# then start all members with --data-dir {data_dir} --initial-cluster {initial_cluster}")
     if report.sealed:
         click.echo(
-            f"# {report.sealed} values are encrypted: each --pki-dir needs the encryption-keys.json of that time"
+            f"# {report.sealed} values are encrypted: each --pki-dir needs the encryption-keys.json that was in "
+            "use when the snapshot was taken"
         )
 
 
@@ -156,7 +181,14 @@ def restore(file: Path, initial_cluster: str, data_dir: str, output: str) -> Non
 @format_option
 @click.pass_obj
 def recover(session: Session, output: str) -> None:
-    """After the loss of a majority: ask every member, say what can be saved, and print what to run. Changes nothing."""
+    """Print the steps to recover from a loss of quorum.
+
+    Every member is asked for its state, to find the most recent log. Nothing is changed.
+
+    \b
+    Examples:
+      steer cluster recover
+    """
     found = configuration.load(session.config, session.cluster)
     answers = asyncio.run(_ask_each(found))
     if output == "json":
@@ -173,11 +205,12 @@ def recover(session: Session, output: str) -> None:
     present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     click.echo("")
     if leader := next((a.leader for a in present if a.leader), ""):
-        click.echo(f"{leader} leads: nothing needs to be recovered")
+        click.echo(f"{leader} is the leader: no recovery is needed")
         return
     if not present:
         click.echo(
-            "No member answers. If their disks are there, start them; if a majority is gone for good, go on as follows."
+            "No member responds. If their disks are intact, start them. If a majority is permanently lost, "
+            "follow these steps."
         )
         name, address = "NAME", "HOST:PORT"
     else:
@@ -186,24 +219,24 @@ def recover(session: Session, output: str) -> None:
         address = next((m.raft_address for m in best.members if m.name == name), "HOST:PORT")
         voters = [m for m in best.members if m.role != pb.Member.LEARNER]
         click.echo(
-            f"No leader: {len(present)} of {len(voters)} voters answer, {len(voters) // 2 + 1} are needed. Mend and "
-            f"start the others if "
-            f"you can: that loses nothing. If they are gone for good, {name} seems the most advanced of those that answer."
+            f"No leader: {len(present)} of {len(voters)} voters respond, and quorum is {len(voters) // 2 + 1}. "
+            "If you can, repair and start the other members: that loses no data. If they are permanently lost, "
+            f"follow these steps. Of the members that respond, {name} appears to have the most recent log."
         )
     click.echo(
-        "\n1. Stop every member that is left, and make sure that the lost ones stay off.\n"
-        "2. Bring the data folders of those that are left to one host (or look at each where it is) and compare them:\n"
+        "\n1. Stop every remaining member, and make sure that the lost members stay off.\n"
+        "2. Compare the data directories of the remaining members (copy them to one host, or check each in place):\n"
         "     steer-control recover --data-dir DIR [--data-dir DIR2 …]\n"
-        "   It changes nothing. It picks the most advanced log, and says what may be lost.\n"
-        "3. On the host of that member, make it a cluster of one, under a new id:\n"
+        "   This changes nothing. It picks the most recent log, and reports what may be lost.\n"
+        "3. On that member's host, turn it into a single-member cluster with a new cluster ID:\n"
         f"     steer-control recover --data-dir DIR --name {name} --raft-address {address} --apply\n"
-        f"4. Start {name} with the flags that it had; then add the others again, each with an empty data folder:\n"
+        f"4. Start {name} with its previous flags. Then add the other members again, each with an empty data directory:\n"
         "     steer cluster add OTHER HOST:PORT, start it with --join, steer cluster promote OTHER"
     )
 
 
 def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> dict[str, Any]:
-    """Each member's response, and whose log seems the most advanced; empty while somebody leads or nobody answers."""
+    """The result for `-o json`. `mostAdvanced` is empty if there is a leader or no member responds."""
     present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     leader = next((a.leader for a in present if a.leader), "")
     best = max(present, key=lambda a: (a.term, _last(a))) if present and not leader else None

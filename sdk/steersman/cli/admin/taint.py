@@ -1,4 +1,4 @@
-"""`taint`: which pods a node takes."""
+"""`taint`: add and remove the taints of nodes."""
 
 from __future__ import annotations
 
@@ -24,19 +24,28 @@ def parse_taint(text: str) -> tuple[dict[str, str], bool]:
         if effect and effect not in EFFECTS:
             raise click.UsageError(f"invalid taint effect: {effect}, unsupported taint effect")
         raise click.UsageError(
-            f"invalid taint spec: {text}: write KEY[=VALUE]:EFFECT to add, KEY[:EFFECT]- to remove; effects: {', '.join(EFFECTS)}"
+            f"invalid taint spec: {text}: use KEY[=VALUE]:EFFECT to add a taint or KEY[:EFFECT]- to remove one. "
+            f"The effects are {', '.join(EFFECTS)}"
         )
     return {"key": key, "value": value, "effect": effect}, removing
 
 
 @click.command()
 @click.argument("words", nargs=-1, required=True, metavar="nodes NAME… KEY[=VALUE]:EFFECT… [KEY-…]")
-@click.option("--overwrite", is_flag=True, help="Change taints that are there already.")
+@click.option("--overwrite", is_flag=True, help="Allow the values of existing taints to be overwritten.")
 @click.pass_obj
 def taint(session: Session, words: tuple[str, ...], overwrite: bool) -> None:
-    """Add or remove taints of nodes: `steer taint nodes node-1 dedicated=db:NoSchedule`."""
+    """Update the taints on nodes.
+
+    \b
+    Examples:
+      # Add a taint
+      steer taint nodes node-1 dedicated=db:NoSchedule
+      # Remove it
+      steer taint nodes node-1 dedicated:NoSchedule-
+    """
     if words[0] not in ("node", "nodes", "no"):
-        raise click.UsageError("write: taint nodes NAME… KEY[=VALUE]:EFFECT…")
+        raise click.UsageError("only nodes can be tainted: use `taint nodes NAME… KEY[=VALUE]:EFFECT…`")
     names = [word for word in words[1:] if ":" not in word and not word.endswith("-") and "=" not in word]
     changes = [parse_taint(word) for word in words[1:] if word not in names]
     if not names or not changes:

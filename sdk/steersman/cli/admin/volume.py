@@ -1,4 +1,4 @@
-"""`volume`: the data of local volumes, as the store and the nodes' disks have it."""
+"""`volume`: list local volumes, and recover from missing or orphaned data."""
 
 from __future__ import annotations
 
@@ -23,7 +23,12 @@ _yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for con
 
 @click.group()
 def volume() -> None:
-    """List local volumes, and recover from missing or orphaned data."""
+    """List local volumes, and recover from missing or orphaned data.
+
+    \b
+    Examples:
+      steer volume list
+    """
 
 
 def _run(session: Session, work: Callable[[AsyncClient], Awaitable[T]]) -> T:
@@ -62,8 +67,12 @@ def _report(output: str, text: str, **result: str) -> None:
 def list_(session: Session, node: str, output: str) -> None:
     """List the local volumes of all namespaces, including orphaned and missing ones.
 
-    An Orphaned volume is on a node's disk, and no PersistentVolume names it. A Missing volume had data that its node no
-    longer has.
+    An Orphaned volume is on a node's disk but has no PersistentVolume. A Missing volume's data is no longer on its
+    node.
+
+    \b
+    Examples:
+      steer volume list --node node-1
     """
     listing = _listing(session, node)
     if output == "json":
@@ -76,7 +85,9 @@ def list_(session: Session, node: str, output: str) -> None:
     print_rows([("NAME", "STATUS", "CLAIM", "NODE", "CAPACITY"), *([cell or "-" for cell in row] for row in rows)])
     hints = {
         ORPHANED: "Orphaned: keep the data with `steer volume adopt NAME`, or delete it with `steer volume delete NAME`.",
-        MISSING: "Missing: bring back the disk or node, or start empty with `steer volume accept-loss NAME`.",
+        MISSING: (
+            "Missing: restore the disk or node, or continue with an empty volume with `steer volume accept-loss NAME`."
+        ),
     }
     for status, hint in hints.items():
         if any(entry.status == status for entry in listing.volumes):
@@ -100,13 +111,18 @@ def _size(_context: click.Context, _parameter: click.Parameter, text: str) -> st
 @format_option
 @click.pass_obj
 def adopt(session: Session, name: str, claim: str, size: str, node: str, output: str) -> None:
-    """Bind an orphaned or released volume to a claim, with its data."""
+    """Bind an orphaned or released volume to a claim, keeping its data.
+
+    \b
+    Examples:
+      steer volume adopt pvc-3f2a --claim data -n shop
+    """
     selected = _select(session, name, node, orphans_first=True)
     namespace, _, previous = selected.claim.rpartition("/")
     if session.explicit_namespace or not namespace:
         namespace = session.namespace
     if not (claim := claim or previous):
-        raise click.ClickException(f"the claim of {selected.name} is not recorded: name one with --claim")
+        raise click.ClickException(f"the previous claim of {selected.name} is not recorded: specify one with --claim")
     adopted = _run(session, lambda client: recovery.adopt(client, selected, namespace, claim, size))
     key = f"{namespace}/{claim}"
     _report(output, f"volume/{adopted} adopted by claim {key}", volume=adopted, claim=key, node=selected.node)
@@ -119,7 +135,12 @@ def adopt(session: Session, name: str, claim: str, size: str, node: str, output:
 @format_option
 @click.pass_obj
 def delete(session: Session, name: str, node: str, yes: bool, output: str) -> None:
-    """Delete an orphaned or released volume and its data."""
+    """Delete an orphaned or released volume and its data.
+
+    \b
+    Examples:
+      steer volume delete pvc-3f2a
+    """
     selected = _select(session, name, node, orphans_first=True)
     if selected.status in recovery.UNCLAIMED:
         _confirm(f"Delete the data in {selected.path} on {selected.node or 'the shared storage'}?", yes=yes)
@@ -133,9 +154,13 @@ def delete(session: Session, name: str, node: str, yes: bool, output: str) -> No
 @format_option
 @click.pass_obj
 def accept_loss(session: Session, name: str, target: str, output: str) -> None:
-    """Continue with an empty volume where a claim's data is missing.
+    """Continue with an empty volume when a claim's data is missing.
 
-    The claim stays, and the pods that wait for it start. This deletes nothing.
+    The claim is kept, and the pods that wait for it start. Nothing is deleted.
+
+    \b
+    Examples:
+      steer volume accept-loss data -n shop --to node-2
     """
     selected = _select(session, name, "", orphans_first=False)
     node = _run(session, lambda client: recovery.accept_loss(client, selected, target))
@@ -149,7 +174,14 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
 @format_option
 @click.pass_obj
 def check_removal(session: Session, node: str, override_hint: str, output: str) -> None:
-    """Check whether a node's disk can be erased without losing volumes. Exit code 1: it can't."""
+    """Check whether a node's disk can be erased without losing volumes.
+
+    The exit code is 1 if data would be lost.
+
+    \b
+    Examples:
+      steer volume check-removal node-1
+    """
     refusal = removal.refusal(node, _listing(session, node), override_hint)
     if output == "json":
         print_json({"node": node, "removable": not refusal, "message": refusal})

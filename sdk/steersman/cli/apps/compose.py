@@ -33,7 +33,7 @@ from steersman.types import Pod
 
 @dataclass
 class _Invocation:
-    """What the options before the command name."""
+    """The project that the options of `steer compose` select."""
 
     session: Session
     files: tuple[Path, ...]
@@ -54,7 +54,7 @@ class _Invocation:
 
     @property
     def namespace(self) -> str:
-        """The project's own, unless the command line names one."""
+        """The project's namespace, unless the command line specifies one."""
         named = self.session.namespace if self.session.explicit_namespace else ""
         return named or object_name(self.project.name)
 
@@ -64,7 +64,7 @@ class _Invocation:
         return (urlsplit(server_of(self.cluster)).hostname or "").startswith("127.")
 
     def converted(self, built: dict[str, str] | None = None) -> Conversion:
-        """The project's objects; keys without a counterpart are reported."""
+        """Convert the project to objects, and warn about unsupported keys."""
         try:
             made = convert(self.project, local=self.is_local, namespace=self.namespace, built=built)
         except OSError as error:
@@ -81,11 +81,13 @@ class _Invocation:
         """Check that the named services exist. Raises click.ClickException."""
         for name in services:
             if name not in self.project.services:
-                raise click.ClickException(f"no such service: {name}; there are {', '.join(self.project.services)}")
+                raise click.ClickException(
+                    f"no such service: {name}; the project's services are {', '.join(self.project.services)}"
+                )
         return tuple(services)
 
     def select(self, services: Sequence[str]) -> str:
-        """The label selector of some services' pods; none named: of all."""
+        """The label selector for the pods of these services, or of all services if none is given."""
         some = f",{SERVICE} in ({','.join(self.checked(services))})" if services else ""
         return f"{PROJECT}={self.project.name}{some}"
 
@@ -95,11 +97,22 @@ class _Invocation:
 
 @click.group()
 @click.option(
-    "-f", "--file", "files", type=click.Path(path_type=Path), multiple=True, help="Compose files; repeatable."
+    "-f",
+    "--file",
+    "files",
+    type=click.Path(path_type=Path),
+    multiple=True,
+    help="Compose file. Can be repeated.  [default: compose.yaml]",
 )
-@click.option("-p", "--project-name", default="", help="[default: the folder's name]")
-@click.option("--profile", "profiles", multiple=True, help="Services of this profile, too.")
-@click.option("--env-file", "env_files", type=click.Path(path_type=Path), multiple=True, help="[default: .env]")
+@click.option("-p", "--project-name", default="", help="Project name.  [default: the directory's name]")
+@click.option("--profile", "profiles", multiple=True, help="Enable a profile. Can be repeated.")
+@click.option(
+    "--env-file",
+    "env_files",
+    type=click.Path(path_type=Path),
+    multiple=True,
+    help="File with variables to substitute in the Compose file.  [default: .env]",
+)
 @click.pass_context
 def compose(
     ctx: click.Context,
@@ -108,21 +121,34 @@ def compose(
     profiles: tuple[str, ...],
     env_files: tuple[Path, ...],
 ) -> None:
-    """Run a Compose file on the cluster: `steer compose up`.
+    """Run a Docker Compose project on the cluster.
 
-    The project gets a namespace of its own. Published ports answer on this machine where the cluster is a lab.
+    Each project gets its own namespace. In a lab, published ports are reachable on this machine.
+
+    \b
+    Examples:
+      steer compose up --detach
+      steer compose -f compose.prod.yaml -p shop ps
     """
     ctx.obj = _Invocation(ctx.obj, files, project_name, profiles, env_files)
 
 
 @compose.command()
 @click.argument("services", nargs=-1)
-@click.option("-d", "--detach", is_flag=True, help="Don't show what the services write.")
-@click.option("--build", is_flag=True, help="Rebuild images.")
-@click.option("--wait-timeout", default="5m", show_default=True, help="For every service to run.")
+@click.option("-d", "--detach", is_flag=True, help="Run in the background instead of following the logs.")
+@click.option("--build", is_flag=True, help="Rebuild images before starting.")
+@click.option(
+    "--wait-timeout", default="5m", show_default=True, help="How long to wait for all services to be running."
+)
 @click.pass_obj
 def up(invocation: _Invocation, services: tuple[str, ...], detach: bool, build: bool, wait_timeout: str) -> None:
-    """Build what is missing, start the services in their order, and wait until they run."""
+    """Build missing images, start the services in dependency order, and wait until they run.
+
+    \b
+    Examples:
+      steer compose up --detach
+      steer compose up --build web
+    """
     wanted = invocation.checked(services)
     _build(invocation, wanted, rebuild=build)
     made = invocation.converted(digests(invocation.project, invocation.cluster))
@@ -138,12 +164,12 @@ def up(invocation: _Invocation, services: tuple[str, ...], detach: bool, build: 
     try:
         _logs(invocation, wanted, follow=True, tail=-1)
     except KeyboardInterrupt:
-        click.echo("\nStopping; `up --detach` leaves the services running", err=True)
+        click.echo("\nStopping the services. Use `up --detach` to leave them running.", err=True)
         invocation.session.run(lambda client: _stop(invocation, client, wanted))
 
 
 async def _published(invocation: _Invocation, client: AsyncClient) -> list[str]:
-    """Where published ports answer."""
+    """The URLs of the published ports."""
     found = []
     for service in (
         await client.list("services", invocation.namespace, labels=f"{PROJECT}={invocation.project.name}")
@@ -174,7 +200,12 @@ def _build(invocation: _Invocation, services: Sequence[str], *, rebuild: bool) -
 @format_option
 @click.pass_obj
 def build_(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
-    """Build the images of services that have a `build` section."""
+    """Build the images of services that have a `build` section.
+
+    \b
+    Examples:
+      steer compose build web
+    """
     names = _build(invocation, invocation.checked(services), rebuild=True)
     if output == "json":
         print_json({"images": names})
@@ -184,24 +215,37 @@ def build_(invocation: _Invocation, services: tuple[str, ...], output: str) -> N
 
 
 @compose.command()
-@click.option("-v", "--volumes", is_flag=True, help="Remove the named volumes, too: their data is lost.")
+@click.option("-v", "--volumes", is_flag=True, help="Also delete the named volumes and their data.")
 @click.pass_obj
 def down(invocation: _Invocation, volumes: bool) -> None:
-    """Stop and remove the services. Volumes stay."""
+    """Stop and remove the services.
+
+    Volumes are kept unless you pass --volumes.
+
+    \b
+    Examples:
+      steer compose down
+      steer compose down --volumes
+    """
     if not invocation.session.run(lambda client: invocation.running(client).down(volumes=volumes)):
-        print_line(f"there is nothing of project {invocation.project.name}")
+        print_line(f"no resources found for project {invocation.project.name}")
 
 
 @compose.command()
 @click.argument("services", nargs=-1)
 @click.pass_obj
 def stop(invocation: _Invocation, services: tuple[str, ...]) -> None:
-    """Stop services and keep all that belongs to them."""
+    """Stop services without removing them.
+
+    \b
+    Examples:
+      steer compose stop web
+    """
     invocation.session.run(lambda client: _stop(invocation, client, invocation.checked(services)))
 
 
 async def _stop(invocation: _Invocation, client: AsyncClient, services: Sequence[str]) -> None:
-    """Deployments get no pods, Jobs are suspended, DaemonSets find no node."""
+    """Scale Deployments to zero, suspend Jobs, and give DaemonSets a selector that matches no node."""
     patches = {
         "deployments": {"spec": {"replicas": 0}},
         "jobs": {"spec": {"suspend": True}},
@@ -219,7 +263,12 @@ async def _stop(invocation: _Invocation, client: AsyncClient, services: Sequence
 @click.argument("services", nargs=-1)
 @click.pass_context
 def start(ctx: click.Context, services: tuple[str, ...]) -> None:
-    """Start services that were stopped."""
+    """Start stopped services.
+
+    \b
+    Examples:
+      steer compose start web
+    """
     ctx.invoke(up, services=services, detach=True, build=False, wait_timeout="5m")
 
 
@@ -227,7 +276,12 @@ def start(ctx: click.Context, services: tuple[str, ...]) -> None:
 @click.argument("services", nargs=-1)
 @click.pass_obj
 def restart(invocation: _Invocation, services: tuple[str, ...]) -> None:
-    """End the containers of services; new ones take their places."""
+    """Restart services by replacing their pods.
+
+    \b
+    Examples:
+      steer compose restart web
+    """
     labels = invocation.select(services)
 
     async def work(client: AsyncClient) -> list[str]:
@@ -245,7 +299,12 @@ def restart(invocation: _Invocation, services: tuple[str, ...]) -> None:
 @format_option
 @click.pass_obj
 def ps(invocation: _Invocation, services: tuple[str, ...], output: str) -> None:
-    """List the services' containers."""
+    """List the services' containers.
+
+    \b
+    Examples:
+      steer compose ps
+    """
     labels = invocation.select(services)
 
     async def work(client: AsyncClient) -> tuple[list[Pod], list[str]]:
@@ -280,11 +339,16 @@ def _status(pod: Pod) -> str:
 
 @compose.command()
 @click.argument("services", nargs=-1)
-@click.option("-f", "--follow", is_flag=True, help="Go on with what is written.")
-@click.option("-n", "--tail", type=int, default=-1, help="Only the last lines.")
+@click.option("-f", "--follow", is_flag=True, help="Stream new log lines as they are written.")
+@click.option("-n", "--tail", type=int, default=-1, help="Number of recent lines to show. -1 shows all.")
 @click.pass_obj
 def logs(invocation: _Invocation, services: tuple[str, ...], follow: bool, tail: int) -> None:
-    """Show what services have written."""
+    """Print the logs of services.
+
+    \b
+    Examples:
+      steer compose logs --follow --tail 20 web
+    """
     _logs(invocation, services, follow=follow, tail=tail)
 
 
@@ -296,18 +360,24 @@ def _logs(invocation: _Invocation, services: Sequence[str], *, follow: bool, tai
 
 
 @compose.command("exec", context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
-@click.option("-T", "--no-tty", is_flag=True, help="Without a terminal, as in scripts.")
+@click.option("-T", "--no-tty", is_flag=True, help="Do not allocate a TTY.")
 @click.argument("service")
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 @click.pass_obj
 def exec_in(invocation: _Invocation, no_tty: bool, service: str, command: tuple[str, ...]) -> int:
-    """Run a command in a service's container: `steer compose exec db psql`."""
+    """Execute a command in a service's container.
+
+    \b
+    Examples:
+      steer compose exec db psql
+      steer compose exec -T web cat /etc/hosts
+    """
     labels = invocation.select((service,))
 
     async def find(client: AsyncClient) -> str:
         pods = [pod for pod in (await client.list(Pod, invocation.namespace, labels=labels)).items if not pod.deleting]
         if not pods:
-            raise ApiError("NotFound", f"service {service} has no container: `steer compose up` starts it")
+            raise ApiError("NotFound", f"service {service} is not running: start it with `steer compose up`")
         return min(pods, key=lambda pod: (pod.status.phase != "Running", not pod.ready, pod.name)).name
 
     pod, invocation.session.namespace = invocation.session.run(find), invocation.namespace
@@ -321,7 +391,12 @@ def exec_in(invocation: _Invocation, no_tty: bool, service: str, command: tuple[
 @format_option
 @click.pass_obj
 def config(invocation: _Invocation, output: str) -> None:
-    """Show the project as it is read: variables filled in, files joined."""
+    """Print the project with its files merged and its variables substituted.
+
+    \b
+    Examples:
+      steer compose config
+    """
     if output == "json":
         print_json(invocation.project.document)
     else:
@@ -332,7 +407,12 @@ def config(invocation: _Invocation, output: str) -> None:
 @format_option
 @click.pass_obj
 def convert_(invocation: _Invocation, output: str) -> None:
-    """Show the project as Kubernetes' objects, to go on with `steer apply` or kubectl."""
+    """Print the project as Kubernetes manifests.
+
+    \b
+    Examples:
+      steer compose convert > manifests.yaml
+    """
     documents = invocation.converted().documents
     if output == "json":
         print_json({"apiVersion": "v1", "kind": "List", "items": documents})

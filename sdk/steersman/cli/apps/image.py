@@ -1,4 +1,4 @@
-"""`image`: the cluster's own images. What is built or loaded here runs in the cluster under its name."""
+"""`image`: manage the images in the cluster's built-in registry."""
 
 from __future__ import annotations
 
@@ -65,23 +65,43 @@ def _done(names: Sequence[Reference], what: str, output: str) -> None:
 
 @click.group()
 def image() -> None:
-    """The cluster's own images: build, load, list, save, copy and remove them.
+    """Build and manage images in the cluster's built-in registry.
 
-    An image that is here runs in the cluster under its name: `steer run web --image web:v1`.
+    Pods can use these images by name, without an external registry.
+
+    \b
+    Examples:
+      steer image build -t web:v1 .
+      steer image list
     """
 
 
 @image.command()
 @click.argument("context", default=".")
-@click.option("-t", "--tag", "names", type=NAME, multiple=True, required=True, help="Its name, as web:v1; repeatable.")
-@click.option("-f", "--file", help="The Dockerfile.  [default: CONTEXT/Dockerfile]")
-@click.option("--build-arg", multiple=True, metavar="NAME=VALUE", help="For an ARG of the Dockerfile.")
-@click.option("--target", help="The stage to stop at.")
-@click.option("--secret", multiple=True, metavar="id=ID,src=FILE", help="For RUN --mount=type=secret.")
-@click.option("--label", multiple=True, metavar="NAME=VALUE")
-@click.option("--no-cache", is_flag=True, help="Do every step again.")
-@click.option("--pull", is_flag=True, help="Look for newer base images.")
-@click.option("--load/--no-load", default=True, help="Whether to put it into the cluster.")
+@click.option(
+    "-t",
+    "--tag",
+    "names",
+    type=NAME,
+    multiple=True,
+    required=True,
+    help="Image name and tag, such as web:v1. Can be repeated.",
+)
+@click.option("-f", "--file", help="Path of the Dockerfile.  [default: CONTEXT/Dockerfile]")
+@click.option(
+    "--build-arg", multiple=True, metavar="NAME=VALUE", help="Set a build-time variable (ARG). Can be repeated."
+)
+@click.option("--target", help="Build stage to stop at.")
+@click.option(
+    "--secret",
+    multiple=True,
+    metavar="id=ID,src=FILE",
+    help="Secret to expose to RUN --mount=type=secret. Can be repeated.",
+)
+@click.option("--label", multiple=True, metavar="NAME=VALUE", help="Set a label on the image. Can be repeated.")
+@click.option("--no-cache", is_flag=True, help="Do not use cached layers.")
+@click.option("--pull", is_flag=True, help="Always pull the newest base images.")
+@click.option("--load/--no-load", default=True, help="Load the built image into the cluster.  [default: load]")
 @format_option
 @click.pass_obj
 def build(
@@ -98,9 +118,18 @@ def build(
     load: bool,
     output: str,
 ) -> None:
-    """Build an image from a folder with a Dockerfile, and put it into the cluster."""
+    """Build an image from a Dockerfile and load it into the cluster.
+
+    \b
+    Examples:
+      steer image build -t web:v1 .
+      steer image build -t web:v2 -f docker/Dockerfile --build-arg VERSION=2 .
+    """
     if "://" not in context and not Path(context).is_dir():
-        raise click.ClickException(f"{context} is no folder: name the one that the Dockerfile's COPY reads from")
+        raise click.ClickException(
+            f"the build context {context} is not a directory: specify the directory that the Dockerfile copies "
+            "files from"
+        )
     options = [
         *(("--file", file) if file else ()),
         *(("--target", target) if target else ()),
@@ -120,28 +149,45 @@ def build(
 
 @image.command("load")
 @click.argument("source", default="-")
-@click.option("-i", "--input", "given", metavar="FILE", help="As SOURCE, for who is used to Docker's.")
-@click.option("-t", "--tag", "names", type=NAME, multiple=True, help="Its name.  [default: those in the file]")
+@click.option(
+    "-i", "--input", "given", metavar="FILE", help="Read from this file. The same as SOURCE, as in `docker load -i`."
+)
+@click.option(
+    "-t",
+    "--tag",
+    "names",
+    type=NAME,
+    multiple=True,
+    help="Name and tag for the image.  [default: the names in the archive]",
+)
 @format_option
 @click.pass_obj
 def load_images(session: Session, source: str, given: str | None, names: tuple[Reference, ...], output: str) -> None:
-    """Put images of a file into the cluster: `docker save web | steer image load`.
+    """Load images from an archive into the cluster.
 
-    SOURCE is an archive as Docker, Podman, Buildah and Skopeo write them, compressed or not, an OCI layout's folder, or
-    - for standard input.
+    SOURCE is an archive written by Docker, Podman, Buildah or Skopeo (optionally compressed), an OCI layout
+    directory, or - for standard input.
+
+    \b
+    Examples:
+      steer image load web.tar
+      docker save web:v1 | steer image load
     """
     source = given or source
     if source == "-" and sys.stdin.isatty():
-        raise click.UsageError(f"name a file, or pipe one in: docker save IMAGE | {program()} image load")
+        raise click.UsageError(f"specify a file, or pipe an archive in: docker save IMAGE | {program()} image load")
     path = Path(source)
     if path.is_dir() and not (path / "index.json").exists() and not (path / "manifest.json").exists():
-        raise click.ClickException(f"{source} holds no image; `{program()} image build -t NAME {source}` builds one")
+        raise click.ClickException(
+            f"{source} is not an image archive or OCI layout. To build an image from it, run `{program()} image "
+            f"build -t NAME {source}`"
+        )
     origin: Path | IO[bytes] = sys.stdin.buffer if source == "-" else path
     try:
         with archives.opened(origin) as archive, _registry(session) as registry:
             loaded = transfer.load(archive, registry, names, _say)
     except FileNotFoundError:
-        raise click.ClickException(f"there is no file {source}") from None
+        raise click.ClickException(f"{source}: no such file") from None
     except ValueError as error:
         what = "standard input" if source == "-" else source
         raise click.ClickException(f"{what}: {error}") from None
@@ -152,7 +198,12 @@ def load_images(session: Session, source: str, given: str | None, names: tuple[R
 @format_option
 @click.pass_obj
 def list_images(session: Session, output: str) -> None:
-    """List the cluster's own images."""
+    """List the images in the cluster's registry.
+
+    \b
+    Examples:
+      steer image list
+    """
     with _registry(session) as registry:
         images = registry.list()
     if output == "json":
@@ -173,9 +224,14 @@ def _row(found: Held) -> list[str]:
 @click.option("-o", "--output", "target", metavar="FILE", help="The archive to write.  [default: standard output]")
 @click.pass_obj
 def save_images(session: Session, names: tuple[Reference, ...], target: str | None) -> None:
-    """Write images to an archive that Docker and Podman load."""
+    """Save images to an archive that Docker and Podman can load.
+
+    \b
+    Examples:
+      steer image save web:v1 -o web.tar
+    """
     if target is None and sys.stdout.isatty():
-        raise click.UsageError("an archive is nothing for a terminal: name a file with -o FILE, or pipe it on")
+        raise click.UsageError("refusing to write an archive to a terminal: use -o FILE, or redirect the output")
     with _registry(session) as registry:
         if target is None:
             transfer.save(registry, names, sys.stdout.buffer, _say)
@@ -195,7 +251,12 @@ def save_images(session: Session, names: tuple[Reference, ...], target: str | No
 @format_option
 @click.pass_obj
 def tag_image(session: Session, source: Reference, name: Reference, output: str) -> None:
-    """Give an image of the cluster one more name."""
+    """Give an image in the cluster's registry another name or tag.
+
+    \b
+    Examples:
+      steer image tag web:v1 web:stable
+    """
     with _registry(session) as registry:
         transfer.tag(registry, source, name)
     _done([name], "tagged", output)
@@ -208,7 +269,7 @@ def tag_image(session: Session, source: Reference, name: Reference, output: str)
     "platforms",
     multiple=True,
     metavar="OS/ARCH[/VARIANT]",
-    help="Platform to copy; repeatable.  [default: those of the cluster's nodes]",
+    help="Platform to copy. Can be repeated.  [default: the platforms of the cluster's nodes]",
 )
 @click.option("--all-platforms", is_flag=True, help="Copy every platform of the image.")
 @format_option
@@ -216,12 +277,17 @@ def tag_image(session: Session, source: Reference, name: Reference, output: str)
 def pull_images(
     session: Session, names: tuple[Reference, ...], platforms: tuple[str, ...], all_platforms: bool, output: str
 ) -> None:
-    """Copy images from the registries in their names into the cluster, so that nodes need no access to those.
+    """Copy images from external registries into the cluster.
 
-    Credentials are those of `docker login` or `podman login`.
+    Nodes then need no access to those registries. Credentials come from `docker login` or `podman login`.
+
+    \b
+    Examples:
+      steer image pull nginx:1.27
+      steer image pull ghcr.io/acme/web:v1 --platform linux/arm64
     """
     if platforms and all_platforms:
-        raise click.UsageError("give --platform or --all-platforms, not both")
+        raise click.UsageError("--platform and --all-platforms cannot be used together")
     try:
         wanted = [Platform.parse(text) for text in platforms]
     except ValueError as error:
@@ -261,9 +327,13 @@ def _copy_errors() -> Iterator[None]:
 @format_option
 @click.pass_obj
 def push_image(session: Session, name: Reference, to: Reference | None, output: str) -> None:
-    """Copy an image of the cluster to the registry in its name, or in TO.
+    """Copy an image from the cluster to an external registry.
 
-    Credentials are those of `docker login` or `podman login`.
+    The destination is TO, or NAME itself if TO is omitted. Credentials come from `docker login` or `podman login`.
+
+    \b
+    Examples:
+      steer image push web:v1 ghcr.io/acme/web:v1
     """
     with _copy_errors(), _registry(session) as registry:
         _copying.push(name, to or name, registry, _say)
@@ -275,7 +345,14 @@ def push_image(session: Session, name: Reference, to: Reference | None, output: 
 @format_option
 @click.pass_obj
 def remove_images(session: Session, names: tuple[Reference, ...], output: str) -> None:
-    """Remove images from the cluster. Containers that run go on."""
+    """Remove images from the cluster's registry.
+
+    Running containers are not affected.
+
+    \b
+    Examples:
+      steer image remove web:v1
+    """
     with _registry(session) as registry:
         for name in names:
             registry.remove(name)

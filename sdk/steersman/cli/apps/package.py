@@ -1,4 +1,4 @@
-"""`package`: Helm charts as versioned units: installed, upgraded, rolled back, removed."""
+"""`package`: install, upgrade, roll back and uninstall Helm charts."""
 
 from __future__ import annotations
 
@@ -28,17 +28,19 @@ SEVERITIES = ("", "INFO", "WARNING", "ERROR")
 
 
 def _helm() -> Any:
-    """Helm's library, which comes as an extra: it is large. Raises click.ClickException."""
+    """Import Helm's library, which is an optional dependency because of its size. Raises click.ClickException."""
     try:
         import helm_python  # noqa: PLC0415
     except ImportError:
-        raise click.ClickException("charts need Helm's library (75 MB): pip install helm-python-sdk") from None
+        raise click.ClickException(
+            "`steer package` needs Helm's library (75 MB): pip install helm-python-sdk"
+        ) from None
     return helm_python
 
 
 @contextmanager
 def _helm_errors() -> Iterator[Any]:
-    """Helm's library; its errors become this program's."""
+    """Yield Helm's library, and convert its errors to click.ClickException."""
     library = _helm()
     try:
         yield library
@@ -48,7 +50,7 @@ def _helm_errors() -> Iterator[Any]:
 
 @contextmanager
 def _opened(session: Session) -> Iterator[helm.Config]:
-    """Helm, as it works with the cluster in use."""
+    """Helm's configuration for the current cluster."""
     cluster = configuration.load(session.config, session.cluster)
     content = yaml.safe_dump(kubeconfig.document(cluster))
     with _helm_errors() as library, library.Config(kubeconfig_content=content, namespace=_namespace(session)) as opened:
@@ -65,19 +67,36 @@ def _options(*options: Callable[[F], F]) -> Callable[[F], F]:
 
 
 _source = _options(
-    click.option("--repo", default="", metavar="URL", help="The repository that has the chart."),
-    click.option("--version", default=None, help="Of the chart.  [default: the newest]"),
+    click.option("--repo", default="", metavar="URL", help="URL of the chart repository."),
+    click.option("--version", default=None, help="Chart version.  [default: the latest]"),
 )
 _values = _options(
-    click.option("-f", "--values", "files", multiple=True, help="A file of values; repeatable, the last one counts."),
-    click.option("--set", "given", multiple=True, metavar="A.B=C", help="A value; repeatable."),
-    click.option("--set-string", "texts", multiple=True, metavar="A.B=C", help="A value that is a text."),
-    click.option("--set-file", "contents", multiple=True, metavar="A.B=FILE", help="A value that is a file's content."),
+    click.option(
+        "-f",
+        "--values",
+        "files",
+        multiple=True,
+        help="YAML file with values. Can be repeated, and the last file takes precedence.",
+    ),
+    click.option("--set", "given", multiple=True, metavar="A.B=C", help="Set a value. Can be repeated."),
+    click.option("--set-string", "texts", multiple=True, metavar="A.B=C", help="Set a string value. Can be repeated."),
+    click.option(
+        "--set-file",
+        "contents",
+        multiple=True,
+        metavar="A.B=FILE",
+        help="Set a value to the contents of a file. Can be repeated.",
+    ),
 )
 _waiting = _options(
-    click.option("--wait", is_flag=True, help="Until everything runs."),
-    click.option("--timeout", default="5m", show_default=True, help="For that, and for hooks."),
-    click.option("--atomic", "--rollback-on-failure", is_flag=True, help="Go back when it fails. Includes --wait."),
+    click.option("--wait", is_flag=True, help="Wait until all resources are ready."),
+    click.option("--timeout", default="5m", show_default=True, help="How long to wait for resources and hooks."),
+    click.option(
+        "--atomic",
+        "--rollback-on-failure",
+        is_flag=True,
+        help="Roll back the changes if the operation fails. Implies --wait.",
+    ),
 )
 
 
@@ -93,7 +112,7 @@ def _requested_values(options: Mapping[str, Any]) -> Values:
 
 
 def _arguments(chart: ChartName, options: Mapping[str, Any]) -> dict[str, Any]:
-    """What install and upgrade have in common."""
+    """The arguments that install and upgrade share."""
     return {
         "chart_repo_url": chart.repository,
         "chart_version": options["version"],
@@ -116,7 +135,15 @@ def _released(release: Mapping[str, Any], what: str, output: str) -> None:
 
 @click.group()
 def package() -> None:
-    """Helm charts: install, upgrade, go back, uninstall. `helm` sees the same releases."""
+    """Install and manage Helm charts.
+
+    The releases are ordinary Helm releases, so `helm` can manage them too.
+
+    \b
+    Examples:
+      steer package install hello ./chart --wait
+      steer package list
+    """
 
 
 @package.command()
@@ -125,14 +152,22 @@ def package() -> None:
 @_source
 @_values
 @_waiting
-@click.option("--create-namespace", is_flag=True)
-@click.option("--dry-run", is_flag=True, help="Only show what would be made.")
+@click.option("--create-namespace", is_flag=True, help="Create the release's namespace if it does not exist.")
+@click.option("--dry-run", is_flag=True, help="Print the manifests without installing them.")
 @format_option
 @click.pass_obj
 def install(
     session: Session, /, name: str, chart: str, create_namespace: bool, dry_run: bool, output: str, **options: Any
 ) -> None:
-    """Install a chart as NAME. CHART is a folder, an archive, REPOSITORY/CHART or oci://…"""
+    """Install a chart as the release NAME.
+
+    CHART is a directory, an archive, REPOSITORY/CHART or an oci:// URL.
+
+    \b
+    Examples:
+      steer package install hello ./chart --wait
+      steer package install db acme/postgres -f values.yaml -n data --create-namespace
+    """
     with _opened(session) as opened:
         found = chart_name(chart, options["repo"])
         release = opened.install(
@@ -155,9 +190,9 @@ def install(
 @_source
 @_values
 @_waiting
-@click.option("-i", "--install", "or_install", is_flag=True, help="Install it if it is not there.")
-@click.option("--create-namespace", is_flag=True)
-@click.option("--reuse-values", is_flag=True, help="Begin with the values of the last release.")
+@click.option("-i", "--install", "or_install", is_flag=True, help="Install the release if it does not exist.")
+@click.option("--create-namespace", is_flag=True, help="Create the release's namespace if it does not exist.")
+@click.option("--reuse-values", is_flag=True, help="Start from the values of the previous revision.")
 @format_option
 @click.pass_obj
 def upgrade(
@@ -171,7 +206,12 @@ def upgrade(
     output: str,
     **options: Any,
 ) -> None:
-    """Upgrade a package to another version of its chart, or to other values."""
+    """Upgrade a release to a new chart version or new values.
+
+    \b
+    Examples:
+      steer package upgrade hello ./chart --set greeting=Hi --atomic
+    """
     with _opened(session) as opened:
         found, values = chart_name(chart, options["repo"]), _requested_values(options)
         arguments = _arguments(found, options)
@@ -187,10 +227,17 @@ def upgrade(
 @click.argument("chart")
 @_source
 @_values
-@click.option("--reuse-values", is_flag=True, help="Begin with the values of the last release.")
+@click.option("--reuse-values", is_flag=True, help="Start from the values of the previous revision.")
 @click.pass_obj
 def diff(session: Session, /, name: str, chart: str, reuse_values: bool, **options: Any) -> int:
-    """Show what an upgrade would change. The exit code is 1 when it would change something."""
+    """Show what an upgrade would change.
+
+    The exit code is 1 if there are differences.
+
+    \b
+    Examples:
+      steer package diff hello ./chart --set greeting=Hi
+    """
     with _opened(session) as opened:
         found = chart_name(chart, options["repo"])
         before = _objects(opened.status(name)["manifest"])
@@ -219,11 +266,17 @@ def _objects(manifest: str) -> dict[Any, Any]:
 @package.command()
 @click.argument("name")
 @click.argument("revision", type=int, required=False)
-@click.option("--wait", is_flag=True, help="Until everything runs.")
+@click.option("--wait", is_flag=True, help="Wait until all resources are ready.")
 @format_option
 @click.pass_obj
 def rollback(session: Session, name: str, revision: int | None, wait: bool, output: str) -> None:
-    """Go back to a revision; the one before when none is named."""
+    """Roll back a release to REVISION, or to the previous revision.
+
+    \b
+    Examples:
+      steer package rollback hello
+      steer package rollback hello 2 --wait
+    """
     with _opened(session) as opened:
         opened.rollback(name, version=revision, wait="watcher" if wait else None)
         release = opened.status(name)
@@ -232,15 +285,22 @@ def rollback(session: Session, name: str, revision: int | None, wait: bool, outp
 
 @package.command()
 @click.argument("names", nargs=-1, required=True)
-@click.option("--keep-history", is_flag=True, help="So that `rollback` can bring it back.")
-@click.option("--ignore-not-found", is_flag=True)
-@click.option("--wait", is_flag=True, help="Until everything is gone.")
+@click.option(
+    "--keep-history", is_flag=True, help="Keep the release history, so that `rollback` can restore the release."
+)
+@click.option("--ignore-not-found", is_flag=True, help="Do not fail if a release does not exist.")
+@click.option("--wait", is_flag=True, help="Wait until all resources are deleted.")
 @format_option
 @click.pass_obj
 def uninstall(
     session: Session, names: tuple[str, ...], keep_history: bool, ignore_not_found: bool, wait: bool, output: str
 ) -> None:
-    """Remove packages and all that they made."""
+    """Uninstall releases and delete their resources.
+
+    \b
+    Examples:
+      steer package uninstall hello
+    """
     with _opened(session) as opened:
         for name in names:
             opened.uninstall(
@@ -257,11 +317,16 @@ def uninstall(
 
 
 @package.command("list")
-@click.option("-A", "--all-namespaces", is_flag=True)
+@click.option("-A", "--all-namespaces", is_flag=True, help="List releases in all namespaces.")
 @format_option
 @click.pass_obj
 def list_packages(session: Session, all_namespaces: bool, output: str) -> None:
-    """List packages, also those that failed."""
+    """List releases, including failed ones.
+
+    \b
+    Examples:
+      steer package list --all-namespaces
+    """
     with _opened(session) as opened:
         releases = opened.list(all_states=True, all_namespaces=all_namespaces)
     if output == "json":
@@ -275,7 +340,12 @@ def list_packages(session: Session, all_namespaces: bool, output: str) -> None:
 @format_option
 @click.pass_obj
 def history(session: Session, name: str, output: str) -> None:
-    """List a package's revisions."""
+    """List the revisions of a release.
+
+    \b
+    Examples:
+      steer package history hello
+    """
     with _opened(session) as opened:
         releases = opened.history(name)
     if output == "json":
@@ -295,7 +365,12 @@ def _print_releases(releases: list[dict[str, Any]], *first: str) -> None:
 @format_option
 @click.pass_obj
 def status(session: Session, name: str, output: str) -> None:
-    """Show a package's status and notes."""
+    """Show the status and notes of a release.
+
+    \b
+    Examples:
+      steer package status hello
+    """
     with _opened(session) as opened:
         release = opened.status(name)
     _released(release, release["status"], output)
@@ -304,12 +379,18 @@ def status(session: Session, name: str, output: str) -> None:
 @package.command("get")
 @click.argument("what", type=click.Choice(["values", "manifest", "notes", "all"]))
 @click.argument("name")
-@click.option("--revision", type=int)
-@click.option("-a", "--all", "computed", is_flag=True, help="With the chart's own values.")
+@click.option("--revision", type=int, help="Revision to read.  [default: the latest]")
+@click.option("-a", "--all", "computed", is_flag=True, help="Include the chart's default values.")
 @format_option
 @click.pass_obj
 def get_(session: Session, what: str, name: str, revision: int | None, computed: bool, output: str) -> None:
-    """Show the values, objects or notes of a package."""
+    """Print the values, manifest or notes of a release.
+
+    \b
+    Examples:
+      steer package get values hello --all
+      steer package get manifest hello --revision 2
+    """
     with _opened(session) as opened:
         found: Any
         if what == "values":
@@ -330,7 +411,12 @@ def get_(session: Session, what: str, name: str, revision: int | None, computed:
 @_values
 @click.pass_obj
 def template(session: Session, /, name: str, chart: str, **options: Any) -> None:
-    """Show the objects that a chart makes, without installing it."""
+    """Render a chart's manifests without installing them.
+
+    \b
+    Examples:
+      steer package template hello ./chart --set greeting=Hi
+    """
     with _opened(session) as opened:
         found = chart_name(chart, options["repo"])
         release = opened.install(
@@ -347,10 +433,15 @@ def template(session: Session, /, name: str, chart: str, **options: Any) -> None
 @package.command()
 @click.argument("chart", default=".")
 @_values
-@click.option("--strict", is_flag=True, help="Warnings fail, too.")
+@click.option("--strict", is_flag=True, help="Fail on warnings too.")
 @format_option
 def lint(chart: str, strict: bool, output: str, **options: Any) -> int:
-    """Look for mistakes in a chart's folder."""
+    """Check a chart directory for problems.
+
+    \b
+    Examples:
+      steer package lint ./chart --strict
+    """
     with _helm_errors() as library:
         report = library.lint(chart, _requested_values(options), strict=strict)
     if output == "json":
@@ -363,12 +454,17 @@ def lint(chart: str, strict: bool, output: str, **options: Any) -> int:
 
 @package.command()
 @click.argument("name")
-@click.option("--logs", is_flag=True, help="Show what the tests wrote.")
-@click.option("--timeout", default="5m", show_default=True)
+@click.option("--logs", is_flag=True, help="Print the logs of the test pods.")
+@click.option("--timeout", default="5m", show_default=True, help="How long to wait for the tests.")
 @format_option
 @click.pass_obj
 def test(session: Session, name: str, logs: bool, timeout: str, output: str) -> None:
-    """Run the tests that a package's chart has."""
+    """Run the tests of a release.
+
+    \b
+    Examples:
+      steer package test hello --logs
+    """
     with _opened(session) as opened:
         result = opened.test(name, logs=logs, timeout=int(seconds_of(timeout)))
     if output == "json":
@@ -381,17 +477,30 @@ def test(session: Session, name: str, logs: bool, timeout: str, output: str) -> 
 
 @package.group()
 def repo() -> None:
-    """Chart repositories, which `helm` knows, too."""
+    """Manage chart repositories.
+
+    The list of repositories is shared with `helm`.
+
+    \b
+    Examples:
+      steer package repo add acme https://charts.example.com
+    """
 
 
 @repo.command("add")
 @click.argument("name")
 @click.argument("url")
 def add_repository(name: str, url: str) -> None:
-    """Add a repository."""
+    """Add a chart repository.
+
+    \b
+    Examples:
+      steer package repo add acme https://charts.example.com
+    """
     if not url.startswith(("http://", "https://")):
         raise click.ClickException(
-            f"{url} is no repository's address: it begins with https://; charts at oci://… need none"
+            f"{url} is not a repository URL: it must start with https:// or http://. Charts at oci:// URLs can "
+            "be installed without adding a repository"
         )
     kept = [entry for entry in repositories.repositories() if entry["name"] != name]
     repositories.save([*kept, {"name": name, "url": url}])
@@ -401,7 +510,12 @@ def add_repository(name: str, url: str) -> None:
 @repo.command("list")
 @format_option
 def list_repositories(output: str) -> None:
-    """List the repositories."""
+    """List the chart repositories.
+
+    \b
+    Examples:
+      steer package repo list
+    """
     found = [{"name": entry["name"], "url": entry["url"]} for entry in repositories.repositories()]
     if output == "json":
         print_json({"repositories": found})
@@ -412,10 +526,17 @@ def list_repositories(output: str) -> None:
 @repo.command("remove")
 @click.argument("name")
 def remove_repository(name: str) -> None:
-    """Forget a repository. Packages from it stay."""
+    """Remove a chart repository.
+
+    Installed releases are not affected.
+
+    \b
+    Examples:
+      steer package repo remove acme
+    """
     known = repositories.repositories()
     kept = [entry for entry in known if entry["name"] != name]
     if len(kept) == len(known):
-        raise click.ClickException(f"there is no repository {name}")
+        raise click.ClickException(f"repository {name} not found")
     repositories.save(kept)
     print_line(f"repository/{name} removed")

@@ -1,4 +1,4 @@
-"""Command lines as users of kubectl write them, brought into the order and the forms that click reads.
+"""Converts kubectl-style command lines to the order and form that click parses.
 
 get pods -n x -o=yaml --watch=false      ->      -n x get pods -o yaml
 """
@@ -33,6 +33,9 @@ def _global_options_apart(context: click.Context, words: Sequence[str]) -> tuple
             first += [name, stated]
         elif item in GLOBAL:
             value = next(items, None)
+            if item == "-n" and rest[:1] == ["compose"] and "logs" in rest and (value or "").isdecimal():
+                rest += [item, str(value)]  # Docker Compose's short form of --tail
+                continue
             if value is None:
                 raise click.BadOptionUsage(item, f"{item} requires an argument", context)
             first += [item, value]

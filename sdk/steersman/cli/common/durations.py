@@ -1,4 +1,4 @@
-"""Lengths of time on command lines: as Go writes them (`10s`, `5m`, `1h30m`), or a bare number of seconds."""
+"""Durations on the command line: Go's format (`10s`, `5m`, `1h30m`), or a number of seconds."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def seconds_of(text: str) -> float:
     """
     match = _PATTERN.fullmatch(text)
     if not text or match is None:
-        raise click.UsageError(f"{text!r} is not a duration: write 10s, 5m or 1h30m")
+        raise click.UsageError(f"{text!r} is not a duration such as 10s, 5m or 1h30m")
     hours, minutes, seconds = match.groups()
     return int(hours or 0) * 3600 + int(minutes or 0) * 60 + float(seconds or 0)
 

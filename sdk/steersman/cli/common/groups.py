@@ -1,5 +1,4 @@
-"""Groups of commands that are imported when they are called, or when help is shown; and those that other distributions
-add to.
+"""Command groups that import their commands on demand, and that other distributions can extend.
 
 An entry point of the group `steersman.commands` is a command of `steer`, one of `steersman.commands.cluster` a command
 of `steer cluster`. The lab adds its commands so.
@@ -7,7 +6,7 @@ of `steer cluster`. The lab adds its commands so.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -17,13 +16,30 @@ if TYPE_CHECKING:
     from importlib.metadata import EntryPoints
 
 
+def summary_of(command: click.Command) -> str:
+    """The first sentence of a command's help, which lists of commands show."""
+    paragraph = " ".join((command.short_help or command.help or "").strip().partition("\n\n")[0].split())
+    sentence, full_stop, _ = paragraph.partition(". ")
+    return sentence + full_stop.rstrip()
+
+
+def _with_full_summaries(command: click.Command) -> click.Command:
+    """Set the `short_help` of a command and its loaded subcommands. Without it, click truncates the summary."""
+    command.short_help = summary_of(command)
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            _with_full_summaries(subcommand)
+    return command
+
+
 class LazyGroup(click.Group):
-    """A group that knows the modules of its commands.
+    """A group that imports the module of a command only when the command is needed.
 
     Args:
         modules: command -> module below `steersman.cli`. There it has the command's name with _ for -, and a trailing _
             where Python claims the name.
         aliases: other names of commands.
+        sections: heading -> the commands that help lists under it. The remaining commands are listed last.
     """
 
     def __init__(
@@ -31,23 +47,38 @@ class LazyGroup(click.Group):
         *arguments: Any,
         modules: Mapping[str, str] | None = None,
         aliases: Mapping[str, str] | None = None,
+        sections: Mapping[str, Collection[str]] | None = None,
         **options: Any,
     ) -> None:
         super().__init__(*arguments, **options)
         self._modules = modules or {}
         self._aliases = aliases or {}
+        self.sections = sections or {}
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted({*super().list_commands(ctx), *self._modules})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        name = self._aliases.get(cmd_name, cmd_name)
+        command = self._load(ctx, self._aliases.get(cmd_name, cmd_name))
+        return command and _with_full_summaries(command)
+
+    def _load(self, ctx: click.Context, name: str) -> click.Command | None:
         if name not in self._modules:
             return super().get_command(ctx, name)
         module = import_module(f"steersman.cli.{self._modules[name]}")
         attribute = name.replace("-", "_")
-        found: Any = getattr(module, attribute, None) or getattr(module, f"{attribute}_")
-        return found
+        command: click.Command = getattr(module, attribute, None) or getattr(module, f"{attribute}_")
+        return command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        commands = {name: self.get_command(ctx, name) for name in self.list_commands(ctx)}
+        summaries = {name: summary_of(command) for name, command in commands.items() if command and not command.hidden}
+        width = max(map(len, summaries), default=0)  # the same in all sections
+        remainder = "Other commands" if self.sections else "Commands"
+        for heading, names in {**self.sections, remainder: list(summaries)}.items():
+            if rows := [(name.ljust(width), summaries.pop(name)) for name in names if name in summaries]:
+                with formatter.section(heading):
+                    formatter.write_dl(rows)
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> Any:
         if self.get_command(ctx, args[0]) is None:
@@ -70,14 +101,14 @@ class ExtensibleGroup(LazyGroup):
         """The names of the commands that others add."""
         return {point.name for point in _entry_points(self.extensions)}
 
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        own = super().get_command(ctx, cmd_name)
+    def _load(self, ctx: click.Context, name: str) -> click.Command | None:
+        own = super()._load(ctx, name)
         if own is not None:
             return own
         for point in _entry_points(self.extensions):
-            if point.name == cmd_name:
-                found: Any = point.load()
-                return found
+            if point.name == name:
+                command: click.Command = point.load()
+                return command
         return None
 
 

@@ -1,4 +1,4 @@
-"""Manifests from `-f`: files, directories, URLs, standard input, and what each object is called in messages."""
+"""Reads the manifests of `-f` from files, directories, URLs and standard input."""
 
 from __future__ import annotations
 
@@ -29,7 +29,9 @@ files_option = click.option(
     metavar="PATH",
     help="Manifest file, directory, URL, or - for standard input.",
 )
-recursive_option = click.option("-R", "--recursive", is_flag=True, help="Directories with all below them.")
+recursive_option = click.option(
+    "-R", "--recursive", is_flag=True, help="Process the directory given with -f recursively."
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""JSON merge patches (RFC 7386): what `--overrides` says, and what a command changed in a document."""
+"""JSON merge patches (RFC 7386), for `--overrides` and for sending a command's changes."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import click
 from steersman.manifests import Document
 
 overrides_option = click.option(
-    "--overrides", default="", metavar="JSON", help="A JSON document that is merged into the object."
+    "--overrides", default="", metavar="JSON", help="Inline JSON that is merged into the generated object."
 )
 
 

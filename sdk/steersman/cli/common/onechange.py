@@ -1,6 +1,6 @@
-"""All that one command writes is one change: `history` lists, `trace` follows and `undo` takes it back as one.
+"""Groups all writes of one command into one change, for `history`, `trace` and `undo`.
 
-The first write stands for it; each of the others names that one as what led to it.
+The first write identifies the change. Each later write names the first as its cause.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What commands print: tables, one line of what was done, warnings."""
+"""Prints tables, result lines and warnings."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def print_rows(rows: Sequence[Sequence[str]], widths: list[int] | None = None) -
 
 
 format_option = click.option(
-    "-o", "--output", type=click.Choice(["text", "json"]), default="text", show_default=True, help="Form of the answer."
+    "-o", "--output", type=click.Choice(["text", "json"]), default="text", show_default=True, help="Output format."
 )
 
 

@@ -1,6 +1,4 @@
-"""What every command needs: the cluster, the namespace, a client for one run, and names of things as users write
-them.
-"""
+"""The state that commands share (cluster, namespace, client), and the resolution of resource names."""
 
 from __future__ import annotations
 
@@ -85,7 +83,7 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A kind and the names meant (none: all of it)."""
+    """A resource type and the selected names. No names means all objects of the type."""
 
     info: pb.KindInfo
     names: tuple[str, ...] = ()
@@ -165,7 +163,7 @@ async def one(session: Session, client: AsyncClient, words: Sequence[str]) -> tu
     found = await targets(session, client, words)
     names = [(target, name) for target in found for name in target.names]
     if len(names) != 1:
-        raise click.UsageError("name exactly one object, as `deploy/web` or `deploy web`")
+        raise click.UsageError("specify exactly one object, such as `deploy/web` or `deploy web`")
     return names[0]
 
 

@@ -1,4 +1,4 @@
-"""A stream to a container on this terminal: input, output, and the terminal's size."""
+"""Connects this terminal to a container's streams: input, output and window size."""
 
 from __future__ import annotations
 

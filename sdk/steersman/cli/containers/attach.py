@@ -1,4 +1,4 @@
-"""`attach`: the terminal of a container's own process."""
+"""`attach`: connect to the streams of a container's main process."""
 
 from __future__ import annotations
 
@@ -15,17 +15,25 @@ from steersman.v1 import streams_pb2 as pb
 
 
 @click.command()
-@click.option("-i", "--stdin", is_flag=True, help="Pass standard input on.")
-@click.option("-t", "--tty", "terminal", is_flag=True, help="Use the container's terminal.")
+@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
+@click.option("-t", "--tty", "terminal", is_flag=True, help="Allocate a TTY for the container.")
 @click.option("-it", "-ti", "both", is_flag=True, hidden=True)
-@click.option("-c", "--container", default="", help="Which container.")
-@click.option("-q", "--quiet", is_flag=True, help="Say nothing but what it says.")
+@click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
+@click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
 @click.argument("what", nargs=-1, required=True, metavar="POD | TYPE/NAME")
 @click.pass_obj
 def attach(
     session: Session, what: tuple[str, ...], stdin: bool, terminal: bool, both: bool, container: str, quiet: bool
 ) -> None:
-    """Join the streams of a running container: `steer attach -it web-1`."""
+    """Attach to a running container.
+
+    \b
+    Examples:
+      steer attach web-1
+      steer attach -it web-1 -c shell
+    """
 
     async def work(client: AsyncClient) -> None:
         target, name = await pod_target(session, client, what)

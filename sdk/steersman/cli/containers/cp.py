@@ -1,4 +1,4 @@
-"""`cp`: files between this machine and a container."""
+"""`cp`: copy files between this machine and a container."""
 
 from __future__ import annotations
 
@@ -16,13 +16,23 @@ from steersman.types import Pod
 
 
 @click.command()
-@click.option("-c", "--container", default="", help="Which container.")
-@click.option("--no-preserve", is_flag=True, help="Leave owners and permissions to the container's tar.")
+@click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
+@click.option("--no-preserve", is_flag=True, help="Do not preserve ownership and permissions in the container.")
 @click.argument("source", metavar="SOURCE")
 @click.argument("target", metavar="TARGET")
 @click.pass_obj
 def cp(session: Session, source: str, target: str, container: str, no_preserve: bool) -> None:
-    """Copy files to or from a container: `steer cp site web-1:/srv`, `steer cp other/web-1:/etc/hosts hosts`."""
+    """Copy files and directories to and from containers.
+
+    A path in a container is written [NAMESPACE/]POD:PATH. The image must contain `tar`.
+
+    \b
+    Examples:
+      steer cp site web-1:/srv
+      steer cp shop/web-1:/etc/hosts hosts
+    """
     session.run(lambda client: _copy(session, client, source, target, container, preserve=not no_preserve))
 
 

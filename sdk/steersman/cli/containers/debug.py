@@ -1,6 +1,4 @@
-"""`debug`: a container beside those of a running pod, a copy of a pod with other things in it, or a pod that sees
-all of a node.
-"""
+"""`debug`: start an ephemeral container, a modified copy of a pod, or a pod with access to a node."""
 
 from __future__ import annotations
 
@@ -41,28 +39,45 @@ PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
 @click.command()
-@click.option("--image", default="", help="What to run.")
-@click.option("-c", "--container", default="", help="The new container's name; one is made up when not given.")
-@click.option("--target", default="", help="See the processes of this container of the pod.")
-@click.option("--copy-to", default="", metavar="NAME", help="Leave the pod alone, and do it in a copy of this name.")
-@click.option("--same-node", is_flag=True, help="With --copy-to: on the node of the first.")
+@click.option("--image", default="", help="Image of the debug container.")
+@click.option("-c", "--container", default="", help="Name of the debug container.  [default: a generated name]")
+@click.option("--target", default="", help="Share the process namespace of this container.")
 @click.option(
-    "--profile", type=click.Choice(list(PROFILES)), default="legacy", show_default=True, help="What it may do."
+    "--copy-to", default="", metavar="NAME", help="Create a copy of the pod with this name, and debug the copy."
 )
-@click.option("-i", "--stdin", is_flag=True, help="Pass standard input on.")
-@click.option("-t", "--tty", is_flag=True, help="Give it a terminal.")
-@click.option("--attach/--no-attach", default=None, help="Wait and show its streams; the default with -i.")
-@click.option("--env", multiple=True, metavar="NAME=VALUE", help="Its environment.")
-@click.option("--image-pull-policy", default="", help="Always, IfNotPresent or Never.")
-@click.option("-q", "--quiet", is_flag=True, help="Say nothing but what it says.")
+@click.option("--same-node", is_flag=True, help="With --copy-to, schedule the copy on the same node.")
+@click.option(
+    "--profile",
+    type=click.Choice(list(PROFILES)),
+    default="legacy",
+    show_default=True,
+    help="Security profile of the debug container.",
+)
+@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
+@click.option("-t", "--tty", is_flag=True, help="Allocate a TTY for the container.")
+@click.option(
+    "--attach/--no-attach",
+    default=None,
+    help="Wait for the container to start, and attach to it.  [default: on with -i]",
+)
+@click.option(
+    "--env", multiple=True, metavar="NAME=VALUE", help="Environment variable to set in the container. Can be repeated."
+)
+@click.option("--image-pull-policy", default="", help="Image pull policy: Always, IfNotPresent or Never.")
+@click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
 @click.argument("words", nargs=-1, required=True, metavar="POD|node/NAME [-- COMMAND…]")
 @click.pass_obj
 def debug(session: Session, /, words: tuple[str, ...], **options: Any) -> int:
-    """Look at a running pod from a container of its own, or at a node: `steer debug -it web-1 --image busybox
-    --target web`.
+    """Start a debug container in a pod or on a node.
+
+    \b
+    Examples:
+      steer debug -it web-1 --image busybox --target web
+      steer debug web-1 --copy-to web-debug --image busybox -it
+      steer debug node/node-1 -it --image busybox
     """
     if not options["image"] and not (options["copy_to"] and options["container"]):
-        raise click.ClickException("you must specify --image or --copy-to with the --container that is to differ")
+        raise click.ClickException("you must specify --image, or --copy-to together with the --container to change")
     return session.run(lambda client: _debug(session, client, words, options))
 
 
@@ -162,7 +177,7 @@ def copy_of(pod: Document, name: str, container: Document, *, same_node: bool) -
 
 
 def node_pod(node: str, name: str, container: Document, profile: str) -> Document:
-    """A pod on a node, whatever its taints; by most profiles it shares the node's namespaces, and its root is below
+    """A pod that runs on a node despite its taints. Most profiles share the node's namespaces and mount its root at
     /host.
     """
     spec: Document = {
@@ -191,4 +206,4 @@ async def _begun(client: AsyncClient, pod: Pod, container: str) -> ContainerStat
                 if status.name == container and (status.state.running or status.state.terminated):
                     begun: ContainerStatus = status
                     return begun
-    raise click.ClickException(f"the pod {pod.name} went away")
+    raise click.ClickException(f"pod {pod.name} was deleted")

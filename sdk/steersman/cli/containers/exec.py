@@ -1,4 +1,4 @@
-"""`exec`: a command in a container."""
+"""`exec`: execute a command in a container."""
 
 from __future__ import annotations
 
@@ -15,14 +15,22 @@ from steersman.v1 import streams_pb2 as pb
 
 
 @click.command(name="exec", context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
-@click.option("-i", "--stdin", is_flag=True, help="Pass standard input on.")
-@click.option("-t", "--tty", "terminal", is_flag=True, help="Give the command a terminal.")
-@click.option("-c", "--container", default="", help="Which container.")
+@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
+@click.option("-t", "--tty", "terminal", is_flag=True, help="Allocate a TTY for the container.")
+@click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
 @click.option("-it", "-ti", "both", is_flag=True, hidden=True)
 @click.argument("words", nargs=-1, required=True, type=click.UNPROCESSED, metavar="POD | TYPE/NAME -- COMMAND [ARG…]")
 @click.pass_obj
 def exec_(session: Session, stdin: bool, terminal: bool, container: str, both: bool, words: tuple[str, ...]) -> int:
-    """Run a command in a container: `steer exec deploy/web -- hostname`, `steer exec -it web-1 -- sh`."""
+    """Execute a command in a container.
+
+    \b
+    Examples:
+      steer exec deploy/web -- hostname
+      steer exec -it web-1 -c app -- sh
+    """
     what, options, command = _exec_words(words)
     stdin |= both or options["stdin"]
     terminal |= both or options["tty"]
@@ -69,7 +77,7 @@ def _exec_words(words: tuple[str, ...]) -> tuple[list[str], dict[str, Any], list
         elif word in ("-c", "--container") and rest:
             options["container"] = rest.pop(0)
         elif word.startswith("-"):
-            raise click.UsageError(f"unknown option {word}; the command begins after --")
+            raise click.UsageError(f"unknown flag: {word}. Put the container's command after --")
         else:
             what.append(word)
     command = rest[1:]

@@ -1,4 +1,4 @@
-"""`logs`: what containers have written."""
+"""`logs`: print the logs of containers."""
 
 from __future__ import annotations
 
@@ -18,20 +18,34 @@ from steersman.v1 import streams_pb2 as pb
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="POD [CONTAINER] | TYPE/NAME")
-@click.option("-c", "--container", default="", help="Which container.")
-@click.option("-f", "--follow", is_flag=True, help="Go on with what is written.")
-@click.option("-p", "--previous", is_flag=True, help="Of the instance before the last restart.")
-@click.option("--timestamps", is_flag=True, help="Begin each line with its time.")
-@click.option("--tail", type=int, default=-1, help="Only the last lines.")
-@click.option("--since", default="", help="Only what is newer than 10s, 5m, 1h.")
-@click.option("--since-time", default="", help="Only what is newer than an RFC 3339 time.")
-@click.option("--limit-bytes", default=0, help="At most so many bytes.")
-@click.option("-l", "--selector", default="", help="Of all pods with these labels.")
-@click.option("--all-containers", is_flag=True, help="Of all containers of the pod.")
-@click.option("--prefix", is_flag=True, help="Begin each line with pod and container.")
+@click.option(
+    "-c", "--container", default="", help="Container name.  [default: the pod's default container, or its first]"
+)
+@click.option("-f", "--follow", is_flag=True, help="Stream new log lines as they are written.")
+@click.option(
+    "-p",
+    "--previous",
+    is_flag=True,
+    help="Print the logs of the previous instance of the container, from before its last restart.",
+)
+@click.option("--timestamps", is_flag=True, help="Include a timestamp on each line.")
+@click.option("--tail", type=int, default=-1, help="Number of recent lines to show. -1 shows all.")
+@click.option("--since", default="", help="Show only logs newer than a duration, such as 10s, 5m or 1h.")
+@click.option("--since-time", default="", help="Show only logs after a time in RFC 3339 format.")
+@click.option("--limit-bytes", default=0, help="Maximum number of bytes to print. 0 means no limit.")
+@click.option("-l", "--selector", default="", help="Print the logs of all pods that match this label selector.")
+@click.option("--all-containers", is_flag=True, help="Print the logs of all containers in the pod.")
+@click.option("--prefix", is_flag=True, help="Prefix each line with the pod and container name.")
 @click.pass_obj
 def logs(session: Session, /, what: tuple[str, ...], **options: Any) -> None:
-    """Show a container's log: `steer logs web-1`, `steer logs deploy/web -f`."""
+    """Print the logs of a container.
+
+    \b
+    Examples:
+      steer logs web-1
+      steer logs deploy/web --follow --tail 20
+      steer logs web-1 -c app --previous
+    """
     session.run(lambda client: _logs(session, client, what, options))
 
 
@@ -90,7 +104,7 @@ def _logs_request(pod: Pod, container: str, options: dict[str, Any]) -> pb.LogsR
 
 
 async def show_log(client: AsyncClient, pod: Pod, container: str) -> None:
-    """All that a container writes, from its beginning to its end."""
+    """Stream a container's whole log until the container exits."""
     await _copy_log(client, pb.LogsRequest(namespace=pod.namespace, pod=pod.name, container=container, follow=True), "")
 
 

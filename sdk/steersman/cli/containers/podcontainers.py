@@ -1,4 +1,4 @@
-"""Which pod, and which of its containers, a command means."""
+"""Resolves a command's arguments to a pod and one of its containers."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def pod_target(session: Session, client: AsyncClient, words: Sequence[str]
         return Target(await session.kind(client, "pods")), words[0]
     (target,) = await targets(session, client, words)
     if len(target.names) != 1:
-        raise click.UsageError("name one pod or workload, as `web-1` or `deploy/web`")
+        raise click.UsageError("specify one pod or workload, such as `web-1` or `deploy/web`")
     return target, target.names[0]
 
 

@@ -1,4 +1,4 @@
-"""`port-forward`: ports of a pod on this machine."""
+"""`port-forward`: forward local ports to a pod."""
 
 from __future__ import annotations
 
@@ -15,12 +15,19 @@ LOCALHOST = ("127.0.0.1", "::1")
 
 
 @click.command(name="port-forward")
-@click.option("--address", default="localhost", show_default=True, help="Where to listen: addresses, comma-separated.")
+@click.option("--address", default="localhost", show_default=True, help="Addresses to listen on, separated by commas.")
 @click.argument("what", metavar="POD | TYPE/NAME")
 @click.argument("ports", nargs=-1, metavar="[LOCAL:]REMOTE…")
 @click.pass_obj
 def port_forward(session: Session, what: str, ports: tuple[str, ...], address: str) -> None:
-    """Reach ports of a pod at local ones: `steer port-forward svc/web 8080:80`, `… web-1 :80` for any free port."""
+    """Forward local ports to a pod.
+
+    \b
+    Examples:
+      steer port-forward svc/web 8080:80
+      # Use any free local port
+      steer port-forward web-1 :80
+    """
     if not ports:
         raise click.ClickException("TYPE/NAME and list of ports are required for port-forward")
     session.run(lambda client: _forward(session, client, what, ports, address))

@@ -1,4 +1,4 @@
-"""`run`: one pod, left running or followed to its end."""
+"""`run`: create one pod, and optionally attach to it."""
 
 from __future__ import annotations
 
@@ -60,28 +60,49 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
 
 @click.command()
 @click.argument("words", nargs=-1, metavar="NAME [-- ARG…]")
-@click.option("--image", required=True, help="What to run.")
-@click.option("--command", is_flag=True, help="The words after -- are the command, not its arguments.")
-@click.option("--port", default=0, help="The port on which it listens.")
-@click.option("--expose", is_flag=True, help="With a Service of its name; needs --port.")
-@click.option("--env", multiple=True, metavar="NAME=VALUE", help="Its environment.")
-@click.option("-l", "--labels", default="", metavar="KEY=VALUE,…", help="Its labels; run=NAME when not given.")
-@several("--annotations", metavar="KEY=VALUE", text="Its annotations.")
-@click.option("--restart", default="Always", show_default=True, metavar="|".join(RESTARTS), help="When it has ended.")
-@click.option("--image-pull-policy", default="", help="Always, IfNotPresent or Never.")
-@click.option("--privileged", is_flag=True, help="With all rights on its node.")
-@click.option("-i", "--stdin", is_flag=True, help="Pass standard input on.")
-@click.option("-t", "--tty", is_flag=True, help="Give it a terminal.")
-@click.option("--attach/--no-attach", default=None, help="Wait and show what it says; the default with -i.")
-@click.option("--leave-stdin-open", is_flag=True, help="Also after the first who was attached left.")
-@click.option("--rm", is_flag=True, help="Delete it when it has ended.")
-@click.option("-q", "--quiet", is_flag=True, help="Say nothing but what it says.")
-@click.option("--pod-running-timeout", type=DURATION, default=60.0, help="How long it may take to start.")
+@click.option("--image", required=True, help="Image for the container.")
+@click.option(
+    "--command", is_flag=True, help="Use the arguments after -- as the container's command instead of its args."
+)
+@click.option("--port", default=0, help="Port that the container exposes.")
+@click.option("--expose", is_flag=True, help="Also create a ClusterIP Service for the pod. Requires --port.")
+@click.option(
+    "--env", multiple=True, metavar="NAME=VALUE", help="Environment variable to set in the container. Can be repeated."
+)
+@click.option("-l", "--labels", default="", metavar="KEY=VALUE,…", help="Labels for the pod.  [default: run=NAME]")
+@several("--annotations", metavar="KEY=VALUE", text="Annotations for the pod.")
+@click.option(
+    "--restart", default="Always", show_default=True, metavar="|".join(RESTARTS), help="Restart policy of the pod."
+)
+@click.option("--image-pull-policy", default="", help="Image pull policy: Always, IfNotPresent or Never.")
+@click.option("--privileged", is_flag=True, help="Run the container in privileged mode.")
+@click.option("-i", "--stdin", is_flag=True, help="Pass standard input to the container.")
+@click.option("-t", "--tty", is_flag=True, help="Allocate a TTY for the container.")
+@click.option(
+    "--attach/--no-attach",
+    default=None,
+    help="Wait for the container to start, and attach to it.  [default: on with -i]",
+)
+@click.option("--leave-stdin-open", is_flag=True, help="Keep standard input open after the first attach ends.")
+@click.option("--rm", is_flag=True, help="Delete the pod after it exits. Requires --attach or -i.")
+@click.option("-q", "--quiet", is_flag=True, help="Print only the container's output.")
+@click.option(
+    "--pod-running-timeout",
+    type=DURATION,
+    default=60.0,
+    help="How long to wait for the pod to be running.  [default: 60s]",
+)
 @overrides_option
 @writes("steer-run", save_config=True)
 @click.pass_obj
 def run(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
-    """Run one pod: `steer run web --image nginx`; with -it a command: `steer run -it --rm sh --image busybox -- sh`."""
+    """Run an image in a new pod.
+
+    \b
+    Examples:
+      steer run web --image nginx --port 80
+      steer run shell -it --rm --restart Never --image busybox -- sh
+    """
     if not words:
         raise click.UsageError("NAME is required for run")
     attach = options["stdin"] if options["attach"] is None else options["attach"]
@@ -152,14 +173,14 @@ async def _followed(session: Session, client: AsyncClient, name: str, options: d
 
 
 async def _seen(session: Session, client: AsyncClient, name: str, *, begun: bool) -> Pod:
-    """The pod once it has ended, or, when that is enough, `begun`."""
+    """Wait until the pod has finished or, with `begun`, is running."""
     async for event in client.watch(Pod, session.namespace, fields=f"metadata.name={name}"):
         pod: Pod = event.object
         if event.type == "DELETED":
             raise click.ClickException(f'pod "{name}" was deleted')
         if pod.finished or (begun and pod.status.phase == "Running"):
             return pod
-    raise AssertionError("a watch has no end")
+    raise AssertionError("the watch ended unexpectedly")
 
 
 async def _removed(session: Session, client: AsyncClient, documents: list[Document], *, quiet: bool) -> None:

@@ -1,4 +1,4 @@
-"""`top nodes`, `top pods`: what is in use now, as metrics.k8s.io reports it."""
+"""`top nodes` and `top pods`: current resource usage, from metrics.k8s.io."""
 
 from __future__ import annotations
 
@@ -17,10 +17,12 @@ from steersman.types import Node
 
 METRICS: Final = "metrics.k8s.io/v1beta1"
 MEBIBYTE: Final = 1 << 20
-NOT_YET: Final = "metrics not available yet: agents measure every 15 seconds by default"
+NOT_YET: Final = "metrics not available yet: nodes collect them every 15 seconds by default"
 
-sort_option = click.option("--sort-by", type=click.Choice(["cpu", "memory"]), help="The largest first.")
-headers_option = click.option("--no-headers", is_flag=True, help="No line of column names.")
+sort_option = click.option(
+    "--sort-by", type=click.Choice(["cpu", "memory"]), help="Sort by CPU or memory usage, highest first."
+)
+headers_option = click.option("--no-headers", is_flag=True, help="Do not print column headers.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +45,13 @@ class Usage:
 
 @click.group()
 def top() -> None:
-    """Show what nodes or pods use."""
+    """Show the CPU and memory usage of nodes or pods.
+
+    \b
+    Examples:
+      steer top nodes
+      steer top pods --sort-by memory
+    """
 
 
 @top.command(name="nodes")
@@ -53,7 +61,14 @@ def top() -> None:
 @headers_option
 @click.pass_obj
 def nodes(session: Session, /, name: str, **options: Any) -> None:
-    """What nodes use, and which share of what pods may use there."""
+    """Show the CPU and memory usage of nodes.
+
+    Percentages are relative to each node's allocatable resources.
+
+    \b
+    Examples:
+      steer top nodes
+    """
     session.run(lambda client: _nodes(session, client, name, options))
 
 
@@ -80,20 +95,26 @@ async def _nodes(session: Session, client: AsyncClient, name: str, options: dict
 @click.argument("name", required=False, default="", metavar="[POD]")
 @selector_option
 @everywhere_option
-@click.option("--containers", is_flag=True, help="Each container by itself.")
-@click.option("--sum", "total", is_flag=True, help="A last line with the sum.")
+@click.option("--containers", is_flag=True, help="Show the usage of each container.")
+@click.option("--sum", "total", is_flag=True, help="Print the total usage.")
 @sort_option
 @headers_option
 @click.pass_obj
 def pods(session: Session, /, name: str, **options: Any) -> None:
-    """What pods use."""
+    """Show the CPU and memory usage of pods.
+
+    \b
+    Examples:
+      steer top pods --all-namespaces --sort-by cpu
+      steer top pods web-1 --containers
+    """
     session.run(lambda client: _pods(session, client, name, options))
 
 
 async def _pods(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> None:
     everywhere = options["all_namespaces"]
     if everywhere and name:
-        raise click.UsageError("a name belongs to one namespace: leave out --all-namespaces")
+        raise click.UsageError("a resource cannot be retrieved by name across all namespaces")
     namespace = "" if everywhere else session.namespace
     found = await _documents(session, client, "PodMetrics", namespace, name, options["selector"])
     if not found:

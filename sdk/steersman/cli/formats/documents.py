@@ -51,7 +51,7 @@ class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # older release
                 f'unable to match a printer suitable for the output format "{value}", allowed formats are: {allowed}'
             )
         if not template:
-            raise click.ClickException(f"template format specified but no template given: write -o {output}=…")
+            raise click.ClickException(f"template format specified but no template given: use -o {output}=…")
         if output in _FROM_FILES:
             try:
                 template = read_text(Path(template))
@@ -66,14 +66,14 @@ class _OutputFormat(click.ParamType):  # type: ignore[type-arg]  # older release
         return f"{output}={template}"
 
 
-def output_option(*others: str, help: str = "Form of the answer.") -> Callable[[F], F]:  # noqa: A002 - as click calls it
+def output_option(*others: str, help: str = "Output format.") -> Callable[[F], F]:  # noqa: A002 - as click calls it
     """The option `-o` of a command that shows objects; `others` are forms of its own."""
     metavar = "|".join((*PLAIN, *others, "jsonpath=…", "custom-columns=…"))
     return click.option("-o", "--output", type=_OutputFormat(*others), metavar=metavar, help=help)
 
 
 managed_fields_option = click.option(
-    "--show-managed-fields", is_flag=True, help="With managedFields, in JSON and YAML."
+    "--show-managed-fields", is_flag=True, help="Keep managedFields when printing objects as JSON or YAML."
 )
 
 

@@ -1,4 +1,4 @@
-"""How full volume claims are; the cluster measures only those that pods use."""
+"""Disk usage of PersistentVolumeClaims. The cluster measures only claims that pods use."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def sentence(claim: Document) -> str:
     '3Gi of 10Gi (30%); this size is watched, not enforced'
     """
     used, size = (quantity.render("storage", _rounded(number)) for number in (claim["usedBytes"], _size(claim)))
-    more = "" if claim["enforced"] else "; this size is watched, not enforced"
+    more = "" if claim["enforced"] else "; this size is monitored but not enforced"
     return f"{used} of {size} ({share(claim)}){more}"
 
 

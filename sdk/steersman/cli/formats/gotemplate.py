@@ -34,7 +34,7 @@ _ESCAPES: Final = {"n": "\n", "t": "\t", "r": "\r", "0": "\0"}
 
 
 class GoTemplateError(ValueError):
-    """A template that cannot be read, or that does not fit the document."""
+    """The template is invalid, or cannot be applied to the document."""
 
 
 @dataclass(frozen=True, slots=True)

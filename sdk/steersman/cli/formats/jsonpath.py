@@ -41,7 +41,7 @@ _OPERATORS: Final[dict[str, Callable[[Any, Any], bool]]] = {
 
 
 class JsonPathError(ValueError):
-    """A template that cannot be read, or that does not fit the document."""
+    """The template is invalid, or cannot be applied to the document."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Which change a command means: a revision, or the last change that a person made of an object."""
+"""Resolves a command's arguments to a change: a revision, or a user's last change to an object."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ async def change_named(session: Session, client: AsyncClient, what: Sequence[str
         click.UsageError: nothing is named.
     """
     if not what:
-        raise click.UsageError("name a change by its revision, or an object: `steer history` lists what was changed")
+        raise click.UsageError("specify a revision or an object. `steer history` lists recent changes")
     if len(what) == 1 and what[0].isdecimal():
         return pb.ChangeName(revision=int(what[0]))
     target, name = await one(session, client, what)

@@ -1,4 +1,5 @@
-"""A browser's proxy to a cluster: HTTP on this machine, forwarded to a member with the user's own certificate.
+"""The local server of `steer ui`. It forwards the browser's requests to a member, using the user's client
+certificate.
 
     browser ── http://127.0.0.1:PORT ──► LocalProxy ── TLS, client certificate ──► a member's REST port
 
@@ -57,10 +58,10 @@ class Head(NamedTuple):
 
     @classmethod
     def parse(cls, data: bytes) -> Self:
-        """Raises ValueError."""
+        """Parse the request line and headers. Raises ValueError."""
         first, *lines = data.decode("latin-1").removesuffix("\r\n\r\n").split("\r\n")
         if any(re.search(r"[\0\r\n]", line) for line in (first, *lines)):
-            raise ValueError("the member might take a stray line break for the start of another header or request")
+            raise ValueError("line breaks are not allowed in the request line or headers")
         method, target, _ = first.split(" ")
         headers = [line.partition(":") for line in lines]
         return cls(method, target, [(name.lower(), value.strip()) for name, _, value in headers])
@@ -76,7 +77,7 @@ class Head(NamedTuple):
 
     @property
     def subprotocols(self) -> list[str]:
-        """Of a WebSocket."""
+        """The WebSocket subprotocols that the client offers."""
         return [word.strip() for word in self.get("sec-websocket-protocol").split(",") if word.strip()]
 
     @property
@@ -110,7 +111,7 @@ def is_read(path: str) -> bool:
 
 
 class LocalProxy:
-    """See the module. `async with` listens and ends.
+    """Serves the dashboard on loopback and forwards its read requests to the cluster.
 
     Args:
         server: URL of the REST interface.
@@ -145,7 +146,7 @@ class LocalProxy:
         self.port = self._listener.sockets[0].getsockname()[1]
 
     async def stop(self) -> None:
-        """End, with everything under way."""
+        """Stop listening and cancel the open requests."""
         if self._listener is not None:
             self._listener.close()
         for task in self._serving:
@@ -154,7 +155,7 @@ class LocalProxy:
 
     @property
     def address(self) -> str:
-        """Of the page; it signs in once."""
+        """The dashboard's URL, with the single-use sign-in code."""
         return f"http://127.0.0.1:{self.port}{PAGE}#code={self.code}"
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -168,7 +169,7 @@ class LocalProxy:
         except (TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ConnectionError):
             pass  # it is gone, or not a client of ours
         except ValueError:
-            writer.write(_refusal(400, "the request cannot be read"))
+            writer.write(_refusal(400, "malformed request"))
         except asyncio.CancelledError:  # asyncio would report it as a failure
             writer.transport.abort()
         finally:
@@ -178,23 +179,23 @@ class LocalProxy:
     async def _answer(self, head: Head, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         host = head.get("host")
         if (host if host.endswith("]") else host.rpartition(":")[0] or host) not in HOSTS:
-            writer.write(_refusal(421, f"this is no server of {host}"))
+            writer.write(_refusal(421, f"unexpected Host header {host}: use 127.0.0.1 or localhost"))
             return
         if (head.method, head.path) == ("POST", SESSION):
             writer.write(self._sign_in(head.key))
             return
         is_file = _FILE.fullmatch(head.path) and not head.get("upgrade")
         if not is_file and not hmac.compare_digest(head.key.encode(), self._key.encode()):
-            writer.write(_refusal(401, "sign in first: run `steer ui`"))
+            writer.write(_refusal(401, "not signed in: run `steer ui` and open the URL that it prints"))
             return
         if head.method not in ("GET", "HEAD") or not is_read(head.path):
-            writer.write(_refusal(403, "only reading goes through `steer ui`"))
+            writer.write(_refusal(403, "the dashboard is read-only"))
             return
         await self._pass_on(head, reader, writer)
 
     def _sign_in(self, code: str) -> bytes:
         if not self.code or not hmac.compare_digest(code.encode(), self.code.encode()):
-            return _refusal(401, "this address was used already, or is of an earlier `steer ui`: run it again")
+            return _refusal(401, "this sign-in URL has already been used or has expired: run `steer ui` again")
         self.code = ""
         return _response(200, {"key": self._key, **self._about})
 
@@ -209,7 +210,7 @@ class LocalProxy:
             async with asyncio.timeout(CONNECT_S):
                 answers, asks = await asyncio.open_connection(self._host, self._port, ssl=self._tls, limit=CHUNK)
         except (OSError, TimeoutError) as error:
-            writer.write(_refusal(502, f"{self._server} does not answer: {error or 'it takes too long'}"))
+            writer.write(_refusal(502, f"cannot connect to {self._server}: {error or 'timed out'}"))
             return
         try:
             asks.write("\r\n".join((*lines, "", "")).encode("latin-1"))

@@ -1,4 +1,4 @@
-"""`diff`, `history`: what changed between two points in time, what manifests would change, and what became of one object."""
+"""`diff` and `history`: compare manifests or points in time, and list the changes to an object."""
 
 from __future__ import annotations
 
@@ -40,14 +40,22 @@ Pair = tuple[Document | None, Document | None]
 @click.argument("what", nargs=-1, metavar="[TYPE [NAME…] | TYPE/NAME…]")
 @files_option
 @recursive_option
-@click.option("--server-side", is_flag=True, help="With -f: as `apply --server-side` would do it.")
-@click.option("--force-conflicts", is_flag=True, help="With --server-side: take over fields that others own.")
-@click.option("--from", "start", default="", metavar="REVISION|10m|TIME", help="The earlier moment.")
-@click.option("--to", "end", default="0s", metavar="REVISION|10m|TIME", help="The later one.  [default: now]")
+@click.option("--server-side", is_flag=True, help="With -f, compare against the result of a server-side apply.")
+@click.option(
+    "--force-conflicts", is_flag=True, help="With --server-side, take ownership of fields that other managers own."
+)
+@click.option(
+    "--from",
+    "start",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Start of the comparison: a revision, a duration ago or a time.",
+)
+@click.option("--to", "end", default="0s", metavar="REVISION|10m|TIME", help="End of the comparison.  [default: now]")
 @selector_option
 @everywhere_option
-@click.option("-o", "--output", type=click.Choice(["diff", "json"]), default="diff", help="Form of the answer.")
-@click.option("--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="Colour the diff.")
+@click.option("-o", "--output", type=click.Choice(["diff", "json"]), default="diff", help="Output format.")
+@click.option("--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to color the diff.")
 @click.pass_obj
 def diff(
     session: Session,
@@ -60,10 +68,15 @@ def diff(
     color: str,
     **options: Any,
 ) -> int:
-    """Show what `apply -f` would change, or what changed between two points in time: `steer diff --from 10m deploy`.
+    """Compare the cluster with manifests, or with an earlier point in time.
 
-    Without a type, everything but events and leases is compared. Exits with 1 when something differs, like diff, and
-    with 2 when it failed.
+    With --from and no resource type, everything except Events and Leases is compared. The exit code is 0 if there are
+    no differences, 1 if there are, and 2 on errors.
+
+    \b
+    Examples:
+      steer diff -f web.yaml
+      steer diff --from 10m deployments
     """
 
     async def work(client: AsyncClient) -> list[Pair]:
@@ -73,7 +86,7 @@ def diff(
 
     try:
         if bool(files) == bool(start):
-            raise click.UsageError("say what to compare: manifests with -f, or the past with --from")
+            raise click.UsageError("specify either manifests with -f, or a point in time with --from")
         found = [pair for pair in session.run(work) if differ(*pair)]
     except (ApiError, click.ClickException) as error:
         print_errors(error)
@@ -113,7 +126,7 @@ async def _past(
     everywhere = options["all_namespaces"]
     found = await targets(session, client, what) if what else await _everything(session, client)
     if everywhere and any(target.names for target in found):
-        raise click.UsageError("a name belongs to one namespace: leave out --all-namespaces")
+        raise click.UsageError("a resource cannot be retrieved by name across all namespaces")
     first, last = [await client.moment(at, timeout=session.timeout) for at in times]
     if first.revision > last.revision:
         raise click.UsageError(f"--from (revision {first.revision}) comes after --to (revision {last.revision})")
@@ -124,7 +137,9 @@ async def _past(
         present = sorted(old.keys() | new.keys())
         missing = set(target.names) - {name for *_, name in present}
         if missing:
-            raise click.ClickException(f"{target.resource} {', '.join(sorted(missing))}: not there at either moment")
+            raise click.ClickException(
+                f"{target.resource} {', '.join(sorted(missing))}: not found at either point in time"
+            )
         pairs += [(old.get(key), new.get(key)) for key in present]
     return pairs
 
@@ -163,7 +178,7 @@ def differ(old: Document | None, new: Document | None) -> bool:
 
 
 def change_document(old: Document | None, new: Document | None) -> Document:
-    """A difference for programs: which object, what happened, which fields."""
+    """A difference for `-o json`: the object, the type of change and the fields."""
     present = new or old
     assert present is not None
     api_version, kind, namespace, name = identity(present)
@@ -228,17 +243,23 @@ def coloured(line: str) -> str:
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="[TYPE NAME | TYPE/NAME]")
-@click.option("--limit", default=0, help="At most so many writes, the newest.  [default: all that are kept]")
-@click.option("--show", default=0, metavar="REVISION", help="The whole object as it was after that write.")
-@click.option("-o", "--output", type=click.Choice(["wide", "json"]), help="Form of the answer.")
-@click.option("--no-headers", is_flag=True, help="No line of column names.")
+@click.option("--limit", default=0, help="Maximum number of recent changes to show.  [default: all that are retained]")
+@click.option("--show", default=0, metavar="REVISION", help="Print the whole object as it was at this revision.")
+@click.option("-o", "--output", type=click.Choice(["wide", "json"]), help="Output format.")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
 @click.pass_obj
 def history(
     session: Session, what: tuple[str, ...], limit: int, show: int, output: str | None, no_headers: bool
 ) -> int:
-    """Show what became of an object, newest first: who wrote what, when, and what led to it.
+    """Show who changed an object, when and why.
 
-    Without an object: what people changed lately. `steer undo` and `steer trace` take these revisions.
+    Without an object, list the recent changes made by users. Pass the revisions to `steer undo` or `steer trace`.
+
+    \b
+    Examples:
+      steer history
+      steer history deploy/web -o wide
+      steer history deploy/web --show 812
     """
     if not what:
         return _changes(session, limit, output, headers=not no_headers)
@@ -259,7 +280,7 @@ def history(
         print_rows(history_rows(answer, SystemClock().now(), headers=not no_headers, wide=output == "wide"))
         if answer.more or any(entry.before_forgotten for entry in answer.entries):
             reason = "--limit" if answer.more else f"history begins at revision {answer.oldest_revision}"
-            click.echo(f"older writes are not shown: {reason}", err=True)
+            click.echo(f"older changes are not shown: {reason}", err=True)
     return 0
 
 
@@ -290,7 +311,7 @@ def _shown(answer: pb.HistoryResponse, revision: int) -> Document:
         if entry.revision == revision and entry.object.json:
             return msgspec.json.decode(entry.object.json)
     known = ", ".join(str(entry.revision) for entry in answer.entries)
-    raise click.ClickException(f"revision {revision} did not write this object; it was written at {known}")
+    raise click.ClickException(f"revision {revision} did not change this object; its revisions are {known}")
 
 
 def history_rows(answer: pb.HistoryResponse, now: dt.datetime, *, headers: bool, wide: bool = False) -> list[list[str]]:
@@ -320,8 +341,8 @@ def chain_text(entry: pb.HistoryEntry, most: int | None) -> str:
 
 
 def _observed(cause: pb.Cause) -> str:
-    """What is known of a cause whose own history is forgotten."""
-    return f"{cause.revision} <forgotten>" if cause.revision else "-"
+    """The revision of a cause whose history has been compacted."""
+    return f"{cause.revision} <compacted>" if cause.revision else "-"
 
 
 def changed_text(entry: pb.HistoryEntry, most: int | None) -> str:
@@ -331,7 +352,7 @@ def changed_text(entry: pb.HistoryEntry, most: int | None) -> str:
     if entry.kind == pb.WatchEvent.DELETED:
         return "deleted"
     if entry.before_forgotten:
-        return "<the state before is forgotten>"
+        return "<previous state was compacted>"
     secret = entry.object.kind == "Secret"
     texts = [
         change.path
@@ -354,7 +375,7 @@ def _short(value: str) -> str:
 
 
 def history_document(answer: pb.HistoryResponse) -> Document:
-    """The history for programs; values are as in the object."""
+    """The history for `-o json`."""
     return {
         "oldestRevision": answer.oldest_revision,
         "oldestTime": answer.oldest_time,

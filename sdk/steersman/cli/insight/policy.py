@@ -1,4 +1,4 @@
-"""`policy`: rules in Python, tried on a copy of the cluster before they take effect."""
+"""`policy`: test Python policies on a copy of the cluster, and install them."""
 
 from __future__ import annotations
 
@@ -30,19 +30,32 @@ OWN: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "mana
 
 @click.group(cls=LazyGroup)
 def policy() -> None:
-    """Put rules in Python into the cluster (docs/guides/policies.md)."""
+    """Manage policies written in Python.
+
+    See docs/guides/policies.md.
+
+    \b
+    Examples:
+      steer policy apply require_owner.py
+    """
 
 
 @policy.command()
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
-@click.option("--name", default="", help="Instead of the file's.")
-@click.option("--timeout", default=1.0, show_default=True, help="Seconds that a function may take.")
-@click.option("--memory", default=MEMORY, show_default=True, help="MiB that the file's process may take.")
-@click.option("--dry-run", is_flag=True, help="Only try it on a copy of the cluster.")
+@click.option("--name", default="", help="Name of the policy.  [default: derived from the file name]")
+@click.option("--timeout", default=1.0, show_default=True, help="Time limit for each function call, in seconds.")
+@click.option("--memory", default=MEMORY, show_default=True, help="Memory limit for the policy's process, in MiB.")
+@click.option("--dry-run", is_flag=True, help="Test the policy on a copy of the cluster without installing it.")
 @format_option
 @click.pass_obj
 def apply(session: Session, file: Path, name: str, timeout: float, memory: int, dry_run: bool, output: str) -> None:
-    """Try the functions of FILE on a copy of the cluster, then put them into effect."""
+    """Test a Python policy on a copy of the cluster, then install it.
+
+    \b
+    Examples:
+      steer policy apply require_owner.py --dry-run
+      steer policy apply require_owner.py
+    """
     source = read_text(file)
     name = name or file.stem.replace("_", "-").lower()
     document = {
@@ -76,12 +89,12 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
         functions = document["spec"]["functions"]  # type: ignore[index]
         print_json({"name": name, "done": done, "functions": functions, "refused": dict(refused)})
         return
-    print_line(f"pythonpolicy.steersman.io/{name} {done}")
+    print_line(f"pythonpolicy.steersman.io/{name} applied{' (dry run)' if dry_run else ''}")
     for reason, count in refused.most_common():
-        print_line(f"{count} present objects would not be admitted again: {reason}")
+        print_line(f"{count} existing objects would be rejected if they were created now: {reason}")
     mine = [one for one in forecast.made if one.kind != "PythonPolicy"]
     if mine:
-        print_line("It makes:")
+        print_line("The policy creates:")
         own = simulation_pb2.Forecast(revision=forecast.revision, seconds=forecast.seconds, made=mine)
         for line in list(lines_of(own, session.namespace))[:-1]:
             print_line(f"  {line}")
@@ -93,21 +106,23 @@ def described(name: str, source: str, memory: int = MEMORY) -> list[Document]:
         assert process.stdin is not None
         assert process.stdout is not None
         policyworker.write_frame(process.stdin, {"name": name, "source": source, "memory": memory << 20})
-        answer = policyworker.read_frame(process.stdout) or {"error": "its process ended"}
+        answer = policyworker.read_frame(process.stdout) or {"error": "the policy's process exited"}
         process.stdin.close()
     if "error" in answer:
         raise click.ClickException(f"the policy cannot be loaded: {answer['error']}")
     if not answer["result"]:
         raise click.ClickException(
-            "the file has no function with a decorator of steersman.policies: validate, mutate, controller, "
-            "node_filter or node_score"
+            "the file defines no policy: decorate a function with validate, mutate, controller, node_filter or "
+            "node_score from steersman.policies"
         )
     found: list[Document] = answer["result"]
     return found
 
 
 async def tried(copy: Simulation, document: Document) -> Counter[str]:
-    """Why present objects would be refused, were they created now, and how many. Raises click.ClickException: it fails."""
+    """Count the existing objects that the policy would reject, by reason. Raises click.ClickException if the policy
+    fails.
+    """
     functions = [one for one in document["spec"]["functions"] if one["role"] in ("validate", "mutate")]
     refused: Counter[str] = Counter()
     for resource in sorted({resource for one in functions for resource in one.get("resources", ())}):
@@ -120,7 +135,7 @@ async def tried(copy: Simulation, document: Document) -> Counter[str]:
                 continue
             failed = next((text for text in warnings if "was not heeded" in text), "")
             if failed:
-                raise click.ClickException(f"it was not applied, for it fails on {resource}: {failed}")
+                raise click.ClickException(f"the policy was not applied because it fails on {resource}: {failed}")
     return refused
 
 

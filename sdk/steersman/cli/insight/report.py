@@ -1,4 +1,4 @@
-"""`report`: what happened lately, in one file for a bug report."""
+"""`report`: write the cluster's recent history to a file for a bug report."""
 
 from __future__ import annotations
 
@@ -15,11 +15,23 @@ from steersman.v1 import simulation_pb2 as pb
 
 @click.command()
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False), default="steersman-report.gz")
-@click.option("--since", default="", metavar="MOMENT", help="10m, a time or a revision.  [default: 10m]")
+@click.option(
+    "--since",
+    default="",
+    metavar="MOMENT",
+    help="Start of the report: a duration ago, a time or a revision.  [default: 10m]",
+)
 @format_option
 @click.pass_obj
 def report(session: Session, file: Path, since: str, output: str) -> None:
-    """Write what happened in the cluster lately to FILE, for `steer replay`. Values of Secrets are taken out."""
+    """Write the cluster's recent history to a file for a bug report.
+
+    The values of Secrets are removed. `steer replay` reads the file.
+
+    \b
+    Examples:
+      steer report --since 30m report.gz
+    """
 
     async def work(client: AsyncClient) -> None:
         part = file.with_name(f"{file.name}.part")
@@ -37,5 +49,6 @@ def report(session: Session, file: Path, since: str, output: str) -> None:
         print_json({"file": str(file), "bytes": size})
         return
     print_line(
-        f"{file}: {size} bytes. ConfigMaps and containers' environment are in it as they are: look before you send it"
+        f"{file}: {size} bytes. ConfigMaps and environment variables are not redacted: review the file "
+        "before you share it"
     )

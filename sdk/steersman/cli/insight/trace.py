@@ -1,4 +1,4 @@
-"""`trace`: what a change led to, as a waterfall: which step took how long until all containers were ready."""
+"""`trace`: a timeline of the steps from a change until its containers were ready."""
 
 from __future__ import annotations
 
@@ -29,9 +29,14 @@ COLOURS: Final = {"schedule": "cyan", "setup": "blue", "pull": "magenta", "start
 @format_option
 @click.pass_obj
 def trace(session: Session, what: tuple[str, ...], output: str) -> int:
-    """Show what a change led to, decision by decision, until its containers were ready: `steer trace deploy/web`.
+    """Show a timeline from a change until its containers were ready.
 
-    With OTEL_EXPORTER_OTLP_ENDPOINT set, the trace is sent there, too.
+    If OTEL_EXPORTER_OTLP_ENDPOINT is set, the trace is also exported there.
+
+    \b
+    Examples:
+      steer trace deploy/web
+      steer trace 812 -o json
     """
 
     async def work(client: AsyncClient) -> Trace:
@@ -54,9 +59,9 @@ def trace(session: Session, what: tuple[str, ...], output: str) -> int:
 def waterfall(found: Trace, now: dt.datetime, width: int = WIDTH) -> Iterator[str]:
     """The lines of a trace."""
     begun, whole = _time(found.span.start), max(found.seconds, 0.001)
-    state = "until all of it was ready" if found.done else "so far: not all of it is ready"
+    state = "until everything was ready" if found.done else "so far, not yet ready"
     if not found.span.spans:
-        yield f"{found.span.name} (revision {found.revision}): nothing had to be started for it"
+        yield f"{found.span.name} (revision {found.revision}): no containers had to be started"
         return
     yield f"{found.span.name} (revision {found.revision}): {seconds(found.seconds)} {state}"
     rows = list(_rows(found.span.spans, 0))
@@ -75,7 +80,7 @@ def waterfall(found: Trace, now: dt.datetime, width: int = WIDTH) -> Iterator[st
         shown = name if len(name) <= column else f"{name[: column - 1]}…"
         yield f"{shown.ljust(column)}  {' ' * left}{drawn}{' ' * (bar - left - length)} {took}"
     if found.shares:
-        yield "share of the pods' starts: " + ", ".join(f"{kind} {share:.0%}" for kind, share in found.shares.items())
+        yield "share of pod startup time: " + ", ".join(f"{kind} {share:.0%}" for kind, share in found.shares.items())
 
 
 def _rows(spans: tuple[Span, ...], depth: int) -> Iterator[tuple[int, Span]]:

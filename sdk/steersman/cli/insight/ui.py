@@ -1,4 +1,4 @@
-"""`ui`: the cluster's page, in a browser of this machine."""
+"""`ui`: open the dashboard in a local browser."""
 
 from __future__ import annotations
 
@@ -28,14 +28,21 @@ PORT: Final = 7480
 
 @click.command()
 @click.option("--port", type=click.IntRange(0, 65535), help=f"Local port.  [default: {PORT}, or a free one]")
-@click.option("--open/--no-open", "opens", default=True, help="Open a browser, where there is a screen.")
-@click.option("-o", "--output", type=click.Choice(["json"]), help="Print the address as a document.")
+@click.option(
+    "--open/--no-open", "opens", default=True, help="Open a browser if a display is available.  [default: open]"
+)
+@click.option("-o", "--output", type=click.Choice(["json"]), help="Output format.")
 @click.pass_obj
 def ui(session: Session, port: int | None, opens: bool, output: str | None) -> None:
-    """Open the cluster's page: everything live, as it was, and why.
+    """Open the dashboard in a browser.
 
-    It shows what you may see and changes nothing, until this command ends. The address signs in one browser: for
-    another one run the command again.
+    The dashboard is read-only, uses your permissions, and is served until you stop this command. The printed URL
+    signs in one browser. Run the command again for another browser.
+
+    \b
+    Examples:
+      steer ui
+      steer ui --port 8080 --no-open
     """
     cluster = configuration.load(session.config, session.cluster)
     headers = [(part.title(), value) for part, value in session.acting]
@@ -56,7 +63,7 @@ async def _serve(proxy: LocalProxy, port: int | None, opens: bool, output: str |
     if output:
         click.echo(json.dumps({"url": address}))
     else:
-        click.echo(f"{address}\nThe address signs in one browser. Ctrl-C ends the page.")
+        click.echo(f"{address}\nThis URL signs in one browser. Press Ctrl-C to stop the dashboard.")
     if opens and _has_screen():
         await asyncio.to_thread(webbrowser.open, address)
     await interrupted()
@@ -78,7 +85,7 @@ def _tls(cluster: ClusterConfig) -> ssl.SSLContext:
 
 
 def _ask(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[str, str], timeout: float) -> None:
-    """See whether the cluster answers and has the page, before anybody opens it. Raises ClickException."""
+    """Check that the cluster is reachable and serves the dashboard. Raises click.ClickException."""
     server = server_of(cluster)
     parts = urlsplit(server)
     connection = http.client.HTTPSConnection(parts.hostname or "", parts.port or 443, timeout=timeout, context=tls)
@@ -88,13 +95,13 @@ def _ask(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[str, str], t
         body: Any = answer.read()
     except (http.client.HTTPException, OSError) as error:
         raise click.ClickException(
-            f"cluster {cluster.name} does not answer at {server}: {error or type(error).__name__}"
+            f"cannot connect to cluster {cluster.name} at {server}: {error or type(error).__name__}"
         ) from None
     finally:
         connection.close()
     if answer.status == 404:
         raise click.ClickException(
-            f"the members of cluster {cluster.name} are of a version without the page: upgrade them"
+            f"cluster {cluster.name} runs a version without the dashboard: upgrade its control plane"
         )
     if answer.status != 200:
         try:

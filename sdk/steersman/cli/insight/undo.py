@@ -1,4 +1,4 @@
-"""`undo`: take a change back, over all its objects."""
+"""`undo`: revert a change in all the objects that it wrote."""
 
 from __future__ import annotations
 
@@ -14,22 +14,28 @@ from steersman.client import AsyncClient
 from steersman.undoing import Step, Undoing
 
 DONE: Final = {
-    "change": "changed back",
-    "create": "created again",
+    "change": "reverted",
+    "create": "recreated",
     "delete": "deleted",
-    "none": "as it was before already",
+    "none": "unchanged",
 }
 
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="REVISION | TYPE NAME | TYPE/NAME")
-@click.option("--dry-run", is_flag=True, help="Only say what would be done.")
+@click.option("--dry-run", is_flag=True, help="Show what would be reverted without changing anything.")
 @format_option
 @click.pass_obj
 def undo(session: Session, what: tuple[str, ...], dry_run: bool, output: str) -> int:
-    """Take a change back: all that one command wrote, as `steer history` lists it; or the last change of an object.
+    """Revert a change.
 
-    Nothing is done where somebody has changed the same fields since. Undoing is a change, too, and can be undone.
+    Specify a revision from `steer history` to revert everything that one command wrote, or an object to revert its
+    last change. Nothing is reverted if the same fields have been changed since. An undo can itself be undone.
+
+    \b
+    Examples:
+      steer undo deploy/web
+      steer undo 812 --dry-run
     """
 
     async def work(client: AsyncClient) -> Undoing:
@@ -44,9 +50,9 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, output: str) ->
         for step in found.steps:
             _print(step, dry_run=dry_run, stopped=conflicts)
         if conflicts:
-            click.echo(f"error: change {found.revision} was not undone: others have worked on it since", err=True)
+            click.echo(f"error: change {found.revision} was not undone: it conflicts with later changes", err=True)
         elif found.undone_by:
-            click.echo(f"change {found.revision} is undone; to have it again: steer undo {found.undone_by}")
+            click.echo(f"change {found.revision} was undone. To redo it, run: steer undo {found.undone_by}")
     return 0 if found.done or (dry_run and not conflicts) else 1
 
 

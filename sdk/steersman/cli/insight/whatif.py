@@ -1,7 +1,7 @@
-"""`whatif`: a command on a copy of the cluster, and what would become of it.
+"""`whatif`: run a command on a simulated copy of the cluster, and print the outcome.
 
-The command is the same code as without `whatif`: only its session is another one, whose client speaks to a simulation. What
-it prints is withheld, because nothing of it was done.
+The command's code is the same as without `whatif`, but its session's client is connected to a simulation. The
+command's own output is suppressed, because nothing really happened.
 """
 
 from __future__ import annotations
@@ -92,6 +92,8 @@ class _Whatif(LazyGroup):
                 code = super().invoke(ctx)
             except (ApiError, click.ClickException) as error:
                 failure = error
+            except click.exceptions.Exit as finished:  # --help
+                code = finished.exit_code
         trial: Trial = ctx.obj
         forecast = trial.forecast
         refused = forecast is not None and bool(forecast.refused)
@@ -115,10 +117,16 @@ class _Whatif(LazyGroup):
 @format_option
 @click.pass_context
 def whatif(ctx: click.Context, output: str) -> None:  # noqa: ARG001 - read by `_Whatif`
-    """Say what a command would lead to, and change nothing: `steer whatif drain node-1`.
+    """Predict the effects of a command without changing the cluster.
 
-    The command runs on a copy of the cluster, with the real admission, controllers and scheduler, until nothing changes any
-    more. You see what you may read.
+    The command runs on a copy of the cluster, with the real admission checks, controllers and scheduler, until the
+    copy stops changing. Only objects that you may read are shown.
+
+    \b
+    Examples:
+      steer whatif drain node-1 --ignore-daemonsets
+      steer whatif apply -f web.yaml
+      steer whatif kill-node node-2
     """
     given: Session = ctx.obj
     ctx.obj = Trial(given.cluster, given.namespace, given.config, given.timeout, given.acting)
@@ -128,7 +136,12 @@ def whatif(ctx: click.Context, output: str) -> None:  # noqa: ARG001 - read by `
 @click.argument("names", nargs=-1, required=True, metavar="NODE…")
 @click.pass_obj
 def kill_node(session: Trial, names: tuple[str, ...]) -> None:
-    """Simulate a power loss on nodes."""
+    """Simulate a power loss on nodes.
+
+    \b
+    Examples:
+      steer whatif kill-node node-2
+    """
 
     async def work(_client: AsyncClient) -> None:
         await session.copy.kill_nodes(*names)
@@ -137,13 +150,13 @@ def kill_node(session: Trial, names: tuple[str, ...]) -> None:
 
 
 def lines_of(forecast: pb.Forecast, namespace: str) -> Iterator[str]:
-    """A forecast for people; pods of one workload are shown together."""
+    """A forecast as lines of text. Pods of one workload are shown together."""
     rows = list(_rows(forecast, namespace))
     yield from aligned(rows)
     if not rows:
         yield "Nothing would change."
     if forecast.hidden:
-        yield f"Besides, {forecast.hidden} objects would change that you may not read."
+        yield f"{forecast.hidden} more objects would change, which you do not have permission to read."
     for assumption in forecast.assumptions:
         yield f"Assumed: {assumption}."
     yield (
@@ -160,17 +173,17 @@ def _rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
         yield ["refused", name(thing), thing.reason]
     for thing in forecast.changed:
         yield ["changed", name(thing), "; ".join(filter(None, (_fields(thing), thing.reason)))]
-    for what, things in (("made", forecast.made), ("removed", forecast.removed)):
+    for what, things in (("created", forecast.made), ("removed", forecast.removed)):
         for thing in things:
             if not thing.workload:
-                lost = "nothing takes its place" if what == "removed" and thing.kind == "Pod" else ""
+                lost = "will not be replaced" if what == "removed" and thing.kind == "Pod" else ""
                 yield [what, name(thing), "; ".join(filter(None, (_place("on", [thing]), thing.reason, lost)))]
         for pods in _together(things):
             yield [what, _pods(pods, namespace), _place("on", pods)]
     moves = {(move.new.namespace, move.new.name): move.old for move in forecast.moved}
     for pods in _together(move.new for move in forecast.moved):
         old = [moves[pod.namespace, pod.name] for pod in pods]
-        yield ["replaced", _pods(pods, namespace), f"{_place('on', old)} by others {_place('on', pods)}"]
+        yield ["replaced", _pods(pods, namespace), f"{_place('on', old)} by new pods {_place('on', pods)}"]
     for what, things in (("pending", forecast.pending), ("not ready", forecast.unready)):
         for thing in things:
             if not thing.workload:
@@ -181,7 +194,7 @@ def _rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
 
 
 def _together(things: Iterable[Thing]) -> Iterable[list[Thing]]:
-    """Pods by what made them."""
+    """Group pods by their workload."""
     found: dict[tuple[str, str], list[Thing]] = {}
     for thing in things:
         if thing.workload:

@@ -1,4 +1,4 @@
-"""`why`: the cause of an object's state in one sentence, and what it rests on.
+"""`why`: explain an object's state in one sentence, with the evidence.
 
 steer why pod/web-1                  why it waits, restarts, is not ready, is on that node, or is gone
 steer why svc/web --from client      why this pod does not reach it
@@ -40,18 +40,38 @@ Found = tuple[Answer, list[str]]  # with the end of the output that it points to
 @click.argument("what", nargs=-1, metavar="[TYPE] NAME | TYPE/NAME | VERB TYPE[/NAME]")
 @files_option
 @recursive_option
-@click.option("--at", default="", metavar="REVISION|10m|TIME", help="Why it was so at that moment.")
-@click.option("--since", default="", metavar="REVISION|10m|TIME", help="What changed since then, when it worked.")
-@click.option("--from", "client", default="", metavar="POD", help="Of a Service: why this pod does not reach it.")
+@click.option(
+    "--at",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Explain the state at an earlier point: a revision, a duration ago or a time.",
+)
+@click.option(
+    "--since",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Show what has changed since this point, when the object last worked.",
+)
+@click.option(
+    "--from", "client", default="", metavar="POD", help="For a Service, explain why this pod cannot reach it."
+)
 @format_option
 @click.pass_obj
 def why(
     session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recursive: bool, output: str, **options: str
 ) -> int:
-    """Say why an object is as it is, and what to do: `steer why pod/web`.
+    """Explain why an object is in its current state, and how to fix it.
 
-    It knows objects that are gone, too, and who deleted them. With a VERB it says why you may do that, or not; with -f, why
-    the cluster refuses a manifest.
+    For a deleted object, it shows who deleted it. With a VERB, it explains why the action is allowed or denied. With
+    -f, it explains why the cluster rejects a manifest.
+
+    \b
+    Examples:
+      steer why pod/web-1
+      steer why svc/web --from client
+      steer why deploy/web --since 30m
+      steer why delete pods
+      steer why -f web.yaml
     """
 
     async def work(api: AsyncClient) -> list[Found]:
@@ -103,7 +123,7 @@ async def _meant(session: Session, api: AsyncClient, what: Sequence[str]) -> tup
 
 
 async def _refusals(session: Session, api: AsyncClient, files: Sequence[str], *, recursive: bool) -> list[Answer]:
-    """What the cluster would say to manifests."""
+    """Explain whether the cluster would accept each manifest."""
     manifests = read_manifests(files, recursive=recursive)
     found = []
     for manifest, (target, namespace) in zip(manifests, await targets_of(session, api, manifests), strict=True):
@@ -124,13 +144,13 @@ def _print(found: Answer, lines: Sequence[str]) -> None:
     if lines and found.log is not None:
         which = f"{found.log.pod} -c {found.log.container}{' --previous' if found.log.previous else ''}"
         words = tuple(Finding(text=line) for line in lines)
-        findings.insert(0, Finding(text=f"its last words (steer logs {which}):", findings=words))
+        findings.insert(0, Finding(text=f"last log lines (steer logs {which}):", findings=words))
     for line in tree(findings, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
         click.echo(line)
     if found.state == "unknown":
-        click.echo(f"looked at: {', '.join(found.looked_at)}")
+        click.echo(f"checked: {', '.join(found.looked_at)}")
     if found.hidden:
-        click.echo(f"left out, because you may not read them: {', '.join(found.hidden)}", err=True)
+        click.echo(f"omitted because you do not have permission to read them: {', '.join(found.hidden)}", err=True)
 
 
 async def last_lines(api: AsyncClient, namespace: str, log: LogReference) -> list[str]:

@@ -1,4 +1,4 @@
-"""`apply`, `replace`: stored objects become what manifests say."""
+"""`apply` and `replace`: create or update objects from manifests."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ from steersman.v1 import objects_pb2 as pb
 VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
 _DONE: Final = {"CREATED": "created", "CHANGED": "configured", "UNCHANGED": "unchanged"}
 validate_option = click.option(
-    "--validate", type=click.Choice(list(VALIDATIONS)), default="strict", help="What becomes of unknown fields."
+    "--validate",
+    type=click.Choice(list(VALIDATIONS)),
+    default="strict",
+    help="How to handle unknown or duplicate fields: fail (strict), warn, or ignore them.  [default: strict]",
 )
 
 
@@ -45,8 +48,10 @@ LAST_APPLIED: Final = {
 @selector_option
 @writes(FIELD_MANAGER)
 @validate_option
-@click.option("--server-side", is_flag=True, help="Merge by ownership of fields instead of what was applied last.")
-@click.option("--force-conflicts", is_flag=True, help="With --server-side: take over fields that others own.")
+@click.option("--server-side", is_flag=True, help="Use server-side apply, which tracks the owner of each field.")
+@click.option(
+    "--force-conflicts", is_flag=True, help="With --server-side, take ownership of fields that other managers own."
+)
 @click.pass_context
 def apply(
     context: click.Context,
@@ -58,7 +63,14 @@ def apply(
     server_side: bool,
     force_conflicts: bool,
 ) -> int:
-    """Make objects as manifests say, creating or changing what is needed."""
+    """Create or update objects from manifests.
+
+    \b
+    Examples:
+      steer apply -f web.yaml
+      steer apply -R -f manifests/
+      steer apply --server-side -f web.yaml
+    """
     if context.invoked_subcommand:
         return 0
     if force_conflicts and not server_side:
@@ -85,8 +97,8 @@ def apply(
         print_warnings(result.warnings)
         if server_side and result.error is not None and result.error.reason == "Conflict":
             raise click.ClickException(
-                f"{result.error.message}\nLeave these fields out of the manifest, give them the values that they have, "
-                "or take them over with --force-conflicts."
+                f"{result.error.message}\nRemove these fields from the manifest, set them to their current values, "
+                "or take ownership of them with --force-conflicts."
             )
         how.print_result(result.document, "serverside-applied" if server_side else _DONE[result.outcome])
 
@@ -113,13 +125,18 @@ def apply(
 @recursive_option
 @writes("steer-replace", save_config=True)
 @validate_option
-@click.option("--force", is_flag=True, help="Delete the objects, then create them again.")
+@click.option("--force", is_flag=True, help="Delete the objects and recreate them.")
 @cascade_option
 @grace_option
 @click.option(
-    "--timeout", type=DURATION, default=0.0, help="With --force, how long to wait for the old ones to be gone."
+    "--timeout",
+    type=DURATION,
+    default=0.0,
+    help="With --force, how long to wait for the old objects to be deleted. 0 means no limit.",
 )
-@click.option("--subresource", type=click.Choice(["status", "scale"]), default=None, help="Replace only this.")
+@click.option(
+    "--subresource", type=click.Choice(["status", "scale"]), default=None, help="Replace only this subresource."
+)
 @click.pass_obj
 def replace(
     session: Session,
@@ -132,7 +149,13 @@ def replace(
     subresource: str | None,
     **deletion: Any,
 ) -> int:
-    """Put whole objects in place of stored ones: `steer replace -f web.yaml`; with --force by deleting these first."""
+    """Replace existing objects with those in manifests.
+
+    \b
+    Examples:
+      steer replace -f web.yaml
+      steer replace --force -f job.yaml
+    """
     if not force and (deletion["grace_period"] is not None or deletion["timeout"]):
         raise click.ClickException("--grace-period and --timeout must have --force specified")
 

@@ -51,12 +51,18 @@ ALIASES = {
 @recursive_option
 @writes("steer-create", save_config=True)
 @validate_option
-@click.option("--edit", is_flag=True, help="Open them in $EDITOR first.")
+@click.option("--edit", is_flag=True, help="Edit the manifests in $EDITOR before creating the objects.")
 @click.pass_context
 def create(
     context: click.Context, files: tuple[str, ...], recursive: bool, how: WriteOptions, validate: str, edit: bool
 ) -> int:
-    """Create objects from manifests with -f, or with a subcommand: `steer create deployment web --image …`."""
+    """Create objects from manifests, or with a subcommand.
+
+    \b
+    Examples:
+      steer create -f web.yaml
+      steer create deployment web --image nginx
+    """
     if context.invoked_subcommand:
         return 0
     session: Session = context.obj

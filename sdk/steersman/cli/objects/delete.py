@@ -1,4 +1,4 @@
-"""`delete`: objects by name, label or manifest, and the wait until they are gone."""
+"""`delete`: delete objects by name, selector or manifest, and wait until they are gone."""
 
 from __future__ import annotations
 
@@ -38,9 +38,13 @@ cascade_option = click.option(
     metavar="|".join(CASCADES),
     default="background",
     show_default=True,
-    help="What becomes of owned objects.",
+    help="How dependents are deleted: in the background, first (foreground), or not at all (orphan).",
 )
-grace_option = click.option("--grace-period", type=int, help="Seconds that pods get to end; 0 only with --force.")
+grace_option = click.option(
+    "--grace-period",
+    type=int,
+    help="Seconds that each pod is given to terminate. 0 requires --force.  [default: the pod's own]",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,17 +125,33 @@ async def _gone(client: AsyncClient, target: Target, name: str, namespace: str, 
 @click.argument("what", nargs=-1, metavar="[TYPE NAME… | TYPE/NAME…]")
 @choices
 @grace_option
-@click.option("--force", is_flag=True, help="Do not wait for the pod to end.")
-@click.option("--now", is_flag=True, help="A grace period of one second.")
+@click.option(
+    "--force", is_flag=True, help="Remove pods from the API immediately, without waiting for their containers to stop."
+)
+@click.option("--now", is_flag=True, help="Shut down immediately. The same as --grace-period=1.")
 @cascade_option
 @click.option("--wait/--no-wait", default=True, show_default=True, help="Wait until the objects are gone.")
-@click.option("--timeout", type=DURATION, default=0.0, help="How long to wait, as 90s or 5m; 0: as long as it takes.")
-@click.option("--ignore-not-found", is_flag=True, help="A missing object is no error, as with --all and selectors.")
+@click.option(
+    "--timeout",
+    type=DURATION,
+    default=0.0,
+    help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
+)
+@click.option(
+    "--ignore-not-found", is_flag=True, help="Do not fail if an object does not exist. Implied by --all and selectors."
+)
 @dry_run_option(client=False)
 @output_option()
 @click.pass_obj
 def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
-    """Delete objects and wait until they are gone."""
+    """Delete objects by name, selector or manifest.
+
+    \b
+    Examples:
+      steer delete pod web-1
+      steer delete pods,services -l app=web
+      steer delete -f web.yaml
+    """
     grace, force = options["grace_period"], options["force"]
     if options["now"]:
         if grace is not None:

@@ -1,4 +1,4 @@
-"""`describe`: an object, with what belongs to it and its events."""
+"""`describe`: show an object with its related objects and events."""
 
 from __future__ import annotations
 
@@ -26,7 +26,14 @@ def describe(
     selector: str,
     all_namespaces: bool,
 ) -> None:
-    """Show the details of objects in readable form, events included."""
+    """Show the details of objects, including their events.
+
+    \b
+    Examples:
+      steer describe pod web-1
+      steer describe nodes
+      steer describe pods -l app=web
+    """
 
     async def work(client: AsyncClient) -> None:
         if files:

@@ -1,4 +1,4 @@
-"""`api-resources`, `api-versions`, `cluster-info`: what the cluster offers, and where."""
+"""`api-resources`, `api-versions` and `cluster-info`: API discovery."""
 
 from __future__ import annotations
 
@@ -21,13 +21,18 @@ def _group(info: pb.KindInfo) -> str:
 
 
 @click.command()
-@click.option("--no-headers", is_flag=True, help="No line of column names.")
-@click.option("-o", "--output", type=click.Choice(["json", "name", "wide", "yaml"]), help="Form of the answer.")
-@click.option("--api-group", default=None, help="Only of this group; '' for the core's.")
-@click.option("--namespaced", type=bool, default=None, help="Only those in namespaces, or (false) outside.")
-@several("--categories", text="Only those that are in all these categories, as all.")
-@several("--verbs", text="Only those that know all these verbs.")
-@click.option("--sort-by", type=click.Choice(["name", "kind"]), help="Instead of by group.")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@click.option("-o", "--output", type=click.Choice(["json", "name", "wide", "yaml"]), help="Output format.")
+@click.option("--api-group", default=None, help="Limit to resources in this API group. Use '' for the core group.")
+@click.option(
+    "--namespaced",
+    type=bool,
+    default=None,
+    help="Limit to namespaced resources (true) or cluster-scoped resources (false).",
+)
+@several("--categories", text="Limit to resources in all of these categories.")
+@several("--verbs", text="Limit to resources that support all of these verbs.")
+@click.option("--sort-by", type=click.Choice(["name", "kind"]), help="Sort by name or kind instead of by API group.")
 @click.pass_obj
 def api_resources(
     session: Session,
@@ -39,7 +44,13 @@ def api_resources(
     verbs: tuple[str, ...],
     sort_by: str | None,
 ) -> None:
-    """List the kinds that the cluster serves."""
+    """List the API resources that the server supports.
+
+    \b
+    Examples:
+      steer api-resources
+      steer api-resources --api-group apps -o wide
+    """
     kinds = [
         info
         for info in session.run(session.kinds)
@@ -94,7 +105,12 @@ def resource_list(kinds: Iterable[pb.KindInfo]) -> dict[str, Any]:
 @click.command()
 @click.pass_obj
 def api_versions(session: Session) -> None:
-    """List the groups that the cluster serves, with their versions."""
+    """List the API versions that the server supports, as GROUP/VERSION.
+
+    \b
+    Examples:
+      steer api-versions
+    """
     for version in sorted({info.api_version for info in session.run(session.kinds)}):
         click.echo(version)
 
@@ -102,7 +118,12 @@ def api_versions(session: Session) -> None:
 @click.command()
 @click.pass_obj
 def cluster_info(session: Session) -> None:
-    """Show the address of the control plane."""
+    """Show the addresses of the control plane.
+
+    \b
+    Examples:
+      steer cluster-info
+    """
     session.run(lambda client: client.cluster_status(timeout=session.timeout))  # checks that it responds
     found = configuration.load(session.config, session.cluster)
     click.echo(f"Kubernetes control plane is running at {server_of(found)}")

@@ -1,4 +1,4 @@
-"""`edit`: stored objects in an editor."""
+"""`edit`: edit objects in a text editor."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def _editor_command(editor: str) -> list[str]:
 
 
 def edited(text: str) -> str:
-    """What the user's editor makes of `text`, without the comment lines at its beginning. Raises
+    """Open `text` in the user's editor, and return the result without its leading comments. Raises
     click.ClickException.
     """
     editor = (
@@ -54,11 +54,11 @@ def edited(text: str) -> str:
         lines = read_text(path).replace("\r\n", "\n").splitlines(keepends=True)
     except FileNotFoundError as error:
         raise click.ClickException(
-            f'unable to launch the editor "{editor}": set EDITOR to one that is there'
+            f'unable to launch the editor "{editor}": set EDITOR to an installed editor'
         ) from error
     except ValueError as error:
         kept = path.rename(path.with_suffix(".kept.yaml"))
-        raise click.ClickException(f"cannot read what the editor wrote, which is kept in {kept}: {error}") from error
+        raise click.ClickException(f"cannot read the edited file, which was saved as {kept}: {error}") from error
     finally:
         path.unlink(missing_ok=True)
     if code != 0:
@@ -67,7 +67,7 @@ def edited(text: str) -> str:
 
 
 HELP: Final = (
-    "# Lines at the beginning that start with # are left out. An empty or unchanged file changes nothing.\n#\n"
+    "# Edit the object below. These comment lines are ignored. An empty or unchanged file cancels the edit.\n#\n"
 )
 
 
@@ -86,7 +86,14 @@ def _kept(text: str) -> None:
 @writes("steer-edit", client=False, save_config=True)
 @click.pass_obj
 def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
-    """Open an object in $EDITOR and store what was changed; what is refused is opened again, with the reasons."""
+    """Edit an object in your editor.
+
+    The editor is $KUBE_EDITOR or $EDITOR. If the server rejects the result, the file is reopened with the errors.
+
+    \b
+    Examples:
+      steer edit deploy/web
+    """
 
     async def work(client: AsyncClient) -> None:
         target, name = await one(session, client, what)

@@ -1,4 +1,4 @@
-"""`events`: what controllers and agents report about objects."""
+"""`events`: list the events that controllers and agents record."""
 
 from __future__ import annotations
 
@@ -13,14 +13,20 @@ from steersman.cli.objects.get import everywhere_option, get
 
 @click.command()
 @everywhere_option
-@click.option("--for", "subject", default="", metavar="TYPE/NAME", help="Only events of this object.")
-@click.option("--types", default="", help="Only these types, as Warning.")
-@click.option("-w", "--watch", is_flag=True, help="Go on and show new ones.")
+@click.option("--for", "subject", default="", metavar="TYPE/NAME", help="Show only the events of this object.")
+@click.option("--types", default="", help="Show only events of this type: Normal or Warning.")
+@click.option("-w", "--watch", is_flag=True, help="After listing the events, watch for more.")
 @output_option("wide")
-@click.option("--no-headers", is_flag=True, help="No line of column names.")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
 @click.pass_context
 def events(context: click.Context, /, subject: str, types: str, watch: bool, **options: Any) -> int:
-    """Show what happened, oldest first."""
+    """List events, oldest first.
+
+    \b
+    Examples:
+      steer events --for pod/web-1
+      steer events --types Warning --all-namespaces --watch
+    """
     session: Session = context.obj
     selectors = [f"type={types}"] if types else []
     if subject:

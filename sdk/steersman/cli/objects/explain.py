@@ -1,4 +1,4 @@
-"""`explain`: what the fields of a kind mean, by the schemas that the cluster validates with."""
+"""`explain`: show the documentation of fields, from the cluster's schemas."""
 
 from __future__ import annotations
 
@@ -129,11 +129,17 @@ def _listed(schemas: Schemas, place: Schema, indent: str, within: frozenset[str]
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="TYPE[.FIELD…]")
-@click.option("--recursive", is_flag=True, help="All fields below, without what they mean.")
-@click.option("--api-version", default="", metavar="GROUP/VERSION", help="Of this version of the kind.")
+@click.option("--recursive", is_flag=True, help="List all nested fields, without descriptions.")
+@click.option("--api-version", default="", metavar="GROUP/VERSION", help="API version of the resource to explain.")
 @click.pass_obj
 def explain(session: Session, what: tuple[str, ...], recursive: bool, api_version: str) -> None:
-    """Show what a kind's fields mean: `steer explain pod.spec.containers`, `steer explain deploy --recursive`."""
+    """Show the documentation of a resource and its fields.
+
+    \b
+    Examples:
+      steer explain pod.spec.containers
+      steer explain deployment --recursive
+    """
     if not what:
         raise click.ClickException(
             f'You must specify the type of resource to explain. Use "{program()} api-resources" for a complete list '

@@ -23,9 +23,13 @@ T = TypeVar("T")
 Document = dict[str, Any]
 Chosen = list[tuple[Target, str]]  # with the namespace, "" for all
 
-selector_option = click.option("-l", "--selector", default="", help="Label selector, as app=web,tier in (a,b).")
-fields_option = click.option("--field-selector", default="", help="Field selector, as spec.nodeName=node-1.")
-everywhere_option = click.option("-A", "--all-namespaces", is_flag=True, help="In every namespace.")
+selector_option = click.option(
+    "-l", "--selector", default="", help="Label selector to filter on, such as app=web or 'tier in (a,b)'."
+)
+fields_option = click.option(
+    "--field-selector", default="", help="Field selector to filter on, such as spec.nodeName=node-1."
+)
+everywhere_option = click.option("-A", "--all-namespaces", is_flag=True, help="Select objects in all namespaces.")
 
 
 @click.command()
@@ -37,23 +41,41 @@ everywhere_option = click.option("-A", "--all-namespaces", is_flag=True, help="I
 @everywhere_option
 @output_option("wide")
 @managed_fields_option
-@click.option("-w", "--watch", is_flag=True, help="Go on and show every change.")
-@click.option("--watch-only", is_flag=True, help="Show changes only, not what there is.")
+@click.option("-w", "--watch", is_flag=True, help="After listing the objects, watch for changes.")
+@click.option("--watch-only", is_flag=True, help="Watch for changes without listing the objects first.")
 @click.option(
-    "--output-watch-events", is_flag=True, help="With --watch: tell whether it was added, modified or deleted."
+    "--output-watch-events", is_flag=True, help="With --watch, show the event type: ADDED, MODIFIED or DELETED."
 )
-@click.option("--no-headers", is_flag=True, help="No line of column names.")
-@click.option("--show-labels", is_flag=True, help="One more column with all labels.")
-@click.option("-L", "--label-columns", multiple=True, metavar="KEY,…", help="One more column for each of these labels.")
-@click.option("--show-kind", is_flag=True, help="Names with their kinds.")
-@click.option("--sort-by", default="", metavar="PATH", help="Sort by a field, as .metadata.creationTimestamp.")
-@click.option("--subresource", type=click.Choice(["status", "scale"]), help="Show this of the objects.")
-@click.option("--ignore-not-found", is_flag=True, help="A missing object is no error.")
-@click.option("--chunk-size", hidden=True, help="Lists come whole over gRPC.")
-@click.option("--at", default="", metavar="REVISION|10m|TIME", help="As it was then.")
+@click.option("--no-headers", is_flag=True, help="Do not print column headers.")
+@click.option("--show-labels", is_flag=True, help="Show all labels as the last column.")
+@click.option("-L", "--label-columns", multiple=True, metavar="KEY,…", help="Show these labels as columns.")
+@click.option("--show-kind", is_flag=True, help="Prefix each name with its resource type.")
+@click.option(
+    "--sort-by", default="", metavar="PATH", help="Sort by a JSONPath expression, such as .metadata.creationTimestamp."
+)
+@click.option(
+    "--subresource", type=click.Choice(["status", "scale"]), help="Show this subresource instead of the object."
+)
+@click.option("--ignore-not-found", is_flag=True, help="Do not fail if an object does not exist.")
+@click.option("--chunk-size", hidden=True, help="Accepted for compatibility with kubectl. It has no effect.")
+@click.option(
+    "--at",
+    default="",
+    metavar="REVISION|10m|TIME",
+    help="Show the state at an earlier point: a revision, a duration ago or a time.",
+)
 @click.pass_obj
 def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recursive: bool, **options: Any) -> int:
-    """Show objects: `steer get pods -o wide`, `steer get deploy/web -o yaml`, `steer get pods --at 10m`."""
+    """Display one or many objects.
+
+    \b
+    Examples:
+      steer get pods -o wide
+      steer get deploy/web -o yaml
+      steer get pods -l app=web --watch
+      # Show the pods as they were ten minutes ago
+      steer get pods --at 10m
+    """
 
     async def work(client: AsyncClient) -> int:
         if files:
@@ -83,7 +105,7 @@ async def shown(session: Session, client: AsyncClient, chosen: Chosen, options: 
         raise click.UsageError("--output-watch-events option can only be used with --watch or --watch-only")
     if options["at"]:
         if watch:
-            raise click.UsageError("the past does not change: leave out --watch")
+            raise click.UsageError("--at cannot be combined with --watch")
         # Resolved once, so that all kinds and pages show one state.
         options["at"] = (await client.moment(options["at"], timeout=session.timeout)).at
     if watch:

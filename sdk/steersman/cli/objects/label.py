@@ -1,4 +1,4 @@
-"""`label`, `annotate`: `steer label pod web-1 tier=front old-`."""
+"""`label` and `annotate`: update the labels and annotations of objects."""
 
 from __future__ import annotations
 
@@ -20,10 +20,11 @@ _LABEL_VALUE: Final = re.compile(r"(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?")
 
 @dataclass(frozen=True, slots=True)
 class MetadataField:
-    """One of the two maps of metadata that carry marks."""
+    """The differences between updating labels and updating annotations."""
 
     field: str
     noun: str
+    command: str
     clash: Callable[[list[str]], str]  # how existing values are reported
     done: Callable[[Mapping[str, str], Mapping[str, str]], str]  # by what was there before and after
 
@@ -32,10 +33,11 @@ def _labeled(before: Mapping[str, str], after: Mapping[str, str]) -> str:
     return "not labeled" if before == after else "unlabeled" if len(after) < len(before) else "labeled"
 
 
-LABELS: Final = MetadataField("labels", "label", "\n".join, _labeled)
+LABELS: Final = MetadataField("labels", "label", "label", "\n".join, _labeled)
 ANNOTATIONS: Final = MetadataField(
     "annotations",
     "annotation",
+    "annotate",
     lambda clashes: f"--overwrite is false but found the following declared annotation(s): {'; '.join(clashes)}",
     lambda _before, _after: "annotated",
 )
@@ -72,9 +74,9 @@ def _a(noun: str) -> str:
 
 def _command(kind: MetadataField) -> Any:
     @click.argument("words", nargs=-1, metavar="TYPE NAME… KEY=VALUE… [KEY-…]")
-    @click.option("--overwrite", is_flag=True, help="Change values that are there already.")
-    @click.option("--list", "listing", is_flag=True, help=f"Show the {kind.field} that there are then.")
-    @click.option("--resource-version", default="", help="Only if the object is still at this one.")
+    @click.option("--overwrite", is_flag=True, help="Allow existing values to be overwritten.")
+    @click.option("--list", "listing", is_flag=True, help=f"Print the resulting {kind.field}.")
+    @click.option("--resource-version", default="", help="Update the object only if it has this resource version.")
     @choices
     @writes(f"steer-{kind.noun}", client=True)
     @click.pass_obj
@@ -134,7 +136,15 @@ def _command(kind: MetadataField) -> Any:
 
         return session.run(work)
 
-    command.__doc__ = f"Set or remove {kind.field} of objects: `pod/web-1 tier=front old-`."
+    command.__doc__ = f"""Update the {kind.field} on objects.
+
+    \b
+    Examples:
+      steer {kind.command} pod web-1 tier=front
+      steer {kind.command} pods -l app=web tier=back --overwrite
+      # Remove the {kind.noun} "tier"
+      steer {kind.command} pod web-1 tier-
+    """
     return command
 
 

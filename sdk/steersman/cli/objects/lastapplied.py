@@ -1,5 +1,5 @@
-"""`apply view-last-applied`, `set-last-applied`, `edit-last-applied`: the annotation by which `apply` knows what a
-manifest no longer says.
+"""`apply view-last-applied`, `set-last-applied` and `edit-last-applied`: manage the last-applied-configuration
+annotation.
 """
 
 from __future__ import annotations
@@ -45,10 +45,15 @@ def _missing(name: str) -> click.ClickException:
 
 @click.command()
 @click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
-@click.option("-o", "--output", type=click.Choice(["json", "yaml"]), default="yaml", help="Form of the answer.")
+@click.option("-o", "--output", type=click.Choice(["json", "yaml"]), default="yaml", help="Output format.")
 @click.pass_obj
 def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> None:
-    """Show what was applied last."""
+    """Print the last-applied-configuration annotation of an object.
+
+    \b
+    Examples:
+      steer apply view-last-applied deploy/web
+    """
 
     async def ask(client: AsyncClient) -> Document:
         target, name = await one(session, client, what)
@@ -62,13 +67,18 @@ def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> N
 @click.command()
 @files_option
 @recursive_option
-@click.option("--create-annotation", is_flag=True, help="Also of objects that were never applied.")
+@click.option("--create-annotation", is_flag=True, help="Create the annotation if the object does not have it.")
 @writes("steer-apply", client=False)
 @click.pass_obj
 def set_last_applied(
     session: Session, files: tuple[str, ...], recursive: bool, create_annotation: bool, how: WriteOptions
 ) -> int:
-    """Note manifests as what was applied last, and change nothing else."""
+    """Set the last-applied-configuration annotation from manifests, and change nothing else.
+
+    \b
+    Examples:
+      steer apply set-last-applied -f web.yaml --create-annotation
+    """
 
     async def change(client: AsyncClient, target: Target, namespace: str, manifest: Document) -> None:
         document = await client.get(target.key, target.names[0], namespace, timeout=session.timeout)
@@ -91,7 +101,12 @@ def set_last_applied(
 @writes("steer-apply", client=False)
 @click.pass_obj
 def edit_last_applied(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
-    """Open what was applied last in $EDITOR, and note what was changed."""
+    """Edit the last-applied-configuration annotation of an object.
+
+    \b
+    Examples:
+      steer apply edit-last-applied deploy/web
+    """
 
     async def work(client: AsyncClient) -> None:
         target, name = await one(session, client, what)

@@ -1,4 +1,4 @@
-"""`patch`: parts of stored objects."""
+"""`patch`: update fields of objects."""
 
 from __future__ import annotations
 
@@ -40,12 +40,17 @@ def _text_of(file: Any) -> str:
 @click.argument("what", nargs=-1, metavar="TYPE NAME | TYPE/NAME")
 @files_option
 @recursive_option
-@click.option("-p", "--patch", "text", default="", help="The patch, JSON or YAML.")
-@click.option("--patch-file", type=click.File("rb"), help="File with the patch.")
+@click.option("-p", "--patch", "text", default="", help="The patch, as JSON or YAML.")
+@click.option("--patch-file", type=click.File("rb"), help="File that contains the patch.")
 @click.option(
-    "--type", "patch_type", default="strategic", show_default=True, metavar="|".join(PATCH_TYPES), help="Its form."
+    "--type",
+    "patch_type",
+    default="strategic",
+    show_default=True,
+    metavar="|".join(PATCH_TYPES),
+    help="Type of the patch.",
 )
-@click.option("--subresource", default="", help="status or scale.")
+@click.option("--subresource", default="", help="Patch this subresource, such as status or scale.")
 @writes("steer-patch", client=False)
 @click.pass_obj
 def patch(
@@ -59,7 +64,13 @@ def patch(
     subresource: str,
     how: WriteOptions,
 ) -> int:
-    """Change parts of an object: `steer patch deploy/web -p '{"spec":{"paused":true}}'`."""
+    """Update fields of an object.
+
+    \b
+    Examples:
+      steer patch deploy/web -p '{"spec":{"paused":true}}'
+      steer patch deploy/web --type json -p '[{"op":"replace","path":"/spec/replicas","value":2}]'
+    """
     if patch_type not in PATCH_TYPES:
         raise click.ClickException(f'--type must be one of [{" ".join(PATCH_TYPES)}], not "{patch_type}"')
     document = _patch_of(_text_of(patch_file) if patch_file else text)

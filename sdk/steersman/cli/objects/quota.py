@@ -1,4 +1,4 @@
-"""`set quota`: how much there may be in a namespace."""
+"""`set quota`: set the limits of a ResourceQuota."""
 
 from __future__ import annotations
 
@@ -15,12 +15,17 @@ from steersman.errors import ApiError
 @click.command()
 @click.argument("name")
 @click.option(
-    "--hard", required=True, metavar="RESOURCE=QUANTITY,…", help="As much as there may be: pods=10,requests.cpu=4."
+    "--hard", required=True, metavar="RESOURCE=QUANTITY,…", help="Hard limits, such as pods=10,requests.cpu=4."
 )
 @writes("steer-set", client=False)
 @click.pass_obj
 def quota(session: Session, name: str, hard: str, how: WriteOptions) -> None:
-    """Set what a ResourceQuota allows, and make it if there is none: `steer set quota few --hard pods=10`."""
+    """Set the limits of a ResourceQuota, and create it if it does not exist.
+
+    \b
+    Examples:
+      steer set quota team --hard pods=10
+    """
     try:
         amounts = {resource: quantity.canonical(amount) for resource, amount in pairs(hard).items()}
     except ValueError as error:

@@ -1,4 +1,4 @@
-"""Which objects a command means: by their names, by labels or fields, all of a type, or those of manifests."""
+"""Selects a command's objects by name, label, field, type or manifest."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from steersman.client import AsyncClient
 CHOICES = ("files", "recursive", "selector", "field_selector", "all_namespaces", "everything")
 Chosen = list[tuple[Target, str]]  # each with one name, and its namespace
 
-all_option = click.option("--all", "everything", is_flag=True, help="All objects of the type in the namespace.")
+all_option = click.option("--all", "everything", is_flag=True, help="Select all objects of the type in the namespace.")
 
 
 def choices(function: F) -> F:

@@ -104,7 +104,13 @@ def _run(
 
 @click.group(name="set", cls=LazyGroup, modules={"quota": "objects.quota"})
 def set_() -> None:
-    """Change one thing of a workload, a Service or a binding."""
+    """Set specific fields of objects, such as images or environment variables.
+
+    \b
+    Examples:
+      steer set image deploy/web web=web:v2
+      steer set env deploy/web LOG=debug
+    """
 
 
 @set_.command()
@@ -113,7 +119,14 @@ def set_() -> None:
 @writes("steer-set")
 @click.pass_obj
 def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
-    """Set containers' images: `steer set image deploy/web web=registry.lab/web:v2` (`*=` means all)."""
+    """Update the images of a pod template.
+
+    The container name * selects all containers.
+
+    \b
+    Examples:
+      steer set image deploy/web web=web:v2
+    """
     what, changes = _split(words)
     if not changes:
         raise click.ClickException("at least one image update is required")
@@ -132,11 +145,20 @@ def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **opti
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME")
 @choices
-@click.option("-c", "--containers", "pattern", default="*", show_default=True, help="Of which containers.")
 @click.option(
-    "--limits", default="", metavar="RESOURCE=QUANTITY,…", help="As much as it may have: cpu=200m,memory=512Mi."
+    "-c",
+    "--containers",
+    "pattern",
+    default="*",
+    show_default=True,
+    help="Names of the containers to change. Wildcards are allowed.",
 )
-@click.option("--requests", default="", metavar="RESOURCE=QUANTITY,…", help="As much as is kept for it.")
+@click.option(
+    "--limits", default="", metavar="RESOURCE=QUANTITY,…", help="Resource limits, such as cpu=200m,memory=512Mi."
+)
+@click.option(
+    "--requests", default="", metavar="RESOURCE=QUANTITY,…", help="Resource requests, such as cpu=100m,memory=256Mi."
+)
 @writes("steer-set")
 @click.pass_obj
 def resources(
@@ -149,7 +171,12 @@ def resources(
     requests: str,
     **options: Any,
 ) -> int:
-    """Set what containers request and may use: `steer set resources deploy/web --limits cpu=200m,memory=512Mi`."""
+    """Update the resource requests and limits of a pod template.
+
+    \b
+    Examples:
+      steer set resources deploy/web --limits cpu=200m,memory=512Mi
+    """
     if not limits and not requests:
         raise click.ClickException(
             "you must specify an update to requests or limits (in the form of --requests/--limits)"
@@ -180,10 +207,15 @@ def resources(
 @writes("steer-set")
 @click.pass_obj
 def serviceaccount(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
-    """Set the service account of a workload's pods: `steer set serviceaccount deploy/web robot`."""
+    """Update the service account of a pod template.
+
+    \b
+    Examples:
+      steer set serviceaccount deploy/web robot
+    """
     *what, account = words
     if not what and not options["files"]:
-        raise click.UsageError("serviceaccount is required: write TYPE NAME SERVICEACCOUNT")
+        raise click.UsageError("serviceaccount is required: use TYPE NAME SERVICEACCOUNT")
 
     async def change(_client: AsyncClient, document: Document) -> None:
         pod_spec(document).update(serviceAccountName=account, serviceAccount=account)
@@ -197,10 +229,15 @@ def serviceaccount(session: Session, /, words: tuple[str, ...], how: WriteOption
 @writes("steer-set")
 @click.pass_obj
 def selector(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
-    """Set by which labels a Service finds its pods: `steer set selector service web app=web,tier=front`."""
+    """Set the selector of a Service.
+
+    \b
+    Examples:
+      steer set selector service web app=web,tier=front
+    """
     what, changes = _split(words)
     if len(changes) != 1:
-        raise click.UsageError("one selector is required, as app=web,tier=front")
+        raise click.UsageError("exactly one selector is required, such as app=web,tier=front")
     labels = pairs(changes[0])
 
     async def change(_client: AsyncClient, document: Document) -> None:
@@ -227,7 +264,12 @@ def subject(
     accounts: tuple[str, ...],
     **options: Any,
 ) -> int:
-    """Give a role to more users, groups or service accounts: `steer set subject rolebinding readers --user ann`."""
+    """Add users, groups or service accounts to a RoleBinding or ClusterRoleBinding.
+
+    \b
+    Examples:
+      steer set subject rolebinding readers --user ann
+    """
     added = subjects(users, groups, accounts)
     if not added:
         raise click.ClickException("you must specify at least one value of user, group or serviceaccount")
@@ -244,16 +286,31 @@ def subject(
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME KEY=VALUE… [KEY-…] [-]")
 @choices
-@click.option("-c", "--containers", "pattern", default="*", show_default=True, help="Of which containers.")
-@click.option("-e", "--env", "more", multiple=True, metavar="KEY=VALUE", help="One more variable.")
 @click.option(
-    "--from", "source", default="", metavar="configmap/NAME|secret/NAME", help="A variable for each of its keys."
+    "-c",
+    "--containers",
+    "pattern",
+    default="*",
+    show_default=True,
+    help="Names of the containers to change. Wildcards are allowed.",
 )
-@several("--keys", text="With --from, only these keys.")
-@click.option("--prefix", default="", help="With --from, what the variables' names begin with.")
-@click.option("--overwrite/--no-overwrite", default=True, help="Change variables that are there already.")
-@click.option("--list", "listing", is_flag=True, help="Show the variables.")
-@click.option("--resolve", is_flag=True, help="With --list, show what ConfigMaps and Secrets hold.")
+@click.option(
+    "-e", "--env", "more", multiple=True, metavar="KEY=VALUE", help="Environment variable to set. Can be repeated."
+)
+@click.option(
+    "--from",
+    "source",
+    default="",
+    metavar="configmap/NAME|secret/NAME",
+    help="Set a variable from each key of this ConfigMap or Secret.",
+)
+@several("--keys", text="With --from, import only these keys.")
+@click.option("--prefix", default="", help="With --from, add this prefix to the variable names.")
+@click.option(
+    "--overwrite/--no-overwrite", default=True, help="Allow existing variables to be overwritten.  [default: overwrite]"
+)
+@click.option("--list", "listing", is_flag=True, help="Print the environment variables, and change nothing.")
+@click.option("--resolve", is_flag=True, help="With --list, show the values that come from ConfigMaps and Secrets.")
 @writes("steer-set")
 @click.pass_obj
 def env(
@@ -271,7 +328,14 @@ def env(
     resolve: bool,
     **options: Any,
 ) -> int:
-    """Set containers' environment: `steer set env deploy/web LOG=debug OLD-`, or `--from=configmap/settings`."""
+    """Update the environment variables of a pod template.
+
+    \b
+    Examples:
+      # Set LOG and remove OLD
+      steer set env deploy/web LOG=debug OLD-
+      steer set env deploy/web --from configmap/settings
+    """
     what, changes = _split(words)
     entries = [*changes, *more]
     if "-" in entries:
@@ -326,7 +390,7 @@ async def _from(session: Session, client: AsyncClient, source: str, keys: Iterab
     info = await session.kind(client, plural)
     if not slash or info.kind not in ("ConfigMap", "Secret"):
         raise click.ClickException(
-            f"unsupported resource specified in --from: {source}: write configmap/NAME or secret/NAME"
+            f"unsupported resource specified in --from: {source}: use configmap/NAME or secret/NAME"
         )
     wanted = set(keys)
     found = []

@@ -1,4 +1,4 @@
-"""`wait`: until a condition holds."""
+"""`wait`: wait for a condition on objects."""
 
 from __future__ import annotations
 
@@ -56,17 +56,32 @@ def condition_of(text: str) -> Callable[[Document], bool]:
             return bool(values) and (not found or any(text_of(one) == value for one in values))
 
         return has_value
-    raise click.UsageError(f"--for={text}: write condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete")
+    raise click.UsageError(
+        f"unrecognized condition --for={text}: use condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete"
+    )
 
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
 @choices
-@click.option("--for", "goal", required=True, help="condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete.")
-@click.option("--timeout", default="30s", show_default=True, help="How long, as 90s or 5m.")
+@click.option(
+    "--for",
+    "goal",
+    required=True,
+    help="The condition to wait for: condition=NAME[=STATUS], jsonpath=PATH[=VALUE], create or delete.",
+)
+@click.option(
+    "--timeout", default="30s", show_default=True, help="How long to wait before giving up, such as 90s or 5m."
+)
 @click.pass_obj
 def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **options: Any) -> int:
-    """Wait until objects meet a condition: `steer wait pod/web-1 --for=condition=Ready`."""
+    """Wait for a condition on one or many objects.
+
+    \b
+    Examples:
+      steer wait pod/web-1 --for condition=Ready
+      steer wait pods -l app=web --for delete --timeout 2m
+    """
     limit = seconds_of(timeout)
     gone = goal == "delete"
     test = (lambda _: False) if gone else condition_of(goal)

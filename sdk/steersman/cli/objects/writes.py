@@ -1,4 +1,4 @@
-"""What all verbs that write have in common: their options, and how they report what was done."""
+"""The options and result output that all writing commands share."""
 
 from __future__ import annotations
 
@@ -109,7 +109,11 @@ async def written(session: Session, client: AsyncClient, method: str, request: A
 def dry_run_option(*, client: bool = True) -> Callable[[F], F]:
     """`--dry-run`; `client` where the object is known without a cluster."""
     choices = ["none", "server", "client"] if client else ["none", "server"]
-    text = "server: all but the write; client: only show it." if client else "server: all but the write."
+    text = (
+        "With server, send the request without persisting it. With client, only print the result."
+        if client
+        else "With server, send the request without persisting it."
+    )
     return click.option("--dry-run", type=click.Choice(choices), default="none", help=text)
 
 
@@ -130,14 +134,17 @@ def writes(manager: str, *, client: bool = True, save_config: bool = False) -> C
 
         added = [
             dry_run_option(client=client),
-            output_option(help="Show the objects instead of what was done."),
+            output_option(help="Print the resulting objects in this format."),
             managed_fields_option,
             click.option(
-                "--field-manager", default=manager, metavar="NAME", help="Who owns the fields that are written."
+                "--field-manager",
+                default=manager,
+                metavar="NAME",
+                help="Name of the manager that is recorded as the owner of the written fields.",
             ),
         ]
         if save_config:
-            note = "Note the object in its annotations, for a later `kubectl apply`."
+            note = "Save the configuration in the object's annotation, for a later `apply`."
             added.append(click.option("--save-config", is_flag=True, help=note))
         for option in reversed(added):
             command = option(command)

@@ -1,4 +1,4 @@
-"""`autoscale`: a HorizontalPodAutoscaler for a workload, as kubectl makes one."""
+"""`autoscale`: create a HorizontalPodAutoscaler for a workload."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ def metric_of(resource: str, text: str) -> Document:
         try:
             amount = quantity.canonical(f"{text}{unit}" if text.replace(".", "", 1).isdecimal() else text)
         except ValueError:
-            example = "70% (of what pods request), 500m or 500" if resource == "cpu" else "70%, 200Mi or 200"
-            raise click.BadParameter(f"{text!r}: write {example}", param_hint=f"--{resource}") from None
+            example = "70% (of the CPU request), 500m or 500" if resource == "cpu" else "70%, 200Mi or 200"
+            raise click.BadParameter(f"{text!r}: use a value such as {example}", param_hint=f"--{resource}") from None
         target = {"type": "AverageValue", "averageValue": amount}
     return {"type": "Resource", "resource": {"name": resource, "target": target}}
 
@@ -41,14 +41,14 @@ def metric_of(resource: str, text: str) -> Document:
 @click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
 @files_option
 @recursive_option
-@click.option("--min", "low", type=int, default=-1, help="As few pods as it may go down to; 1 when not given.")
-@click.option("--max", "high", type=click.IntRange(min=1), required=True, help="As many as it may go up to.")
+@click.option("--min", "low", type=int, default=-1, help="Minimum number of replicas.  [default: 1]")
+@click.option("--max", "high", type=click.IntRange(min=1), required=True, help="Maximum number of replicas.")
 @click.option(
-    "--cpu", help="What to aim at: 70% of the requested CPU, or 500m for each pod. 80% when nothing is given."
+    "--cpu", help="Target CPU usage per pod: a percentage of the request (70%) or a quantity (500m).  [default: 80%]"
 )
-@click.option("--memory", help="Likewise: 70%, or 200Mi for each pod.")
+@click.option("--memory", help="Target memory usage per pod: a percentage of the request (70%) or a quantity (200Mi).")
 @click.option("--cpu-percent", type=int, default=-1, hidden=True)
-@click.option("--name", default="", help="Of the autoscaler; the workload's when not given.")
+@click.option("--name", default="", help="Name of the autoscaler.  [default: the workload's name]")
 @writes("steer-autoscale", save_config=True)
 @click.pass_obj
 def autoscale(
@@ -64,13 +64,18 @@ def autoscale(
     name: str,
     how: WriteOptions,
 ) -> None:
-    """Let a workload's pods follow its load: `steer autoscale deploy/web --min 2 --max 10 --cpu 60%`."""
+    """Create a HorizontalPodAutoscaler for a workload.
+
+    \b
+    Examples:
+      steer autoscale deploy/web --min 2 --max 10 --cpu 60%
+    """
     if high < low:
         raise click.ClickException(f"--max=MAXPODS must be larger or equal to --min=MINPODS, max: {high}, min: {low}")
     if cpu is not None and cpu_percent >= 0:
-        raise click.UsageError("--cpu-percent and --cpu say the same: give --cpu alone")
+        raise click.UsageError("--cpu-percent and --cpu cannot be used together: use only --cpu")
     if bool(what) == bool(files):
-        raise click.UsageError("name what to scale, as `deploy/web`, or a manifest of it with -f, not both")
+        raise click.UsageError("specify either a workload, such as `deploy/web`, or a manifest with -f")
     aims = {"cpu": f"{cpu_percent}%" if cpu_percent > 0 else cpu, "memory": memory}
     spec: Document = {"maxReplicas": high}
     if low > 0:
@@ -102,9 +107,9 @@ async def _workloads(
     else:
         found = [(target, name) for target in await targets(session, client, what) for name in target.names]
     if not found:
-        raise click.UsageError("name what to scale, as `deploy/web`")
+        raise click.UsageError("specify the workload to scale, such as `deploy/web`")
     for target, name in found:
         if "scale" not in target.info.subresources:
-            raise click.ClickException(f"cannot autoscale a {target.info.kind}: it has no number of pods to set")
+            raise click.ClickException(f"cannot autoscale a {target.info.kind}: it has no scale subresource")
         await client.get(target.key, name, session.namespace)
     return found

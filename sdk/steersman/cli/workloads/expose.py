@@ -1,4 +1,4 @@
-"""`expose`: a Service for what a workload, a pod or another Service has."""
+"""`expose`: create a Service for a workload, a pod or another Service."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def selector_of(document: Document) -> dict[str, str]:
     selector = spec.get("selector") or {}
     if kind in ("Deployment", "ReplicaSet"):
         if selector.get("matchExpressions"):
-            raise click.ClickException("couldn't convert expressions to a map-based selector: give --selector")
+            raise click.ClickException("couldn't convert expressions to a map-based selector: specify --selector")
         selector = selector.get("matchLabels") or {}
     if not selector:
         raise click.ClickException(
@@ -88,26 +88,52 @@ def ports_of(document: Document) -> list[tuple[int, str]]:
 @click.argument("what", nargs=-1, metavar="TYPE NAME | TYPE/NAME")
 @files_option
 @recursive_option
-@click.option("--name", default="", help="Of the Service; the object's when not given.")
-@click.option("--port", default="", help="On which it answers; the object's own when not given. Several with commas.")
-@click.option("--target-port", default="", help="The pods' port, by number or name; the same when not given.")
-@click.option("--protocol", default="", help="TCP, UDP or SCTP.")
-@click.option("--type", "kind", default="", help="ClusterIP, NodePort, LoadBalancer or ExternalName.")
-@click.option("--selector", default="", metavar="KEY=VALUE,…", help="Labels of the pods, instead of the object's.")
+@click.option("--name", default="", help="Name of the Service.  [default: the exposed object's name]")
 @click.option(
-    "-l", "--labels", default="", metavar="KEY=VALUE,…", help="Labels of the Service, instead of the object's."
+    "--port", default="", help="Ports of the Service, separated by commas.  [default: the exposed object's ports]"
 )
-@click.option("--cluster-ip", default="", help="Its address; None: names lead to the pods themselves.")
-@click.option("--external-ip", default="", help="One more address, which the nodes have.")
-@click.option("--load-balancer-ip", default="", help="The address that a load balancer shall give it.")
-@click.option("--session-affinity", default="", help="ClientIP: a client stays with its pod.")
+@click.option(
+    "--target-port",
+    default="",
+    help="Name or number of the container port to send traffic to.  [default: the same as --port]",
+)
+@click.option("--protocol", default="", help="Network protocol: TCP, UDP or SCTP.  [default: the port's, or TCP]")
+@click.option(
+    "--type",
+    "kind",
+    default="",
+    help="Type of the Service: ClusterIP, NodePort, LoadBalancer or ExternalName.  [default: ClusterIP]",
+)
+@click.option(
+    "--selector",
+    default="",
+    metavar="KEY=VALUE,…",
+    help="Label selector of the Service.  [default: the exposed object's selector]",
+)
+@click.option(
+    "-l",
+    "--labels",
+    default="",
+    metavar="KEY=VALUE,…",
+    help="Labels for the Service.  [default: the exposed object's labels]",
+)
+@click.option("--cluster-ip", default="", help="Cluster IP to assign, or None for a headless Service.")
+@click.option("--external-ip", default="", help="Additional external IP address to accept traffic on.")
+@click.option("--load-balancer-ip", default="", help="IP address to request from the load balancer.")
+@click.option("--session-affinity", default="", help="Session affinity: None or ClientIP.")
 @overrides_option
 @writes("steer-expose", save_config=True)
 @click.pass_obj
 def expose(
     session: Session, /, what: tuple[str, ...], files: tuple[str, ...], how: WriteOptions, **options: Any
 ) -> None:
-    """Make a Service for a workload's pods: `steer expose deploy/web --port 80 --target-port 8080`."""
+    """Expose a workload, pod or Service as a new Service.
+
+    \b
+    Examples:
+      steer expose deploy/web --port 80 --target-port 8080
+      steer expose deploy/web --type LoadBalancer --port 80
+    """
 
     async def work(client: AsyncClient) -> None:
         if files:
@@ -132,7 +158,7 @@ def _exposed(session: Session, target: Target, document: Document, options: dict
         ports = [(int(port), "") for port in options["port"].split(",")] if options["port"] else ports_of(document)
     except ValueError:
         raise click.ClickException(
-            f"invalid --port {options['port']}: write a number, or several with commas"
+            f"invalid --port {options['port']}: use a number, or several separated by commas"
         ) from None
     if not ports and options["cluster_ip"] != "None":
         raise click.UsageError("couldn't find port via --port flag or introspection")

@@ -1,4 +1,4 @@
-"""`rollout`: the pod templates that a workload went through, and how far it is with the present one."""
+"""`rollout`: show, pause, restart and undo the rollouts of workloads."""
 
 from __future__ import annotations
 
@@ -28,7 +28,13 @@ Step = Callable[[AsyncClient, Workload], Coroutine[Any, Any, None]]
 
 @click.group(cls=LazyGroup)
 def rollout() -> None:
-    """Follow and steer the rollout of Deployments, StatefulSets and DaemonSets."""
+    """Manage the rollout of Deployments, StatefulSets and DaemonSets.
+
+    \b
+    Examples:
+      steer rollout status deploy/web
+      steer rollout undo deploy/web
+    """
 
 
 def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., Step]], click.Command]:
@@ -77,14 +83,24 @@ def _named(workload: Workload) -> str:
 
 @_command(
     "status",
-    click.option("-w", "--watch/--no-watch", default=True, show_default=True, help="Wait until it is done."),
     click.option(
-        "--timeout", type=DURATION, default=0.0, help="How long to wait, as 90s or 5m; 0: as long as it takes."
+        "-w", "--watch/--no-watch", default=True, show_default=True, help="Watch the rollout until it is done."
+    ),
+    click.option(
+        "--timeout",
+        type=DURATION,
+        default=0.0,
+        help="How long to wait before giving up, such as 90s or 5m. 0 means no limit.",
     ),
     refusal="no status viewer has been implemented for {kind}",
 )
 def status(watch: bool, timeout: float) -> Step:
-    """Show how far a rollout is, until it is done."""
+    """Show the status of a rollout.
+
+    \b
+    Examples:
+      steer rollout status deploy/web --timeout 5m
+    """
 
     async def follow(client: AsyncClient, workload: Workload) -> None:
         message, done = rollout_state(workload)
@@ -114,11 +130,17 @@ def status(watch: bool, timeout: float) -> Step:
 
 @_command(
     "history",
-    click.option("--revision", default=0, help="Show this revision's pod template."),
+    click.option("--revision", default=0, help="Show the pod template of this revision."),
     refusal='no history viewer has been implemented for "{kind}"',
 )
 def history(revision: int) -> Step:
-    """List the revisions that a rollout can go back to."""
+    """List the revisions of a workload.
+
+    \b
+    Examples:
+      steer rollout history deploy/web
+      steer rollout history deploy/web --revision 3
+    """
 
     async def show(client: AsyncClient, workload: Workload) -> None:
         known = await revisions(client, workload)
@@ -140,11 +162,17 @@ def history(revision: int) -> Step:
 
 @_command(
     "undo",
-    click.option("--to-revision", default=0, help="Which one; 0: the one before."),
+    click.option("--to-revision", default=0, help="The revision to roll back to. 0 means the previous revision."),
     refusal='no rollbacker has been implemented for "{kind}"',
 )
 def undo(to_revision: int) -> Step:
-    """Go back to an earlier pod template."""
+    """Roll back to a previous revision.
+
+    \b
+    Examples:
+      steer rollout undo deploy/web
+      steer rollout undo deploy/web --to-revision 3
+    """
 
     async def back(client: AsyncClient, workload: Workload) -> None:
         print_line(f"{_label(workload)} {await roll_back(client, workload, to_revision)}")
@@ -167,19 +195,34 @@ def _paused(*, wanted: bool) -> Step:
 
 @_command("pause", refusal="{name} pausing is not supported")
 def pause() -> Step:
-    """Let template changes of a Deployment gather without rolling them out."""
+    """Pause a Deployment, so that changes to its template are not rolled out.
+
+    \b
+    Examples:
+      steer rollout pause deploy/web
+    """
     return _paused(wanted=True)
 
 
 @_command("resume", refusal="{name} resuming is not supported")
 def resume() -> Step:
-    """Roll out what gathered while paused."""
+    """Resume a paused Deployment.
+
+    \b
+    Examples:
+      steer rollout resume deploy/web
+    """
     return _paused(wanted=False)
 
 
 @_command("restart", refusal="{name} restarting is not supported")
 def restart() -> Step:
-    """Replace every pod, by the workload's own strategy."""
+    """Restart a workload by replacing its pods according to its update strategy.
+
+    \b
+    Examples:
+      steer rollout restart deploy/web
+    """
 
     async def mark(client: AsyncClient, workload: Workload) -> None:
         if isinstance(workload, Deployment) and workload.spec.paused:

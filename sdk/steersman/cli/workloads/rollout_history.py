@@ -1,4 +1,4 @@
-"""The pod templates that a workload went through, by revision, and how it goes back to one of them.
+"""Lists the revisions of a workload, and rolls back to one of them.
 
 A Deployment's are in its ReplicaSets, those of StatefulSets and DaemonSets in ControllerRevisions.
 """

@@ -1,4 +1,4 @@
-"""How far a rollout is, in kubectl's sentences: each kind with a pod template uses different counts."""
+"""The status of a rollout, in kubectl's words."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`scale`, and which pods are a workload's."""
+"""`scale`: set the number of replicas. Also finds the label selector of a workload's pods."""
 
 from __future__ import annotations
 
@@ -17,14 +17,21 @@ from steersman.types import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 @click.command()
 @click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
 @choices
-@click.option("--replicas", type=int, required=True, help="How many there shall be.")
-@click.option("--current-replicas", type=int, default=-1, help="Only if there are this many now.")
+@click.option("--replicas", type=int, required=True, help="The new number of replicas.")
+@click.option(
+    "--current-replicas", type=int, default=-1, help="Scale only if the current number of replicas matches this value."
+)
 @writes("steer-scale", client=False)
 @click.pass_obj
 def scale(
     session: Session, /, what: tuple[str, ...], replicas: int, current_replicas: int, how: WriteOptions, **options: Any
 ) -> int:
-    """Set the number of replicas: `steer scale deploy/web --replicas 10`."""
+    """Set the number of replicas of a workload.
+
+    \b
+    Examples:
+      steer scale deploy/web --replicas 10
+    """
     if replicas < 0:
         raise click.ClickException(
             "The --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0"
@@ -65,5 +72,5 @@ async def pod_template_owner(client: AsyncClient, kind: str, name: str, namespac
     document = await client.get(kind, name, namespace)
     selector = document.get("spec", {}).get("selector")
     if not selector:
-        raise ApiError("BadRequest", f"{kind} {name!r} selects no pods: name a pod instead")
+        raise ApiError("BadRequest", f"{kind} {name!r} selects no pods: specify a pod instead")
     return ",".join(f"{key}={value}" for key, value in selector.items())

@@ -44,7 +44,7 @@ def test_a_pod_does_not_start_empty_where_a_disk_is_missing(tmp_path: Path) -> N
     found = provisioned.prepare(volume, notes)
     (found / "row").write_text("kept")
     (tmp_path / "disk").rename(tmp_path / "unmounted")
-    with pytest.raises(ConfigError, match=r"pvc-1.* is gone: mount the disk"):
+    with pytest.raises(ConfigError, match=r"pvc-1.* is missing: mount the disk"):
         provisioned.prepare(volume, notes)
     assert not found.exists()
     (tmp_path / "unmounted").rename(tmp_path / "disk")

@@ -21,7 +21,7 @@ def test_dates_are_read_as_cryptography_reads_them(year):
     assert validity_of_pem(text) == (expected.not_valid_before_utc, expected.not_valid_after_utc)
     der = expected.public_bytes(Encoding.DER)
     for length in range(len(der)):
-        with pytest.raises(ValueError, match="damaged"):
+        with pytest.raises(ValueError, match="corrupt"):
             validity_of(der[:length])
 
 

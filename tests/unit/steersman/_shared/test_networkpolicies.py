@@ -30,13 +30,13 @@ def decided(policies: Any, source: Party, destination: Party, port: int = 8080, 
 def test_what_no_policy_is_about_comes_about() -> None:
     decision = decided([policy("db", podSelector={"matchLabels": {"app": "db"}}, ingress=[])], FRONT, WEB)
     assert decision == Decision(True)
-    assert str(decision) == "no NetworkPolicy is about this connection"
+    assert str(decision) == "no NetworkPolicy applies to this connection"
 
 
 def test_a_policy_without_rules_lets_nobody_in_and_everybody_out() -> None:
     decision = decided([policy("deny")], FRONT, WEB)
     assert decision == Decision(False, "Ingress", "default/deny")
-    assert str(decision) == "no rule allows it, and NetworkPolicy default/deny keeps the pod to rules for Ingress"
+    assert str(decision) == "no rule allows it, and NetworkPolicy default/deny isolates the pod for Ingress"
     assert decided([policy("deny")], WEB, OUTSIDE).allowed
 
 

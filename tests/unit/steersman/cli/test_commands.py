@@ -37,6 +37,7 @@ def test_ages_are_written_as_kubernetes_writes_them(seconds: int, text: str) -> 
     [
         ("get pods -n x -o wide", "-n x get pods -o wide"),
         ("exec a -- ls -n 1", "exec a -- ls -n 1"),
+        ("compose logs -n 5 web -n shop", "-n shop compose logs -n 5 web"),
         ("lab up --name x", "lab up --name x"),
         ("--cluster lab get a --namespace=x", "--cluster lab --namespace x get a"),
         ("get pods -o=yaml -l=app=web --no-headers=true -w=false", "get pods -o yaml -l app=web --no-headers"),
@@ -78,7 +79,7 @@ def test_durations(text: str, seconds: float) -> None:
 
 
 def test_a_bad_duration_is_refused_with_examples() -> None:
-    with pytest.raises(click.UsageError, match="write 10s, 5m or 1h30m"):
+    with pytest.raises(click.UsageError, match="such as 10s, 5m or 1h30m"):
         durations.seconds_of("ten")
 
 
@@ -108,7 +109,7 @@ def test_wait_conditions(goal: str, document: dict, met: bool) -> None:
 def test_taints_are_parsed_or_refused() -> None:
     assert taint.parse_taint("a=b:NoSchedule") == ({"key": "a", "value": "b", "effect": "NoSchedule"}, False)
     assert taint.parse_taint("a:NoExecute-") == ({"key": "a", "value": "", "effect": "NoExecute"}, True)
-    with pytest.raises(click.UsageError, match="effects: NoSchedule"):
+    with pytest.raises(click.UsageError, match="effects are NoSchedule"):
         taint.parse_taint("a")
     with pytest.raises(click.UsageError, match="unsupported taint effect"):
         taint.parse_taint("a=b:Never")
@@ -144,7 +145,7 @@ def test_an_aim_that_is_neither_is_refused_with_examples(text: str) -> None:
         ),
         (["deploy/web", "--max", "0"], "0 is not in the range"),
         (["deploy/web", "--max", "2", "--cpu", "70%", "--cpu-percent", "50"], "--cpu-percent and --cpu"),
-        (["--max", "2"], "name what to scale"),
+        (["--max", "2"], "specify either a workload"),
     ],
 )
 def test_autoscale_refuses_what_cannot_be(words: list[str], message: str, capsys: pytest.CaptureFixture[str]) -> None:

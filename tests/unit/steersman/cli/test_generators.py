@@ -33,7 +33,7 @@ def test_quotes_and_comments_in_env_files_are_kept_with_a_warning(
     assert run(command, "steer") == 0
     captured = capsys.readouterr()
     assert captured.out == """{"A":"'x y'","B":"v # note","C":"a#b"}"""
-    assert [line.split(": ", 1)[1].split(" in ")[0] for line in captured.err.splitlines()] == [
-        f"{path}, line 1: the quotes",
-        f"{path}, line 2: the comment",
+    assert [line.split(": ", 1)[1].split(", as ")[0] for line in captured.err.splitlines()] == [
+        f"{path}, line 1: the value of A includes the quotes",
+        f"{path}, line 2: the value of B includes the comment",
     ]

@@ -19,7 +19,7 @@ def load(directory: Path, text: str) -> project.Project:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        (ALIASES + "services: {web: {image: a}}", "line 7: with its aliases written out"),
+        (ALIASES + "services: {web: {image: a}}", "line 7: with its aliases expanded"),
         ("x-a: &a [*a]\nservices: {web: {image: a}}", "contains itself"),
         ("services: {web: {image: a, ports: ['11000-60000']}}", "service web publishes 49001 ports"),
         ("x-a: &a {ports: ['1-65535:1-65535/udp']}\nservices: {web: {<<: *a, image: a}}", "publishes 65535 ports"),

@@ -106,7 +106,7 @@ def test_of_an_index_every_platform_that_was_saved_completely_is_kept():
         built["amd64"].manifest.data,
         top.data,
     ]
-    with pytest.raises(ValueError, match="none of its platforms"):
+    with pytest.raises(ValueError, match="no layers for any platform"):
         images_in(layout(top, built["ppc64le"].manifest))
 
 
@@ -115,11 +115,11 @@ def test_of_an_index_every_platform_that_was_saved_completely_is_kept():
     [
         (b"no archive", "docker save"),
         (archive({"etc/passwd": b""}), "docker export"),
-        (archive({"a.txt": b""}), "neither manifest.json"),
+        (archive({"a.txt": b""}), "neither a manifest.json"),
         (docker_save()[:1500], "neither|cut off"),
-        (gzip.compress(docker_save())[:100], "cut off"),
-        (archive({"manifest.json": b"{"}), "manifest.json is damaged"),
-        (archive({"manifest.json": b'[{"Config": "x", "Layers": []}]'}), "lacks x"),
+        (gzip.compress(docker_save())[:100], "truncated"),
+        (archive({"manifest.json": b"{"}), "manifest.json is corrupt"),
+        (archive({"manifest.json": b'[{"Config": "x", "Layers": []}]'}), "x is listed in its manifest but missing"),
     ],
     ids=range(7),
 )

@@ -1,7 +1,6 @@
-"""Descriptions: an object for a person to read, with what belongs to it and its events.
+"""The output of `steer describe`: an object with its related objects and events.
 
-The layout follows `kubectl describe`. Kinds with something special to say have a page here; every other kind is shown
-field by field.
+The layout follows `kubectl describe`. Common kinds have their own layout. All others are shown field by field.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""HorizontalPodAutoscalers."""
+"""Describes HorizontalPodAutoscalers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""PersistentVolumeClaims, with who uses them and how full they are."""
+"""Describes PersistentVolumeClaims, with their pods and disk usage."""
 
 from __future__ import annotations
 

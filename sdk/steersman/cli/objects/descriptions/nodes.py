@@ -1,4 +1,4 @@
-"""Nodes, with what their pods ask for."""
+"""Describes nodes, with the resource requests of their pods."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A page of `Name:  value` lines, and what most pages have: the object's identity, its labels, its conditions."""
+"""The `Name:  value` layout of descriptions, and their common sections: name, labels and conditions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pods and their templates: containers, where their values come from, volumes."""
+"""Describes pods and pod templates: containers, environment and volumes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What keeps pods by a template: Deployments, ReplicaSets, ReplicationControllers, StatefulSets, DaemonSets."""
+"""Describes Deployments, ReplicaSets, ReplicationControllers, StatefulSets and DaemonSets."""
 
 from __future__ import annotations
 

@@ -46,9 +46,13 @@ SPECIAL: Final = {
 PATH_VERBS: Final = ("get", "put", "post", "head", "options", "delete", "patch", "*")
 BOUND: Final = {"Node": "v1", "Pod": "v1", "Secret": "v1"}
 
-_verbs_option = several("--verb", "verbs", text="What may be done: get, list, create, …")
-_resources_option = several("--resource", "resources", text="To what: pods, deploy/scale, jobs.batch, …")
-_names_option = click.option("--resource-name", "names", multiple=True, help="Only to objects of this name.")
+_verbs_option = several("--verb", "verbs", text="Verbs that the rule allows, such as get,list,create.")
+_resources_option = several(
+    "--resource", "resources", text="Resources that the rule applies to, such as pods, deployments/scale or jobs.batch."
+)
+_names_option = click.option(
+    "--resource-name", "names", multiple=True, help="Limit the rule to objects with this name. Can be repeated."
+)
 
 
 def _unique(values: tuple[str, ...]) -> list[str]:
@@ -96,7 +100,12 @@ def _known(verbs: tuple[str, ...]) -> list[str]:
 @_resources_option
 @_names_option
 def role(name: str, verbs: tuple[str, ...], resources: tuple[str, ...], names: tuple[str, ...]) -> Ask:
-    """Create a Role with one rule: `steer create role reader --verb get,list --resource pods`."""
+    """Create a Role with a single rule.
+
+    \b
+    Examples:
+      steer create role reader --verb get,list --resource pods
+    """
     if not verbs:
         raise click.ClickException("at least one verb must be specified")
     if not resources:
@@ -114,13 +123,13 @@ def role(name: str, verbs: tuple[str, ...], resources: tuple[str, ...], names: t
 @_verbs_option
 @_resources_option
 @_names_option
-@several("--non-resource-url", "paths", text="To a path that is no resource, as /logs/*.")
+@several("--non-resource-url", "paths", text="Non-resource URL that the rule applies to, such as /logs/*.")
 @click.option(
     "--aggregation-rule",
     "aggregated",
     default="",
     metavar="KEY=VALUE,…",
-    help="With the rules of all ClusterRoles that have these labels.",
+    help="Aggregate the rules of all ClusterRoles that have these labels.",
 )
 def clusterrole(
     name: str,
@@ -130,7 +139,12 @@ def clusterrole(
     paths: tuple[str, ...],
     aggregated: str,
 ) -> Document | Ask:
-    """Create a ClusterRole: `steer create clusterrole reader --verb get,list --resource nodes`."""
+    """Create a ClusterRole.
+
+    \b
+    Examples:
+      steer create clusterrole reader --verb get,list --resource nodes
+    """
     made: Document = {"apiVersion": f"{GROUP}/v1", "kind": "ClusterRole", "metadata": meta(name)}
     if aggregated:
         if verbs or resources or names or paths:
@@ -161,10 +175,13 @@ def clusterrole(
 def subjects_options(function: F) -> F:
     for option in (
         click.option(
-            "--serviceaccount", "accounts", multiple=True, help="NAMESPACE:NAME of a service account that gets it."
+            "--serviceaccount",
+            "accounts",
+            multiple=True,
+            help="Service account to bind to the role, as NAMESPACE:NAME. Can be repeated.",
         ),
-        click.option("--group", "groups", multiple=True, help="A group that gets it."),
-        click.option("--user", "users", multiple=True, help="A user who gets it."),
+        click.option("--group", "groups", multiple=True, help="Group to bind to the role. Can be repeated."),
+        click.option("--user", "users", multiple=True, help="User to bind to the role. Can be repeated."),
     ):
         function = option(function)
     return function
@@ -194,39 +211,65 @@ def _binding(kind: str, name: str, role_kind: str, role_name: str, who: dict[str
 
 
 @generator("rolebinding", failure="failed to create rolebinding")
-@click.option("--role", "role_", default="", help="The Role that is given.")
-@click.option("--clusterrole", "clusterrole_", default="", help="Or the ClusterRole, for this namespace.")
+@click.option("--role", "role_", default="", help="Role that the binding grants.")
+@click.option(
+    "--clusterrole", "clusterrole_", default="", help="ClusterRole that the binding grants in this namespace."
+)
 @subjects_options
 def rolebinding(name: str, role_: str, clusterrole_: str, **who: tuple[str, ...]) -> Document:
-    """Create a RoleBinding: `steer create rolebinding readers --role reader --user ann`."""
+    """Create a RoleBinding for a Role or ClusterRole.
+
+    \b
+    Examples:
+      steer create rolebinding readers --role reader --user ann
+    """
     if bool(role_) == bool(clusterrole_):
         raise click.ClickException("exactly one of clusterrole or role must be specified")
     return _binding("RoleBinding", name, "Role" if role_ else "ClusterRole", role_ or clusterrole_, who)
 
 
 @generator("clusterrolebinding", failure="failed to create clusterrolebinding", namespaced=False)
-@click.option("--clusterrole", "role_", required=True, help="The ClusterRole that is given.")
+@click.option("--clusterrole", "role_", required=True, help="ClusterRole that the binding grants.")
 @subjects_options
 def clusterrolebinding(name: str, role_: str, **who: tuple[str, ...]) -> Document:
-    """Create a ClusterRoleBinding: `steer create clusterrolebinding admins --clusterrole admin --group staff`."""
+    """Create a ClusterRoleBinding for a ClusterRole.
+
+    \b
+    Examples:
+      steer create clusterrolebinding admins --clusterrole admin --group staff
+    """
     return _binding("ClusterRoleBinding", name, "ClusterRole", role_, who)
 
 
 @generator("serviceaccount", failure="failed to create serviceaccount")
 def serviceaccount(name: str) -> Document:
-    """Create a ServiceAccount."""
+    """Create a ServiceAccount.
+
+    \b
+    Examples:
+      steer create serviceaccount robot
+    """
     return {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": meta(name)}
 
 
 @click.command()
 @click.argument("names", nargs=-1, metavar="SERVICEACCOUNT")
-@several("--audience", "audiences", text="Whom the token is for; the API when not given.")
-@click.option("--duration", type=DURATION, default=0.0, help="How long it shall last, as 10m; 0: as the server has it.")
+@several("--audience", "audiences", text="Audience of the token.  [default: the API server]")
 @click.option(
-    "--bound-object-kind", "kind", default="", metavar="|".join(BOUND), help="It ends with an object of this kind …"
+    "--duration",
+    type=DURATION,
+    default=0.0,
+    help="Requested lifetime of the token, such as 10m. 0 uses the server's default.",
 )
-@click.option("--bound-object-name", "bound", default="", help="… and this name …")
-@click.option("--bound-object-uid", "uid", default="", help="… and this uid.")
+@click.option(
+    "--bound-object-kind",
+    "kind",
+    default="",
+    metavar="|".join(BOUND),
+    help="Kind of the object to bind the token to. The token expires when that object is deleted.",
+)
+@click.option("--bound-object-name", "bound", default="", help="Name of the object to bind the token to.")
+@click.option("--bound-object-uid", "uid", default="", help="UID of the object to bind the token to.")
 @output_option()
 @click.pass_obj
 def token(
@@ -239,7 +282,12 @@ def token(
     uid: str,
     output: str | None,
 ) -> None:
-    """Request a token of a service account: `steer create token robot --duration 1h`."""
+    """Request a service account token.
+
+    \b
+    Examples:
+      steer create token robot --duration 1h
+    """
     if len(names) != 1:
         raise click.UsageError(f"exactly one NAME is required, got {len(names)}")
     if kind and kind not in BOUND:

@@ -12,17 +12,25 @@ from steersman.manifests import Document
 
 @generator("namespace", namespaced=False)
 def namespace(name: str) -> Document:
-    """Create a Namespace."""
+    """Create a Namespace.
+
+    \b
+    Examples:
+      steer create namespace shop
+    """
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": meta(name), "spec": {}, "status": {}}
 
 
 @generator("quota", failure="failed to create quota")
-@click.option(
-    "--hard", default="", metavar="RESOURCE=QUANTITY,…", help="As much as there may be: pods=10,requests.cpu=4."
-)
-@several("--scopes", text="Only of what is in all these scopes, as BestEffort.")
+@click.option("--hard", default="", metavar="RESOURCE=QUANTITY,…", help="Hard limits, such as pods=10,requests.cpu=4.")
+@several("--scopes", text="Count only objects that match all of these scopes, such as BestEffort.")
 def quota(name: str, hard: str, scopes: tuple[str, ...]) -> Document:
-    """Create a ResourceQuota: `steer create quota few --hard pods=10,requests.cpu=4`."""
+    """Create a ResourceQuota.
+
+    \b
+    Examples:
+      steer create quota team --hard pods=10,requests.cpu=4
+    """
     spec: Document = {}
     for pair in filter(None, hard.split(",")):
         resource, equals, amount = pair.partition("=")
@@ -38,11 +46,20 @@ def quota(name: str, hard: str, scopes: tuple[str, ...]) -> Document:
 
 
 @generator("poddisruptionbudget", failure="failed to create poddisruptionbudget")
-@click.option("--selector", default="", metavar="KEY=VALUE,…", help="Labels of the pods that it protects.")
-@click.option("--min-available", "least", default="", help="How many must stay: a number, or 50%.")
-@click.option("--max-unavailable", "most", default="", help="Or how many may be missing.")
+@click.option("--selector", default="", metavar="KEY=VALUE,…", help="Label selector for the pods to protect.")
+@click.option(
+    "--min-available", "least", default="", help="Minimum number or percentage of pods that must be available."
+)
+@click.option(
+    "--max-unavailable", "most", default="", help="Maximum number or percentage of pods that may be unavailable."
+)
 def poddisruptionbudget(name: str, selector: str, least: str, most: str) -> Document:
-    """Create a PodDisruptionBudget: `steer create pdb web --selector app=web --min-available 1`."""
+    """Create a PodDisruptionBudget.
+
+    \b
+    Examples:
+      steer create poddisruptionbudget web --selector app=web --min-available 1
+    """
     if not selector:
         raise click.ClickException("a selector must be specified")
     if not least and not most:
@@ -61,17 +78,22 @@ def poddisruptionbudget(name: str, selector: str, least: str, most: str) -> Docu
 
 
 @generator("priorityclass", failure="failed to create priorityclass", namespaced=False)
-@click.option("--value", default=0, help="The higher, the sooner its pods are placed.")
-@click.option("--description", default="", help="When it is to be used.")
-@click.option("--global-default", is_flag=True, help="Of pods that name no class.")
+@click.option("--value", default=0, help="Priority value. Pods with higher values are scheduled first.")
+@click.option("--description", default="", help="Description of when to use this class.")
+@click.option("--global-default", is_flag=True, help="Use this class for pods that specify no priority class.")
 @click.option(
     "--preemption-policy",
     default="PreemptLowerPriority",
     show_default=True,
-    help="Never: its pods wait rather than push others out.",
+    help="PreemptLowerPriority or Never. With Never, pods wait instead of preempting others.",
 )
 def priorityclass(name: str, value: int, description: str, global_default: bool, preemption_policy: str) -> Document:
-    """Create a PriorityClass: `steer create priorityclass high --value 1000`."""
+    """Create a PriorityClass.
+
+    \b
+    Examples:
+      steer create priorityclass high --value 1000
+    """
     document: Document = {
         "apiVersion": "scheduling.k8s.io/v1",
         "kind": "PriorityClass",

@@ -14,9 +14,7 @@ from steersman.manifests import Document
 _RULE: Final = re.compile(
     r"(?P<host>[\w\-*.]*)(?P<path>/[^=]*)=(?P<service>[\w\-]+):(?P<port>[\w\-]+)(?P<tls>,tls(?:=(?P<secret>[\w\-]+))?)?"
 )
-_ports_option = several(
-    "--tcp", "ports", text="PORT, or PORT:TARGET, where the pods' port has another number or a name."
-)
+_ports_option = several("--tcp", "ports", text="Ports, as PORT or PORT:TARGET_PORT.")
 
 
 def target_port(text: str) -> int | str:
@@ -29,7 +27,7 @@ def target_port(text: str) -> int | str:
 def _port(text: str) -> Document:
     port, colon, target = text.partition(":")
     if not port.isdecimal():
-        raise click.ClickException(f"invalid port {text!r}: write PORT or PORT:TARGET")
+        raise click.ClickException(f"invalid port {text!r}: use PORT or PORT:TARGET_PORT")
     return {
         "name": text.replace(":", "-"),
         "port": target_port(port),
@@ -56,22 +54,38 @@ def _service(name: str, kind: str, ports: tuple[str, ...], **more: Any) -> Docum
 
 @click.group()
 def service() -> None:
-    """Create a Service for the pods with the label app=NAME."""
+    """Create a Service for the pods with the label app=NAME.
+
+    \b
+    Examples:
+      steer create service clusterip web --tcp 80:8080
+    """
 
 
 @generator("clusterip", failure="failed to create ClusterIP service")
 @_ports_option
-@click.option("--clusterip", "address", default="", help="Its address; None: names lead to the pods themselves.")
+@click.option("--clusterip", "address", default="", help="Cluster IP to assign, or None for a headless Service.")
 def clusterip(name: str, ports: tuple[str, ...], address: str) -> Document:
-    """Create a Service inside the cluster: `steer create service clusterip web --tcp 80:8080`."""
+    """Create a ClusterIP Service.
+
+    \b
+    Examples:
+      steer create service clusterip web --tcp 80:8080
+      steer create service clusterip db --clusterip None
+    """
     return _service(name, "ClusterIP", ports, **({"clusterIP": address} if address else {}))
 
 
 @generator("nodeport", failure="failed to create NodePort service")
 @_ports_option
-@click.option("--node-port", default=0, help="The nodes' port; one is found when not given.")
+@click.option("--node-port", default=0, help="Port to open on every node.  [default: allocated automatically]")
 def nodeport(name: str, ports: tuple[str, ...], node_port: int) -> Document:
-    """Create a Service that answers on a port of every node."""
+    """Create a NodePort Service.
+
+    \b
+    Examples:
+      steer create service nodeport web --tcp 80:8080 --node-port 30080
+    """
     made = _service(name, "NodePort", ports)
     for port in made["spec"]["ports"] if node_port else ():
         port["nodePort"] = node_port
@@ -81,15 +95,25 @@ def nodeport(name: str, ports: tuple[str, ...], node_port: int) -> Document:
 @generator("loadbalancer", failure="failed to create LoadBalancer service")
 @_ports_option
 def loadbalancer(name: str, ports: tuple[str, ...]) -> Document:
-    """Create a Service that a load balancer outside leads to."""
+    """Create a LoadBalancer Service.
+
+    \b
+    Examples:
+      steer create service loadbalancer web --tcp 80:8080
+    """
     return _service(name, "LoadBalancer", ports)
 
 
 @generator("externalname", failure="failed to create ExternalName service")
-@click.option("--external-name", "target", required=True, help="The name that it stands for.")
+@click.option("--external-name", "target", required=True, help="DNS name that the Service is an alias for.")
 @_ports_option
 def externalname(name: str, target: str, ports: tuple[str, ...]) -> Document:
-    """Create a Service that is another name for something outside."""
+    """Create an ExternalName Service.
+
+    \b
+    Examples:
+      steer create service externalname db --external-name db.example.com
+    """
     return _service(name, "ExternalName", ports, externalName=target)
 
 
@@ -108,13 +132,26 @@ def _backend(name: str, port: str) -> Document:
     "rules",
     multiple=True,
     metavar="HOST/PATH=SERVICE:PORT[,tls[=SECRET]]",
-    help="A path that ends with * stands for all below it.",
+    help="Routing rule. A path that ends with * is a prefix. Can be repeated.",
 )
-@click.option("--default-backend", "default", default="", metavar="SERVICE:PORT", help="Where everything else goes.")
-@click.option("--class", "class_", default="", help="The IngressClass that makes it work.")
-@click.option("--annotation", "annotations", multiple=True, metavar="KEY=VALUE", help="An annotation.")
+@click.option(
+    "--default-backend", "default", default="", metavar="SERVICE:PORT", help="Backend for requests that match no rule."
+)
+@click.option("--class", "class_", default="", help="IngressClass to use.")
+@click.option(
+    "--annotation",
+    "annotations",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Annotation for the Ingress. Can be repeated.",
+)
 def ingress(name: str, rules: tuple[str, ...], default: str, class_: str, annotations: tuple[str, ...]) -> Document:
-    """Create an Ingress: `steer create ingress web --rule 'example.com/*=web:80,tls=cert'`."""
+    """Create an Ingress.
+
+    \b
+    Examples:
+      steer create ingress web --rule 'example.com/*=web:80,tls=web-cert'
+    """
     if not rules and not default:
         raise click.ClickException(
             "not enough information provided: every ingress has to either specify a default-backend (which catches all traffic) "

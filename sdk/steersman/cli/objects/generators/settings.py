@@ -82,9 +82,7 @@ def _from_environment(path: str) -> Iterator[tuple[str, bytes]]:
             )
         if found := _TAKEN_WHOLE.search(value):
             what = "comment" if found["comment"] else "quotes"
-            print_warnings(
-                [f"{path}, line {number}: the {what} in the value of {key} will be part of it, as with kubectl"]
-            )
+            print_warnings([f"{path}, line {number}: the value of {key} includes the {what}, as it does with kubectl"])
         yield key, (value if equals else os.environ.get(key, "")).encode()
 
 
@@ -114,12 +112,18 @@ def _gathered(
 
 def _data_options(function: F) -> F:
     for option in (
-        click.option("--append-hash", is_flag=True, help="End the name with a hash of the data."),
-        several("--from-env-file", "environments", text="File with a line KEY=VALUE for each."),
+        click.option("--append-hash", is_flag=True, help="Append a hash of the data to the name."),
+        several("--from-env-file", "environments", text="File with KEY=VALUE lines."),
         several(
-            "--from-file", "files", text="[KEY=]PATH: a file under its own name or KEY, or all files of a directory."
+            "--from-file", "files", text="File or directory to add, as [KEY=]PATH. The default key is the file name."
         ),
-        click.option("--from-literal", "literals", multiple=True, help="KEY=VALUE."),
+        click.option(
+            "--from-literal",
+            "literals",
+            multiple=True,
+            metavar="KEY=VALUE",
+            help="Key and literal value to add. Can be repeated.",
+        ),
     ):
         function = option(function)
     return function
@@ -142,7 +146,12 @@ def _encoded(data: dict[str, bytes]) -> dict[str, str]:
 def configmap(
     name: str, literals: tuple[str, ...], files: tuple[str, ...], environments: tuple[str, ...], append_hash: bool
 ) -> Document:
-    """Create a ConfigMap: `steer create configmap web --from-literal color=red --from-file app.ini`."""
+    """Create a ConfigMap from files, directories or literal values.
+
+    \b
+    Examples:
+      steer create configmap web --from-literal color=red --from-file app.ini
+    """
     texts: dict[str, str] = {}
     others: dict[str, bytes] = {}
     for key, value in _gathered("ConfigMap", name, literals, files, environments).items():
@@ -165,12 +174,19 @@ def _secret(name: str, data: dict[str, bytes], secret_type: str, *, append_hash:
 
 @click.group()
 def secret() -> None:
-    """Create a Secret: of any data, for TLS, or for a registry of images."""
+    """Create a Secret.
+
+    \b
+    Examples:
+      steer create secret generic login --from-literal user=admin
+    """
 
 
 @generator("generic", failure="failed to create secret")
 @_data_options
-@click.option("--type", "secret_type", default="", help="Its type, as kubernetes.io/basic-auth; Opaque when not given.")
+@click.option(
+    "--type", "secret_type", default="", help="Type of the Secret, such as kubernetes.io/basic-auth.  [default: Opaque]"
+)
 def generic(
     name: str,
     literals: tuple[str, ...],
@@ -179,16 +195,26 @@ def generic(
     append_hash: bool,
     secret_type: str,
 ) -> Document:
-    """Create a Secret of literals and files: `steer create secret generic login --from-literal user=admin`."""
+    """Create a Secret from files, directories or literal values.
+
+    \b
+    Examples:
+      steer create secret generic login --from-literal user=admin --from-file password.txt
+    """
     return _secret(name, _gathered("Secret", name, literals, files, environments), secret_type, append_hash=append_hash)
 
 
 @generator("tls", failure="failed to create secret")
-@click.option("--cert", default="", metavar="PATH", help="The certificate, PEM.")
-@click.option("--key", default="", metavar="PATH", help="Its private key, PEM.")
-@click.option("--append-hash", is_flag=True, help="End the name with a hash of the data.")
+@click.option("--cert", default="", metavar="PATH", help="Path of the PEM-encoded certificate.")
+@click.option("--key", default="", metavar="PATH", help="Path of the PEM-encoded private key.")
+@click.option("--append-hash", is_flag=True, help="Append a hash of the data to the name.")
 def tls(name: str, cert: str, key: str, append_hash: bool) -> Document:
-    """Create a Secret of a certificate and its key: `steer create secret tls web --cert web.crt --key web.key`."""
+    """Create a TLS Secret from a certificate and its key.
+
+    \b
+    Examples:
+      steer create secret tls web-cert --cert web.crt --key web.key
+    """
     if not cert or not key:
         raise click.ClickException("key and cert must be specified")
     data = {}
@@ -201,24 +227,35 @@ def tls(name: str, cert: str, key: str, append_hash: bool) -> Document:
         ssl.create_default_context(ssl.Purpose.CLIENT_AUTH).load_cert_chain(cert, key)
     except ssl.SSLError as error:
         raise click.ClickException(
-            f"tls: {cert} and {key} are no PEM certificate and its private key: {error.reason or error}"
+            f"tls: {cert} and {key} are not a PEM certificate and its private key: {error.reason or error}"
         ) from error
     return _secret(name, data, "kubernetes.io/tls", append_hash=append_hash)
 
 
 @generator("docker-registry", failure="failed to create secret")
 @click.option(
-    "--docker-server", "server", default="https://index.docker.io/v1/", show_default=True, help="The registry."
+    "--docker-server",
+    "server",
+    default="https://index.docker.io/v1/",
+    show_default=True,
+    help="Address of the registry.",
 )
-@click.option("--docker-username", "user", default="", help="Who one is there.")
-@click.option("--docker-password", "password", default="", help="The password.")
-@click.option("--docker-email", "email", default="", help="An address, where the registry wants one.")
-@several("--from-file", "files", text=f"[{DOCKER_KEY}=]PATH: the file that `docker login` wrote, instead of all this.")
-@click.option("--append-hash", is_flag=True, help="End the name with a hash of the data.")
+@click.option("--docker-username", "user", default="", help="Username for the registry.")
+@click.option("--docker-password", "password", default="", help="Password for the registry.")
+@click.option("--docker-email", "email", default="", help="Email address for the registry.")
+@several(
+    "--from-file", "files", text=f"Read the credentials from a Docker config.json instead, as [{DOCKER_KEY}=]PATH."
+)
+@click.option("--append-hash", is_flag=True, help="Append a hash of the data to the name.")
 def docker_registry(
     name: str, server: str, user: str, password: str, email: str, files: tuple[str, ...], append_hash: bool
 ) -> Document:
-    """Create a Secret with which nodes pull images from a registry."""
+    """Create a Secret for pulling images from a private registry.
+
+    \b
+    Examples:
+      steer create secret docker-registry ghcr --docker-server ghcr.io --docker-username ann --docker-password TOKEN
+    """
     if files:
         named = tuple(file if "=" in file else f"{DOCKER_KEY}={file}" for file in files)
         data = _gathered("Secret", name, (), named, ())

@@ -29,11 +29,16 @@ def _container(name: str, image: str, command: list[str]) -> Document:
 
 
 @generator("deployment", failure="failed to create deployment", command=True)
-@several("--image", "images", required=True, text="Image of a container; more than one makes more containers.")
-@click.option("-r", "--replicas", default=1, show_default=True, help="How many pods.")
-@click.option("--port", default=-1, help="The port on which the first container listens.")
+@several("--image", "images", required=True, text="Image to run. Repeat it for a pod with several containers.")
+@click.option("-r", "--replicas", default=1, show_default=True, help="Number of replicas.")
+@click.option("--port", default=-1, help="Port that the first container exposes.")
 def deployment(name: str, images: tuple[str, ...], replicas: int, port: int, command: list[str]) -> Document:
-    """Create a Deployment: `steer create deployment web --image registry.lab/guestbook/frontend:v1 --replicas 3`."""
+    """Create a Deployment.
+
+    \b
+    Examples:
+      steer create deployment web --image nginx --replicas 3
+    """
     if len(images) > 1 and command:
         raise click.ClickException("cannot specify multiple --image options and command")
     labels = {"app": name}
@@ -60,10 +65,18 @@ def _job_template(name: str, image: str, command: list[str], restart: str) -> Do
 
 
 @generator("job", failure="failed to create job", command=True)
-@click.option("--image", default="", help="Image of its container.")
-@click.option("--from", "origin", default="", metavar="cronjob/NAME", help="Run what a CronJob would run.")
+@click.option("--image", default="", help="Image for the container.")
+@click.option(
+    "--from", "origin", default="", metavar="cronjob/NAME", help="Create the Job from this CronJob's template."
+)
 def job(name: str, image: str, origin: str, command: list[str]) -> Document | Ask:
-    """Create a Job: `steer create job sum --image busybox -- sh -c 'echo $((1+2))'`, or one run of a CronJob."""
+    """Create a Job.
+
+    \b
+    Examples:
+      steer create job hello --image busybox -- echo hello
+      steer create job backup-now --from cronjob/backup
+    """
     if bool(image) == bool(origin):
         raise click.ClickException("either --image or --from must be specified")
     made: Document = {"apiVersion": "batch/v1", "kind": "Job", "metadata": meta(name), "status": {}}
@@ -104,13 +117,21 @@ async def _planned(session: Session, client: AsyncClient, name: str, origin: str
 
 
 @generator("cronjob", failure="failed to create cronjob", command=True)
-@click.option("--image", required=True, help="Image of its container.")
-@click.option("--schedule", required=True, help="When it runs, in cron's form: '0 4 * * *'.")
+@click.option("--image", required=True, help="Image for the container.")
+@click.option("--schedule", required=True, help="Schedule in cron format, such as '0 4 * * *'.")
 @click.option(
-    "--restart", default="OnFailure", metavar="OnFailure|Never", help="Whether a failed container is restarted."
+    "--restart",
+    default="OnFailure",
+    metavar="OnFailure|Never",
+    help="Restart policy of the Job's pods.  [default: OnFailure]",
 )
 def cronjob(name: str, image: str, schedule: str, restart: str, command: list[str]) -> Document:
-    """Create a CronJob: `steer create cronjob tick --image busybox --schedule '*/5 * * * *' -- date`."""
+    """Create a CronJob.
+
+    \b
+    Examples:
+      steer create cronjob tick --image busybox --schedule '*/5 * * * *' -- date
+    """
     template = {"metadata": meta(name), "spec": _job_template(name, image, command, restart)}
     return {
         "apiVersion": "batch/v1",

@@ -46,8 +46,8 @@ def test_a_namespace_is_kept_with_its_context(home: Path, capsys: pytest.Capture
     ("words", "why"),
     [
         ("use-context nosuch", 'no context exists with the name: "nosuch"'),
-        ("set-context --current", "say which --namespace"),
-        ("set-context -n x", "name a context, or say --current"),
+        ("set-context --current", "specify the new default namespace"),
+        ("set-context -n x", "specify either a context NAME or --current"),
     ],
 )
 def test_what_cannot_be_meant_is_refused(home: Path, words: str, why: str, capsys: pytest.CaptureFixture[str]) -> None:
@@ -62,4 +62,4 @@ def test_shells_get_a_script_that_completes(capsys: pytest.CaptureFixture[str]) 
 
 def test_a_diff_that_failed_ends_with_2(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["diff"]) == 2
-    assert "say what to compare" in capsys.readouterr().err
+    assert "specify either manifests" in capsys.readouterr().err

@@ -67,7 +67,7 @@ def test_keys_and_rotation_are_printed_as_json() -> None:
     answer.done = True
     answer.droppable.append("o")
     assert json.loads(output_of(encryption.rotate_encryption, answer, "-o", "json"))["droppable"] == ["o"]
-    assert "nothing needs key o any more" in output_of(encryption.rotate_encryption, answer)
+    assert "key o is no longer needed" in output_of(encryption.rotate_encryption, answer)
 
 
 def test_where_the_state_is_in_etcd_its_members_decide_what_may_be_lost() -> None:
@@ -88,11 +88,11 @@ def test_where_the_state_is_in_etcd_its_members_decide_what_may_be_lost() -> Non
     text = output_of(members.members, answer)
     assert "3.0Mi" in text
     assert "UNAVAILABLE" in text
-    assert "2 of 3 voters of etcd are well, 2 are needed: none may be lost" in text
+    assert "2 of 3 etcd voters are healthy, quorum is 2: no further failure is tolerated" in text
     status = json.loads(output_of(members.members, answer, "-o", "json"))
     assert [server["role"] for server in status["etcd"]] == ["leader", "follower", "follower"]
     answer.ClearField("etcd")
-    assert "2 of 3 voters are well" in output_of(members.members, answer)
+    assert "2 of 3 voters are healthy" in output_of(members.members, answer)
     for command, words in (
         (members.add, ("d", "h:7444")),
         (members.promote, ("d",)),

@@ -34,7 +34,7 @@ def test_a_manifest_may_be_a_url(site: str) -> None:
     ("path", "message"),
     [
         ("/none.yaml", r'unable to read URL "http://.*/none.yaml", server reported 404 .*, status code=404'),
-        ("/logo.yaml", "error parsing http://.*/logo.yaml: it is no UTF-8 text"),
+        ("/logo.yaml", "error parsing http://.*/logo.yaml: it is not UTF-8 text"),
         ("0/far.yaml", 'unable to read URL "http://.*0/far.yaml": .'),  # no such port
         ("/a b", 'unable to read URL "http://.*/a b": .'),
     ],
@@ -57,4 +57,4 @@ def test_a_manifest_may_be_what_powershell_wrote(tmp_path: Path, capsys: pytest.
     path.write_text("apiVersion: v1\r\nkind: Service\r\nkind: Service\r\nmetadata: {name: web}\r\n", encoding="utf-16")
     (found,) = read_manifests([str(path)])
     assert found.name == "web"
-    assert "line 3: key 'kind' stands twice" in capsys.readouterr().err
+    assert "line 3: duplicate key 'kind'" in capsys.readouterr().err

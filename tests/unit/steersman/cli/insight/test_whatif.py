@@ -34,10 +34,10 @@ def test_pods_of_a_workload_are_shown_together() -> None:
     forecast.removed.add(api_version="v1", kind="Pod", namespace="team", name="alone", node="node-1")
     assert list(lines_of(forecast, "default")) == [
         "changed    node/node-1                     spec.unschedulable: none → true",
-        "removed    pod/alone in team               on node-1; nothing takes its place",
-        "replaced   3 pods of deployment.apps/web   on node-1 (3) by others on node-2 (2), node-3",
+        "removed    pod/alone in team               on node-1; will not be replaced",
+        "replaced   3 pods of deployment.apps/web   on node-1 (3) by new pods on node-2 (2), node-3",
         "pending    2 pods of deployment.apps/web   0/3 nodes are available",
-        "Besides, 2 objects would change that you may not read.",
+        "2 more objects would change, which you do not have permission to read.",
         "Assumed: the webhook x allows it.",
         "This is a forecast from revision 7, 12 s ahead. Nothing was changed.",
     ]

@@ -36,7 +36,7 @@ def test_a_waterfall_shows_where_the_time_went() -> None:
     )
     found = Trace(revision=7, actor="user:alice", span=whole, seconds=10.0, done=True, shares={"pull": 0.6})
     head, first, second, shares = trace.waterfall(found, NOW, 64)
-    assert head == "alice created Deployment web (revision 7): 10.0 s until all of it was ready"
+    assert head == "alice created Deployment web (revision 7): 10.0 s until everything was ready"
     assert first.count("█") == 40
     assert second.count("█") == 24
     assert second.endswith("6.00 s")
