@@ -25,12 +25,12 @@ from msgspec.structs import replace
 
 from bench.harness import CLOCK, Figure, at_most, cpu_s
 from control.ingress import ingresses, rules
-from control.ingress.views import Ingress
 from node.envoy.configuration import FORWARDED
 from node.envoy.manager import EnvoyManager
 from node.envoy.process import find
 from node.state.assignments import Assignments
 from steersman.types import EndpointSlice, ObjectMeta, Service
+from steersman.types.ingress import Ingress
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 
 BACKEND, FLOOR, HTTP, HTTPS, ALIKE = range(18_701, 18_706)

@@ -15,6 +15,7 @@ from control.store.encryption import DEFAULT_RESOURCES
 from control.store.etcd import address as etcd_address
 from control.store.etcd.address import EtcdAddress, EtcdTls
 from steersman import quantity
+from steersman._shared.durations import parse_duration
 
 EMBEDDED: Final = "embedded"
 BOOTSTRAP_PORT_OFFSET: Final = 2  # node bootstrap is served this far above the gRPC port (node.proto)
@@ -260,10 +261,10 @@ def parse_cluster(text: str) -> dict[str, str]:
 
 def parse_seconds(flag: str, text: str) -> float:
     """`8s`, `500ms`, `2m` or a number of seconds. Raises ConfigError."""
-    match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?)(ms|s|m|h)?", text.strip())
-    if match is None:
-        raise ConfigError(f"{flag} {text!r} is not a duration: use 8s, 500ms or 2m")
-    return float(match[1]) * {"ms": 0.001, "s": 1, "m": 60, "h": 3600}[match[2] or "s"]
+    try:
+        return parse_duration(text.strip(), default_unit="s")
+    except ValueError as error:
+        raise ConfigError(f"{flag} {error}") from None
 
 
 def parse_bytes(flag: str, text: str) -> int:

@@ -10,11 +10,12 @@ The caller gives the zone. Times that an hour change skips do not happen, those 
 from __future__ import annotations
 
 import datetime as dt
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from steersman._shared.durations import parse_duration
 
 _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _DAYS = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
@@ -36,10 +37,7 @@ NAMED: Final = {
     "@hourly": "0 * * * *",
 }
 LINE_LIMIT: Final = 1024  # characters; a line that lists every number of every field has 400
-DURATION_LIMIT_S: Final = 2**63 / 1e9  # the longest duration that Go has, 292 years
 SEARCH_YEARS: Final = 5  # a line that matches no time within them (30 February) never matches
-_DURATION = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
-_SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +120,7 @@ def parse(line: str) -> Schedule:
     if not line:
         raise ValueError("empty spec string")
     if line.startswith("@every "):
-        return Schedule(every=max(1, int(_duration(line.removeprefix("@every ").strip()))))
+        return Schedule(every=max(1, int(parse_duration(line.removeprefix("@every ").strip()))))
     if line.startswith("@"):
         if line not in NAMED:
             raise ValueError(f"unrecognized descriptor: {line}: use {', '.join(NAMED)} or @every DURATION")
@@ -168,16 +166,6 @@ def _number(text: str, names: dict[str, int], name: str) -> int:
     if not text.isascii() or not text.isdecimal() or len(text) > 9:
         raise ValueError(f"{name}: failed to parse {text!r}: it is no number")
     return int(text)
-
-
-def _duration(text: str) -> float:
-    parts = _DURATION.findall(text)
-    if not parts or "".join(a + b for a, b in parts) != text:
-        raise ValueError(f"failed to parse duration {text!r}: write it as 1h30m10s")
-    seconds = sum(float(number) * _SECONDS[unit] for number, unit in parts)
-    if seconds > DURATION_LIMIT_S:
-        raise ValueError(f"failed to parse duration {text!r}: it is longer than 292 years")
-    return seconds
 
 
 def zone_problem(name: str) -> str | None:

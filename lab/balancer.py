@@ -26,6 +26,8 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from steersman._shared.files import write_atomically
+
 CONNECT_TIMEOUT_S = 1.0  # a member on the same segment answers in a millisecond or is not there
 UNANSWERED = 2  # repetitions that close a connection, 0.6 s after the first try: kernels on one segment answer at once
 RESET = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
@@ -189,9 +191,7 @@ def _address(text: str) -> Address:
 
 def write_routes(file: Path, routes: dict[str, list[str]]) -> None:
     """Replace the file atomically."""
-    fresh = file.with_suffix(".new")
-    fresh.write_text(json.dumps(routes))
-    fresh.replace(file)
+    write_atomically(file, json.dumps(routes))
 
 
 def refresh(file: Path, routes: Routes, seen: int) -> int:

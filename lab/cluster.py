@@ -30,9 +30,9 @@ from lab.topology import (
     LabError,
     Topology,
 )
-from node.host.files import write_atomically
 from node.volumes import diskimage
 from steersman import config as configuration
+from steersman._shared.files import write_atomically
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.transport import GrpcTransport

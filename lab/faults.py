@@ -20,6 +20,7 @@ from lab import cluster, host_init, hosts, network, packages
 from lab.patience import patience
 from lab.topology import Host, LabError, Topology
 from steersman import debian
+from steersman._shared.files import write_atomically
 from steersman.clock import SystemClock
 
 ETC: Final = Path(host_init.ENVIRONMENT_FILE).parent  # as a host sees the folder `etc` of its own
@@ -114,7 +115,7 @@ def own_clock(topology: Topology, host: Host, service: str) -> Iterator[Callable
     clock.write_text("+0")
     settings = {"LD_PRELOAD": str(library), "FAKETIME_TIMESTAMP_FILE": str(ETC / clock.name), **FAKETIME}
     with _started_with(topology, host, service, settings):
-        yield lambda ahead: _write(clock, ahead)
+        yield lambda ahead: write_atomically(clock, ahead)
 
 
 @contextmanager
@@ -124,14 +125,7 @@ def slow_disk(topology: Topology, host: Host) -> Iterator[Callable[[float], None
     delay.write_text("0")
     settings = {"PYTHONPATH": str(SLOW_DISK), "SLOW_DISK": str(ETC / delay.name)}
     with _started_with(topology, host, "control", settings):
-        yield lambda seconds: _write(delay, str(seconds))
-
-
-def _write(file: Path, text: str) -> None:
-    """Write atomically: a reader sees the old text or the new one."""
-    fresh = file.with_suffix(".new")
-    fresh.write_text(text)
-    fresh.replace(file)
+        yield lambda seconds: write_atomically(delay, str(seconds))
 
 
 @contextmanager

@@ -11,8 +11,8 @@ from control.admission.chain import DELETE, Request, View
 from control.ingress.annotations import PREFIX, SNIPPETS, settings_of, snippet_problem
 from control.ingress.ingressclass import served
 from control.ingress.ingresses import size_problem
-from control.ingress.views import Ingress
 from steersman.errors import ApiError
+from steersman.types.ingress import Ingress
 
 
 def validate(request: Request, view: View) -> ApiError | None:

@@ -21,6 +21,7 @@ from pathlib import Path
 from control.ca import encryption_keys, service_account_keys
 from control.ca.certificates import CertificateAuthority, CertificateError, CertificatePair
 from control.store.encryption import EncryptionKey
+from steersman._shared.files import open_atomically
 from steersman.clock import Clock
 
 
@@ -184,12 +185,6 @@ def change_account_keys(folder: Path, copies: Sequence[Path], *, rotate: bool = 
 
 def replace(path: Path, content: bytes, like: os.stat_result | None = None) -> None:
     """Replace a file whole: a reader sees the old content or the new. It gets the owner and mode of `like`."""
-    temporary = path.with_name(path.name + ".new")
-    with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW, 0o600), "wb") as file:
-        if like is not None:
-            os.fchown(file.fileno(), like.st_uid, like.st_gid)
-            os.fchmod(file.fileno(), like.st_mode & 0o777)
+    mode, owner = (like.st_mode & 0o777, (like.st_uid, like.st_gid)) if like else (0o600, None)
+    with open_atomically(path, mode, durable=True, owner=owner) as file:
         file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(path)

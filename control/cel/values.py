@@ -14,6 +14,8 @@ from decimal import Decimal
 from typing import Any, Final
 from urllib.parse import SplitResult
 
+from steersman._shared import durations
+
 INT_MIN, INT_MAX, UINT_MAX = -(1 << 63), (1 << 63) - 1, (1 << 64) - 1
 
 
@@ -163,21 +165,11 @@ def parse_timestamp(text: str) -> dt.datetime:
         raise EvaluationError(f'parsing time "{text[:60]}": it is not an RFC 3339 time') from None
 
 
-_DURATION: Final = re.compile(r"^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+$")
-_PART: Final = re.compile(r"(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)")
-_UNIT: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}  # seconds
-
-
 def parse_duration(text: str) -> dt.timedelta:
     """A duration as Go writes it ("1h30m"). Raises EvaluationError."""
-    if text in ("0", "+0", "-0"):
-        return dt.timedelta()
-    if len(text) > 100 or not _DURATION.match(text):
-        raise EvaluationError(f'time: invalid duration "{text[:60]}"')
-    seconds = sum(float(number) * _UNIT[unit] for number, unit in _PART.findall(text))
     try:
-        return dt.timedelta(seconds=-seconds if text.startswith("-") else seconds)
-    except OverflowError:
+        return dt.timedelta(seconds=durations.parse_duration(text, signed=True))
+    except ValueError:
         raise EvaluationError(f'time: invalid duration "{text[:60]}"') from None
 
 

@@ -23,20 +23,20 @@ from control.events import EventRecorder
 from control.scheduler.decide import Profile
 from control.scheduler.extender import Extender
 from control.scheduler.service import COMPONENT, Scheduler, VolumeCaches
-from control.views import (
+from control.views import Pod
+from steersman import AsyncClient, Cache
+from steersman.clock import Clock, Entropy
+from steersman.types import Namespace, Node
+from steersman.types.policy import PodDisruptionBudget
+from steersman.types.storage import (
     CSIDriver,
     CSINode,
     CSIStorageCapacity,
     PersistentVolume,
     PersistentVolumeClaim,
-    Pod,
-    PodDisruptionBudget,
     StorageClass,
     VolumeAttachment,
 )
-from steersman import AsyncClient, Cache
-from steersman.clock import Clock, Entropy
-from steersman.types import Namespace, Node
 
 log = logging.getLogger(__name__)
 

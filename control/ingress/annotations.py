@@ -17,8 +17,9 @@ from urllib.parse import SplitResult, urlsplit
 
 from msgspec.structs import replace
 
-from control.ingress.views import Ingress
 from steersman import quantity
+from steersman._shared.durations import parse_duration
+from steersman.types.ingress import Ingress
 from steersman.types.proxy import (
     Backend,
     BackendTLS,
@@ -170,11 +171,11 @@ class Annotations:
         text = self.text(name)
         if not text:
             return None
-        found = re.fullmatch(r"([0-9]{1,18})(ms|s|m|h)?", text)
-        if found is None:
+        try:
+            return parse_duration(text, default_unit="s")
+        except ValueError:
             self.invalid(name, "not a duration such as 60 or 60s")
             return None
-        return int(found[1]) * {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}[found[2] or "s"]
 
     def words(self, name: str) -> tuple[str, ...]:
         return tuple(word.strip() for word in self.text(name).split(",") if word.strip())

@@ -19,7 +19,6 @@ from control.ingress.gateway.translation import Outcome, Translator, World
 from control.ingress.gatewayobjects import GatewayObjects, Lookup
 from control.ingress.ingressclass import served
 from control.ingress.ports import merged
-from control.ingress.views import Ingress, IngressClass
 from control.sessions.documents import NodeDocument
 from control.sessions.earliest_timer import EarliestTimer
 from control.sessions.feed import Feeds
@@ -31,6 +30,7 @@ from steersman import ApiError, AsyncClient, Cache
 from steersman._shared.cancellation import is_cancelled
 from steersman.clock import Clock, rfc3339
 from steersman.types import ObjectMeta
+from steersman.types.ingress import Ingress, IngressClass
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman.v1 import objects_pb2 as pb
 

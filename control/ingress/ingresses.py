@@ -32,7 +32,7 @@ from control.ingress.rules import (
     covering,
     rank,
 )
-from control.ingress.views import Ingress, IngressBackend
+from steersman.types.ingress import Ingress, IngressBackend
 from steersman.types.proxy import (
     Backend,
     Chain,

@@ -93,7 +93,7 @@ from control.registry.strategy import (
     prepare_update,
     should_delete_during_update,
 )
-from control.registry.tables import human_duration, table
+from control.registry.tables import table
 
 REGISTRY = Registry(
     (
@@ -154,7 +154,6 @@ __all__ = [
     "encode",
     "fields",
     "from_scale",
-    "human_duration",
     "parse",
     "parse_value",
     "prepare_create",

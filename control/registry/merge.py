@@ -17,6 +17,7 @@ from control.registry import codec, patches, strategic
 from control.registry.context import IGNORE, STRICT, WARN
 from control.registry.fielderrors import SHOWN_VALUE_LIMIT
 from control.registry.resources import Document, Resource
+from steersman._shared.mergepatch import merge_patch
 from steersman.changes import LAST_APPLIED
 from steersman.errors import ApiError, Cause, bad_request
 from steersman.gojson import go_json
@@ -59,7 +60,7 @@ def apply_patch(
             if not isinstance(value, dict):
                 raise bad_request(f"a {patch_type} patch is a JSON object")
             if patch_type == MERGE:
-                result = patches.merge_patch(document, value)
+                result = merge_patch(document, value)
             else:
                 result = strategic.merge(resource.schema, document, value)
         case _:

@@ -20,19 +20,6 @@ class PatchError(ValueError):
     """An operation can't be done on this document."""
 
 
-def merge_patch(target: Any, patch: Any) -> Any:
-    """Apply a JSON merge patch: null removes, objects merge, everything else replaces. Neither argument changes."""
-    if not isinstance(patch, dict):
-        return patch
-    result = dict(target) if isinstance(target, dict) else {}
-    for key, value in patch.items():
-        if value is None:
-            result.pop(key, None)
-        else:
-            result[key] = merge_patch(result.get(key), value)
-    return result
-
-
 def json_patch(document: Any, operations: Any) -> Any:
     """Apply a JSON patch to `document`, in place where possible; return the result.
 

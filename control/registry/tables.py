@@ -10,46 +10,13 @@ import datetime as dt
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from steersman._shared.durations import human_duration
 from steersman.clock import parse_time
 
 if TYPE_CHECKING:
     from control.registry.resources import Resource
 
 NONE, UNKNOWN, UNSET = "<none>", "<unknown>", "<unset>"
-MINUTE, HOUR, DAY, YEAR = 60, 3600, 86400, 365 * 86400  # seconds
-
-
-def human_duration(seconds: float) -> str:
-    """A duration in at most two units, the second one only while it is significant.
-
-    >>> [human_duration(s) for s in (5, 119, 120, 185, 601, 4 * 3600 + 120, 3 * 86400 + 4 * 3600, 800 * 86400)]
-    ['5s', '119s', '2m', '3m5s', '10m', '4h2m', '3d4h', '2y70d']
-    """
-    if seconds < -1:
-        return "<invalid>"
-    whole = max(0, int(seconds))
-    if whole < 2 * MINUTE:
-        return f"{whole}s"
-    if whole < 10 * MINUTE:
-        return _two(whole, MINUTE, "m", 1, "s")
-    if whole < 3 * HOUR:
-        return f"{whole // MINUTE}m"
-    if whole < 8 * HOUR:
-        return _two(whole, HOUR, "h", MINUTE, "m")
-    if whole < 2 * DAY:
-        return f"{whole // HOUR}h"
-    if whole < 8 * DAY:
-        return _two(whole, DAY, "d", HOUR, "h")
-    if whole < 2 * YEAR:
-        return f"{whole // DAY}d"
-    if whole < 8 * YEAR:
-        return _two(whole, YEAR, "y", DAY, "d")
-    return f"{whole // YEAR}y"
-
-
-def _two(whole: int, large: int, large_name: str, small: int, small_name: str) -> str:
-    rest = whole % large // small
-    return f"{whole // large}{large_name}" + (f"{rest}{small_name}" if rest else "")
 
 
 def age(timestamp: str | None, now: dt.datetime) -> str:

@@ -20,8 +20,8 @@ from itertools import zip_longest
 from control.scheduler.decide import FilterCache, Profile
 from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.pod import PodInfo
-from control.views import PodDisruptionBudget
 from steersman.selectors import Selector, from_label_selector
+from steersman.types.policy import PodDisruptionBudget
 
 NODES_MAX = 100  # looked at together; more only when none of these will do
 LOWEST = -(2**31)  # of all priorities

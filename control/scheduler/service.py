@@ -31,17 +31,7 @@ from control.scheduler.preempt import Preemption, preempt, violating_budgets, wi
 from control.scheduler.queue import QueuedPod, SchedulingQueue
 from control.scheduler.volumes import VolumeLookup
 from control.timeslice import TimeSlice
-from control.views import (
-    CSIDriver,
-    CSINode,
-    CSIStorageCapacity,
-    PersistentVolume,
-    PersistentVolumeClaim,
-    Pod,
-    PodDisruptionBudget,
-    StorageClass,
-    VolumeAttachment,
-)
+from control.views import Pod
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError
 from steersman import ApiError, AsyncClient, Cache
 from steersman._shared.localvolumes import SELECTED_NODE
@@ -49,6 +39,16 @@ from steersman.clock import Clock, rfc3339
 from steersman.types import Namespace, Node
 from steersman.types.core import ObjectReference
 from steersman.types.meta import Condition
+from steersman.types.policy import PodDisruptionBudget
+from steersman.types.storage import (
+    CSIDriver,
+    CSINode,
+    CSIStorageCapacity,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    StorageClass,
+    VolumeAttachment,
+)
 from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)

@@ -9,7 +9,10 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from control.scheduler.pod import PodInfo
-from control.views import (
+from steersman import quantity
+from steersman._shared.localvolumes import PROVISIONER
+from steersman.selectors import from_label_selector
+from steersman.types.storage import (
     CSIDriver,
     CSINode,
     CSIStorageCapacity,
@@ -18,9 +21,6 @@ from control.views import (
     StorageClass,
     VolumeAttachment,
 )
-from steersman import quantity
-from steersman._shared.localvolumes import PROVISIONER
-from steersman.selectors import from_label_selector
 
 WAIT: Final = "WaitForFirstConsumer"
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"  # its volumes are made by hand

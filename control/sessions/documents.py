@@ -13,7 +13,6 @@ from typing import ClassVar, Self
 import msgspec
 from msgspec import field
 
-from control.views import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 from steersman._shared.labels import ZONE_LABEL
 from steersman._shared.localvolumes import node_of
 from steersman._shared.networkpolicies import NOBODY, Policy, read
@@ -22,6 +21,7 @@ from steersman.types import KubeObject, Node, Pod
 from steersman.types.core import NodeAddress
 from steersman.types.meta import Condition, ObjectMeta
 from steersman.types.networking import NetworkPolicy, PodPeer
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, VolumeAttachment
 
 AGENT_CONDITIONS = frozenset(
     {

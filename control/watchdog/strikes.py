@@ -21,6 +21,7 @@ from typing import Final
 
 import msgspec
 
+from steersman._shared.files import write_atomically
 from steersman.version import VERSION
 
 log = logging.getLogger(__name__)
@@ -94,9 +95,7 @@ class Strikes:
             if not self.counts:
                 self._file.unlink(missing_ok=True)
                 return
-            temporary = self._file.with_suffix(".tmp")
-            temporary.write_bytes(msgspec.json.encode(_Saved(VERSION, self.counts)))
-            temporary.replace(self._file)
+            write_atomically(self._file, msgspec.json.encode(_Saved(VERSION, self.counts)))
         except OSError as error:
             log.warning("cannot write %s: %s", self._file, error)
 

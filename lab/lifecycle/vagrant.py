@@ -28,6 +28,7 @@ from lab.output import Progress
 from lab.topology import LabError
 from steersman import config as configuration
 from steersman import goyaml
+from steersman._shared.files import write_atomically
 from steersman.texts import read_text
 
 if TYPE_CHECKING:
@@ -153,9 +154,7 @@ class VagrantProvider:
 
     def _write(self, name: str, settings: Mapping[str, Any]) -> None:
         file = self._directory(name) / "lab.yaml"
-        fresh = file.with_suffix(".new")
-        fresh.write_text(yaml.safe_dump(dict(settings), sort_keys=False))
-        fresh.replace(file)
+        write_atomically(file, yaml.safe_dump(dict(settings), sort_keys=False))
 
     def _up(self, name: str, progress: Progress, *, playbook: str = "") -> None:
         """Make what is missing, and provision by a playbook, "" for the one of its settings.

@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import hashlib
-import os
 import ssl
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,6 +20,7 @@ import grpc.aio
 import msgspec
 
 from node.host.connections import joined
+from steersman._shared.files import write_atomically
 from steersman.errors import ApiError
 from steersman.v1 import node_pb2, node_pb2_grpc
 
@@ -70,18 +70,8 @@ class IdentityFile:
             return None
 
     def save(self, identity: Identity) -> None:
-        temporary = self._path.with_suffix(".new")
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(msgspec.json.encode(identity))
-            file.flush()
-            os.fsync(file.fileno())
-        temporary.replace(self._path)
-        directory = os.open(self._path.parent, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(directory)  # a power cut must not bring back a key that the cluster has replaced
-        finally:
-            os.close(directory)
+        # Durable, because a power cut must not bring back a key that the cluster has replaced.
+        write_atomically(self._path, msgspec.json.encode(identity), 0o600, durable=True)
 
 
 def split_address(address: str) -> tuple[str, int]:

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 import aiohttp
 
-from node.host.files import write_atomically
+from steersman._shared.files import write_atomically
 
 log = logging.getLogger(__name__)
 

@@ -16,8 +16,8 @@ from node.envoy.mesh import Member
 from node.envoy.resources import LISTENERS, ROUTES, Snapshot
 from node.envoy.secrets import Pair, self_signed
 from node.envoy.server import DiscoveryServer
-from node.host.files import write_atomically
 from node.state.assignments import Assignments
+from steersman._shared.files import write_atomically
 from steersman.clock import Clock
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 

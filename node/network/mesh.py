@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -24,6 +23,7 @@ from node.pods.checkpoint import NetworkRecord
 from node.state.assignments import Assignments
 from node.state.tokens import TokenError
 from steersman._shared import mesh
+from steersman._shared.files import write_atomically
 from steersman._shared.labels import ZONE_LABEL
 from steersman.clock import Clock
 from steersman.types import Node, Pod
@@ -188,10 +188,7 @@ class Mesh:
 
     def _save(self) -> None:
         self._file.parent.mkdir(mode=0o700, exist_ok=True)
-        fresh = self._file.with_suffix(".new")
-        with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-            file.write(msgspec.json.encode(self._kept))
-        fresh.replace(self._file)
+        write_atomically(self._file, msgspec.json.encode(self._kept), 0o600)
 
 
 def account_of(pod: Pod) -> str:

@@ -13,7 +13,6 @@ an address waits.
 from __future__ import annotations
 
 import logging
-import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
@@ -22,6 +21,7 @@ import msgspec
 from msgspec import Struct
 
 from node.pods.state import PodLocal
+from steersman._shared.files import write_atomically
 
 log = logging.getLogger(__name__)
 
@@ -103,7 +103,7 @@ class Checkpoint:
         """Write a pod's record. Raises OSError."""
         directory = self._root / local.uid
         directory.mkdir(exist_ok=True, mode=0o750)
-        _replace(directory / "record.json", msgspec.json.encode(PodRecord(msgspec.Raw(document), local)))
+        write_atomically(directory / "record.json", msgspec.json.encode(PodRecord(msgspec.Raw(document), local)), 0o600)
         self._unsaved.pop(local.uid, None)
 
     def remove(self, uid: str) -> None:
@@ -117,7 +117,7 @@ class Checkpoint:
     def save_lease(self, lease: LeaseRecord) -> None:
         """Keep the lease. One that cannot be kept ends early for the next agent, never late."""
         with suppress(OSError):
-            _replace(self._lease, msgspec.json.encode(lease))
+            write_atomically(self._lease, msgspec.json.encode(lease), 0o600)
 
     def load_lease(self, boot_id: str) -> LeaseRecord | None:
         """The lease that the agent held when it ended; None when it is of another boot, whose pods are gone."""
@@ -130,7 +130,7 @@ class Checkpoint:
     def save_network(self, facts: NetworkRecord) -> None:
         """Save the network settings, if there is room."""
         try:
-            _replace(self._network, msgspec.json.encode(facts))
+            write_atomically(self._network, msgspec.json.encode(facts), 0o600)
         except OSError as error:
             log.warning("cannot save the network's address ranges: %s", error)
 
@@ -139,13 +139,3 @@ class Checkpoint:
             return msgspec.json.decode(self._network.read_bytes(), type=NetworkRecord)
         except (OSError, msgspec.MsgspecError):
             return None
-
-
-def _replace(path: Path, content: bytes) -> None:
-    temporary = path.with_suffix(".new")
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-    try:
-        os.write(descriptor, content)
-    finally:
-        os.close(descriptor)
-    temporary.replace(path)

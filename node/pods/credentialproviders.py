@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import re
 import signal
 from contextlib import suppress
 from pathlib import Path
@@ -20,14 +19,12 @@ import yaml
 from node.pods.credentials import MALFORMED, fitting, listed, matches, place_of
 from node.runtime.images.reference import parse
 from node.runtime.interface import RegistryAuth
+from steersman._shared.durations import parse_duration
 from steersman.clock import Clock
 
 EVERY_IMAGE = "**"
 TIMEOUT_S = 60.0  # the kubelet's
 CONFIG_SUFFIXES = (".json", ".yaml", ".yml")  # of the files that are read from a directory
-
-_UNITS_S = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6, "µs": 1e-6, "ns": 1e-9}
-_DURATION_PART = re.compile(r"(\d+(?:\.\d*)?)(ms|us|µs|ns|h|m|s)")
 
 
 class ProviderError(Exception):
@@ -75,7 +72,7 @@ class CredentialProvider:
         self._settings = settings
         self._program = program
         self._clock = clock
-        self._default_cache_s = _seconds(settings.default_cache_duration)
+        self._default_cache_s = parse_duration(settings.default_cache_duration)
         self._cache: dict[str, tuple[float, list[tuple[str, RegistryAuth]]]] = {}  # by key: until when, and the answer
         self._turns: dict[str, asyncio.Lock] = {}  # by registry: pods that start together share a cached answer
 
@@ -103,7 +100,9 @@ class CredentialProvider:
                 response = await self._run(reference.repository)
                 entries = listed(response.auth or {})
                 cache_s = (
-                    self._default_cache_s if response.cache_duration is None else _seconds(response.cache_duration)
+                    self._default_cache_s
+                    if response.cache_duration is None
+                    else parse_duration(response.cache_duration)
                 )
             except (OSError, *MALFORMED) as error:
                 why = f"timed out after {TIMEOUT_S:.0f}s" if isinstance(error, TimeoutError) else error
@@ -172,10 +171,3 @@ def _read(file: Path) -> _Configuration:
     except msgspec.DecodeError:
         document = yaml.safe_load(text)
     return msgspec.convert(document, _Configuration)
-
-
-def _seconds(duration: str) -> float:
-    """The seconds of a duration as Go writes it. Raises ValueError."""
-    if duration != "0" and (not duration or _DURATION_PART.sub("", duration)):
-        raise ValueError(f"{duration!r} is not a duration such as 0s, 10m or 1h30m")
-    return sum(float(number) * _UNITS_S[unit] for number, unit in _DURATION_PART.findall(duration))

@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Protocol
 
 from node.host import sysctls
-from node.host.files import write_atomically
 from node.pods.container import PodContext, Stopping
 from node.pods.resize import bounds
 from node.pods.state import Running, Terminated
 from node.podspec import etcfiles
 from node.runtime import interface as rt
 from node.volumes.interface import mounted
+from steersman._shared.files import write_atomically
 from steersman.clock import rfc3339
 
 

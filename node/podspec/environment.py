@@ -15,7 +15,7 @@ from decimal import ROUND_CEILING
 
 from net.services.environment import service_environment
 from node.podspec.resources import effective_limit, effective_request
-from node.state.persistentvolumes import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from node.state.persistentvolumes import PersistentVolume
 from steersman import quantity
 from steersman.types.core import (
     ConfigMap,
@@ -27,6 +27,7 @@ from steersman.types.core import (
     Service,
     VolumeMount,
 )
+from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
 
 _REFERENCE = re.compile(r"\$(?:\$|\(([^)]*)\))")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['([^']+)'\]")

@@ -11,6 +11,7 @@ import click
 
 from node.pressure import settings
 from node.pressure.settings import PressureSettings
+from steersman._shared.durations import parse_duration
 
 # The kubelet's defaults, and a threshold for PIDs.
 EVICTION_HARD: Final = (
@@ -68,7 +69,7 @@ _OPTIONS: Final = (
     ),
     _option(
         "--eviction-pressure-transition-period",
-        settings.seconds,
+        parse_duration,
         "5m",
         "How long a pressure condition remains set after the pressure has ended.",
         "STEERSMAN_EVICTION_PRESSURE_TRANSITION_PERIOD",

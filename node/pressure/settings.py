@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from steersman import quantity
+from steersman._shared.durations import parse_duration
 
 MEMORY, STORAGE, INODES, PIDS = "memory", "ephemeral-storage", "inodes", "pids"
 # The resource that each signal measures. Memory comes first, because it is reclaimed first.
@@ -90,16 +91,6 @@ def reservations(text: str) -> dict[str, int]:
     return amounts
 
 
-def seconds(text: str) -> float:
-    """Parse a duration such as "1m30s". Raises ValueError."""
-    part = r"(\d+(?:\.\d+)?)(ms|s|m|h)"
-    if text != "0" and not re.fullmatch(f"(?:{part})+", text):
-        raise ValueError(f"{text!r} is not a duration such as 30s or 1m30s")
-    return sum(
-        float(number) * {"ms": 1e-3, "s": 1, "m": 60, "h": 3600}[unit] for number, unit in re.findall(part, text)
-    )
-
-
 def grace_periods(text: str) -> dict[str, float]:
     """Parse "memory.available=1m30s". Raises ValueError."""
-    return {signal: seconds(value) for signal, value in pairs(text, "=", SIGNALS).items()}
+    return {signal: parse_duration(value) for signal, value in pairs(text, "=", SIGNALS).items()}

@@ -25,6 +25,7 @@ from typing import Final
 
 from node.host import mounts
 from node.host.isolation import InThread, Sleep, in_thread
+from steersman._shared.files import open_atomically
 
 log = logging.getLogger(__name__)
 
@@ -113,9 +114,11 @@ class ObjectFiles:
                     path.parent.rmdir()
                 continue
             path.parent.mkdir(parents=True, exist_ok=True)
-            fresh = (self._secrets if kind == SECRET else self._objects) / ".new"
-            fresh.write_bytes(document)
-            fresh.replace(path)
+            temporary = (
+                self._secrets if kind == SECRET else self._objects
+            ) / ".new"  # outside the directories that are loaded
+            with open_atomically(path, temporary=temporary) as file:
+                file.write(document)
         if whole:
             self._complete.touch()
 

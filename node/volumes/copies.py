@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
-from node.host.files import write_atomically
 from node.volumes import diskimage
+from steersman._shared.files import write_atomically
 
 FIFREEZE, FITHAW = 0xC0045877, 0xC0045878  # linux/fs.h
 FROZEN: Final = ".frozen-"  # begins the names of notes

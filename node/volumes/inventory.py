@@ -15,10 +15,10 @@ from typing import Any, Final
 
 import msgspec
 
-from node.host.files import write_atomically
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, provisioned
 from steersman import quantity
+from steersman._shared.files import write_atomically
 from steersman._shared.localvolumes import DEFAULT_PARENT
 
 log = logging.getLogger(__name__)

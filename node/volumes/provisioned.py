@@ -27,7 +27,6 @@ from pathlib import Path
 from typing import Final
 
 from node.host import mounts as kernel
-from node.host.files import write_atomically
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
@@ -36,6 +35,7 @@ from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
 from steersman import quantity
+from steersman._shared.files import write_atomically
 from steersman._shared.localvolumes import (
     ADOPTED,
     COPY_OF,

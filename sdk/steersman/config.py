@@ -23,6 +23,7 @@ from typing import Any
 import yaml
 
 from steersman import goyaml
+from steersman._shared.files import write_atomically
 from steersman.texts import read_text
 
 
@@ -100,9 +101,7 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
 
 def _write(path: Path, document: dict[str, Any]) -> None:
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    temporary = path.with_suffix(".tmp")
-    temporary.write_text(yaml.safe_dump(document, sort_keys=False))
-    temporary.replace(path)
+    write_atomically(path, yaml.safe_dump(document, sort_keys=False), mode=None)
 
 
 def save(cluster: ClusterConfig, path: Path | None = None, *, make_current: bool = True) -> None:

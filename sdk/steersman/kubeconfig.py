@@ -15,6 +15,7 @@ from typing import Any, Final
 import yaml
 
 from steersman import goyaml
+from steersman._shared.files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
 from steersman.texts import read_text
 
@@ -127,12 +128,8 @@ def read(path: Path) -> Document:
 
 def write(path: Path, content: Mapping[str, Any]) -> None:
     """Replace the file whole, readable by its owner only. Raises ConfigError."""
-    temporary = path.with_name(path.name + ".tmp")
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with os.fdopen(descriptor, "w") as file:
-            file.write(yaml.safe_dump(dict(content), sort_keys=False))
-        temporary.replace(path)
+        write_atomically(path, yaml.safe_dump(dict(content), sort_keys=False), 0o600)
     except OSError as error:
         raise ConfigError(f"cannot write {path}: {error.strerror}") from None

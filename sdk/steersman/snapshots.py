@@ -14,12 +14,9 @@ A file under its own name is whole and durable: it is written as NAME.partial, s
 
 from __future__ import annotations
 
-import os
 import struct
-import sys
 import zlib
 from collections.abc import AsyncIterable, Callable, Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
@@ -28,6 +25,7 @@ from typing import Any, BinaryIO, Final
 import msgspec
 from google.protobuf.message import DecodeError
 
+from steersman._shared.files import open_atomically
 from steersman.v1 import cluster_pb2 as pb
 
 FORMAT: Final = 1  # raise it when the meaning of the bytes changes, and keep reading the older ones
@@ -68,24 +66,8 @@ async def save(
     """
     if path.exists():  # noqa: ASYNC240 - a look at one name
         raise FileExistsError(f"{path} already exists: choose another name")
-    partial = path.with_name(path.name + ".partial")
-    try:
-        with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
-            header = await _write(parts, file, progress)
-            file.flush()
-            os.fsync(file.fileno())
-        partial.rename(path)
-    except BaseException:
-        with suppress(OSError):
-            partial.unlink()
-        raise
-    if sys.platform != "win32":  # Windows cannot open a directory
-        directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
-    return header
+    with open_atomically(path, 0o600, durable=True) as file:
+        return await _write(parts, file, progress)
 
 
 async def _write(

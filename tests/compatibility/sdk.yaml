@@ -104,6 +104,7 @@ steersman.compose.containers.HEALTH_RETRIES: value
 steersman.compose.containers.HEALTH_TIMEOUT_S: value
 steersman.compose.containers.Notes: steersman.compose.notes.Notes
 steersman.compose.containers.container: '(name, service, image, notes)'
+steersman.compose.containers.parse_duration: steersman._shared.durations.parse_duration
 steersman.compose.containers.seconds: '(text, default)'
 steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
@@ -190,6 +191,7 @@ steersman.config.load: '(path=None, cluster='''')'
 steersman.config.read: (path)
 steersman.config.read_text: steersman.texts.read_text
 steersman.config.save: '(cluster, path=None, *, make_current=True)'
+steersman.config.write_atomically: steersman._shared.files.write_atomically
 steersman.csivolumes: module
 steersman.csivolumes.attachment_name: '(driver, handle, node)'
 steersman.csivolumes.name_on_node: '(driver, handle)'
@@ -350,6 +352,7 @@ steersman.kubeconfig.read_text: steersman.texts.read_text
 steersman.kubeconfig.server_of: (cluster)
 steersman.kubeconfig.without: '(present, name, successor='''')'
 steersman.kubeconfig.write: '(path, content)'
+steersman.kubeconfig.write_atomically: steersman._shared.files.write_atomically
 steersman.labels: module
 steersman.labels.NODE_RESTRICTION: value
 steersman.labels.REGION_LABEL: value
@@ -471,6 +474,7 @@ steersman.packages.repositories: module
 steersman.packages.repositories.path: ()
 steersman.packages.repositories.repositories: ()
 steersman.packages.repositories.save: (entries)
+steersman.packages.repositories.write_atomically: steersman._shared.files.write_atomically
 steersman.policies: module
 steersman.policies.FUNCTIONS: value
 steersman.policies.Function: 'class (name, role, resources=(), operations=())'
@@ -561,6 +565,7 @@ steersman.snapshots.MAX_FRAME_BYTES: value
 steersman.snapshots.Report: 'class (header, chunks, bytes, records, keys, sealed, sha256)'
 steersman.snapshots.SnapshotFileError: callable
 steersman.snapshots.TRAILER: value
+steersman.snapshots.open_atomically: steersman._shared.files.open_atomically
 steersman.snapshots.read: (path)
 steersman.snapshots.save: 'async (parts, path, progress=...)'
 steersman.snapshots.verify: (path)
@@ -693,21 +698,29 @@ steersman.types.DaemonSet: steersman.types.apps.DaemonSet
 steersman.types.Deployment: steersman.types.apps.Deployment
 steersman.types.EndpointSlice: steersman.types.apps.EndpointSlice
 steersman.types.Event: steersman.types.core.Event
+steersman.types.HorizontalPodAutoscaler: steersman.types.autoscaling.HorizontalPodAutoscaler
+steersman.types.Ingress: steersman.types.ingress.Ingress
+steersman.types.IngressClass: steersman.types.ingress.IngressClass
 steersman.types.Job: steersman.types.batch.Job
 steersman.types.KINDS: value
 steersman.types.KubeObject: steersman.types.meta.KubeObject
 steersman.types.Lease: steersman.types.apps.Lease
 steersman.types.Namespace: steersman.types.core.Namespace
+steersman.types.NetworkPolicy: steersman.types.networking.NetworkPolicy
 steersman.types.Node: steersman.types.core.Node
 steersman.types.ObjectMeta: steersman.types.meta.ObjectMeta
 steersman.types.OwnerReference: steersman.types.meta.OwnerReference
 steersman.types.PartialObject: steersman.types.meta.PartialObject
+steersman.types.PersistentVolume: steersman.types.storage.PersistentVolume
+steersman.types.PersistentVolumeClaim: steersman.types.storage.PersistentVolumeClaim
 steersman.types.Pod: steersman.types.core.Pod
+steersman.types.PodDisruptionBudget: steersman.types.policy.PodDisruptionBudget
 steersman.types.ReplicaSet: steersman.types.apps.ReplicaSet
 steersman.types.ReplicationController: steersman.types.apps.ReplicationController
 steersman.types.Secret: steersman.types.core.Secret
 steersman.types.Service: steersman.types.core.Service
 steersman.types.StatefulSet: steersman.types.apps.StatefulSet
+steersman.types.StorageClass: steersman.types.storage.StorageClass
 steersman.types.View: steersman.types.meta.View
 steersman.types.apps: module
 steersman.types.apps.ClaimRetentionPolicy: 'class View (when_deleted=''Retain'', when_scaled=''Retain'')'
@@ -941,6 +954,30 @@ steersman.types.core.View: steersman.types.meta.View
 steersman.types.core.Volume: 'class View (name, empty_dir=None, config_map=None, secret=None, host_path=None, downward_api=None, projected=None, persistent_volume_claim=None, image=None, ephemeral=None, csi=None, nfs=None)'
 steersman.types.core.VolumeDevice: 'class View (name, device_path)'
 steersman.types.core.VolumeMount: 'class View (name, mount_path, read_only=False, sub_path='''', sub_path_expr='''', mount_propagation=''None'', recursive_read_only=''Disabled'')'
+steersman.types.ingress: module
+steersman.types.ingress.HTTPIngressPath: 'class View (path='''', path_type=''ImplementationSpecific'', backend=...)'
+steersman.types.ingress.HTTPIngressRuleValue: class View (paths=())
+steersman.types.ingress.Ingress: 'class KubeObject (metadata=..., spec=..., status=...)'
+steersman.types.ingress.Ingress.API_VERSION: value
+steersman.types.ingress.Ingress.KIND: value
+steersman.types.ingress.Ingress.PLURAL: value
+steersman.types.ingress.IngressBackend: 'class View (service=None, resource=None)'
+steersman.types.ingress.IngressClass: 'class KubeObject (metadata=..., spec=...)'
+steersman.types.ingress.IngressClass.API_VERSION: value
+steersman.types.ingress.IngressClass.KIND: value
+steersman.types.ingress.IngressClass.NAMESPACED: value
+steersman.types.ingress.IngressClass.PLURAL: value
+steersman.types.ingress.IngressClassSpec: class View (controller='')
+steersman.types.ingress.IngressRule: 'class View (host='''', http=None)'
+steersman.types.ingress.IngressServiceBackend: 'class View (name='''', port=...)'
+steersman.types.ingress.IngressSpec: 'class View (ingress_class_name='''', default_backend=None, tls=(), rules=())'
+steersman.types.ingress.IngressStatus: class View (load_balancer=...)
+steersman.types.ingress.IngressTLS: 'class View (hosts=(), secret_name='''')'
+steersman.types.ingress.KubeObject: steersman.types.meta.KubeObject
+steersman.types.ingress.LoadBalancerIngress: 'class View (ip='''', hostname='''')'
+steersman.types.ingress.LoadBalancerStatus: class View (ingress=())
+steersman.types.ingress.ServiceBackendPort: 'class View (name='''', number=0)'
+steersman.types.ingress.View: steersman.types.meta.View
 steersman.types.meta: module
 steersman.types.meta.Condition: 'class View (type, status, reason='''', message='''', last_transition_time='''', last_heartbeat_time='''', last_probe_time=None, last_update_time='''', observed_generation=0)'
 steersman.types.meta.KubeObject: class View (metadata=...)
@@ -995,6 +1032,17 @@ steersman.types.node.RuntimeClass.API_VERSION: value
 steersman.types.node.RuntimeClass.KIND: value
 steersman.types.node.RuntimeClass.NAMESPACED: value
 steersman.types.node.RuntimeClass.PLURAL: value
+steersman.types.policy: module
+steersman.types.policy.Condition: steersman.types.meta.Condition
+steersman.types.policy.DisruptionBudgetSpec: 'class View (selector=None, min_available=None, max_unavailable=None)'
+steersman.types.policy.DisruptionBudgetStatus: 'class View (disruptions_allowed=0, current_healthy=0, desired_healthy=0, expected_pods=0, observed_generation=0, disrupted_pods=..., conditions=())'
+steersman.types.policy.KubeObject: steersman.types.meta.KubeObject
+steersman.types.policy.LabelSelector: steersman.types.meta.LabelSelector
+steersman.types.policy.PodDisruptionBudget: 'class KubeObject (metadata=..., spec=..., status=...)'
+steersman.types.policy.PodDisruptionBudget.API_VERSION: value
+steersman.types.policy.PodDisruptionBudget.KIND: value
+steersman.types.policy.PodDisruptionBudget.PLURAL: value
+steersman.types.policy.View: steersman.types.meta.View
 steersman.types.proxy: module
 steersman.types.proxy.Backend: 'class View (service='''', port='''', address='''', weight=1, protocol='''', tls=None, connect_timeout=5.0, sticky=False, request_headers=None, response_headers=None, near=False)'
 steersman.types.proxy.BackendTLS: 'class View (hostname='''', verified=False, authorities=(), names=(), certificate='''')'
@@ -1026,6 +1074,70 @@ steersman.types.proxy.Rewrite: 'class View (host='''', path='''', prefix=None, p
 steersman.types.proxy.Route: 'class View (name, match=..., backends=(), redirect=None, status=0, rewrite=None, request_headers=None, response_headers=None, timeout=0.0, try_timeout=0.0, idle_timeout=0.0, retries=None, mirrors=(), hash_by=(), cors=None, allowed=(), denied=(), limits=(), external_auth=None, basic_auth=None, max_body=0, max_connections=0)'
 steersman.types.proxy.TextMatch: 'class View (name, value='''', kind=''exact'', inverted=False)'
 steersman.types.proxy.View: steersman.types.meta.View
+steersman.types.storage: module
+steersman.types.storage.AttachmentError: class View (message='')
+steersman.types.storage.AttachmentSource: class View (persistent_volume_name='')
+steersman.types.storage.CSIDriver: 'class KubeObject (metadata=..., spec=...)'
+steersman.types.storage.CSIDriver.API_VERSION: value
+steersman.types.storage.CSIDriver.KIND: value
+steersman.types.storage.CSIDriver.NAMESPACED: value
+steersman.types.storage.CSIDriver.PLURAL: value
+steersman.types.storage.CSIDriverSpec: 'class View (attach_required=True, pod_info_on_mount=False, fs_group_policy=''ReadWriteOnceWithFSType'', volume_lifecycle_modes=(''Persistent'',), token_requests=(), requires_republish=False, service_account_token_in_secrets=False, node_allocatable_update_period_seconds=None, storage_capacity=False)'
+steersman.types.storage.CSINode: 'class KubeObject (metadata=..., spec=...)'
+steersman.types.storage.CSINode.API_VERSION: value
+steersman.types.storage.CSINode.KIND: value
+steersman.types.storage.CSINode.NAMESPACED: value
+steersman.types.storage.CSINode.PLURAL: value
+steersman.types.storage.CSINodeSpec: class View (drivers=())
+steersman.types.storage.CSIStorageCapacity: 'class KubeObject (metadata=..., storage_class_name='''', node_topology=None, capacity='''', maximum_volume_size='''')'
+steersman.types.storage.CSIStorageCapacity.API_VERSION: value
+steersman.types.storage.CSIStorageCapacity.KIND: value
+steersman.types.storage.CSIStorageCapacity.PLURAL: value
+steersman.types.storage.CSIVolumeSource: 'class View (driver='''', volume_handle='''', node_stage_secret_ref=None, node_publish_secret_ref=None, node_expand_secret_ref=None)'
+steersman.types.storage.ClaimReference: 'class View (namespace='''', name='''', uid='''')'
+steersman.types.storage.ClaimStatus: 'class View (phase='''', capacity=..., current_volume_attributes_class_name='''', modify_volume_status=None, conditions=(), allocated_resource_statuses=...)'
+steersman.types.storage.ClaimStatus.grows_on_node: property
+steersman.types.storage.Condition: steersman.types.meta.Condition
+steersman.types.storage.DataSource: 'class View (api_group=None, kind='''', name='''')'
+steersman.types.storage.KubeObject: steersman.types.meta.KubeObject
+steersman.types.storage.LabelSelector: steersman.types.meta.LabelSelector
+steersman.types.storage.ModifyVolumeStatus: class View (target_volume_attributes_class_name='')
+steersman.types.storage.NodeDriver: 'class View (name='''', allocatable=None)'
+steersman.types.storage.NodeSelector: steersman.types.core.NodeSelector
+steersman.types.storage.PathSource: class View (path='')
+steersman.types.storage.PersistentVolume: 'class KubeObject (metadata=..., spec=..., status=...)'
+steersman.types.storage.PersistentVolume.API_VERSION: value
+steersman.types.storage.PersistentVolume.KIND: value
+steersman.types.storage.PersistentVolume.NAMESPACED: value
+steersman.types.storage.PersistentVolume.PLURAL: value
+steersman.types.storage.PersistentVolumeClaim: 'class KubeObject (metadata=..., spec=..., status=...)'
+steersman.types.storage.PersistentVolumeClaim.API_VERSION: value
+steersman.types.storage.PersistentVolumeClaim.KIND: value
+steersman.types.storage.PersistentVolumeClaim.PLURAL: value
+steersman.types.storage.PersistentVolumeClaimSpec: 'class View (access_modes=(), resources=..., selector=None, class_name=None, volume_name='''', volume_mode=''Filesystem'', volume_attributes_class_name='''', data_source=None)'
+steersman.types.storage.PersistentVolumeClaimSpec.storage_class_name: property
+steersman.types.storage.PersistentVolumeSpec: 'class View (capacity=..., access_modes=(), claim_ref=None, storage_class_name='''', volume_mode=''Filesystem'', node_affinity=None, persistent_volume_reclaim_policy=''Retain'', csi=None, local=None, host_path=None, volume_attributes_class_name='''')'
+steersman.types.storage.PhaseStatus: class View (phase='')
+steersman.types.storage.ResourceRequirements: steersman.types.core.ResourceRequirements
+steersman.types.storage.SecretReference: 'class View (name='''', namespace='''')'
+steersman.types.storage.StorageClass: 'class KubeObject (metadata=..., provisioner='''', parameters=..., reclaim_policy=''Delete'', volume_binding_mode=''Immediate'', mount_options=(), allowed_topologies=())'
+steersman.types.storage.StorageClass.API_VERSION: value
+steersman.types.storage.StorageClass.KIND: value
+steersman.types.storage.StorageClass.NAMESPACED: value
+steersman.types.storage.StorageClass.PLURAL: value
+steersman.types.storage.TokenRequest: 'class View (audience='''', expiration_seconds=None)'
+steersman.types.storage.TopologySelectorRequirement: 'class View (key='''', values=())'
+steersman.types.storage.TopologySelectorTerm: class View (match_label_expressions=())
+steersman.types.storage.View: steersman.types.meta.View
+steersman.types.storage.VolumeAttachment: 'class KubeObject (metadata=..., spec=..., status=...)'
+steersman.types.storage.VolumeAttachment.API_VERSION: value
+steersman.types.storage.VolumeAttachment.KIND: value
+steersman.types.storage.VolumeAttachment.NAMESPACED: value
+steersman.types.storage.VolumeAttachment.PLURAL: value
+steersman.types.storage.VolumeAttachmentSpec: 'class View (attacher='''', node_name='''', source=...)'
+steersman.types.storage.VolumeAttachmentStatus: 'class View (attached=False, attach_error=None, detach_error=None, attachment_metadata=...)'
+steersman.types.storage.VolumeLimit: class View (count=None)
+steersman.types.storage.VolumeNodeAffinity: class View (required=None)
 steersman.undoing: module
 steersman.undoing.ObjectReference: steersman.types.core.ObjectReference
 steersman.undoing.Step: 'class View (object, action, fields=(), conflicts=(), error='''')'

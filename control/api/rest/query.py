@@ -5,7 +5,6 @@ Parameters that no handler knows are ignored, as everywhere in HTTP.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import lru_cache
@@ -14,6 +13,7 @@ from urllib.parse import parse_qsl
 
 from control.api.reads import paging
 from control.api.writes.parameters import MAX_INT64
+from steersman._shared.durations import parse_duration
 from steersman.errors import Cause, bad_request, invalid
 from steersman.v1 import objects_pb2 as pb
 
@@ -25,8 +25,6 @@ META_GROUP: Final = "meta.k8s.io"
 EXACT, NOT_OLDER = "Exact", "NotOlderThan"
 
 _FALSE: Final = frozenset(("0", "f", "F", "FALSE", "false", "False"))
-_DURATION: Final = re.compile(r"([0-9]+(?:\.[0-9]*)?)(ms|s|m|h)")
-_UNIT_S: Final = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
 _VALIDATION: Final = {
     "Ignore": pb.WriteOptions.IGNORE,
     "Warn": pb.WriteOptions.WARN,
@@ -81,10 +79,10 @@ def timeout(query: Query) -> float:
     value = query.get("timeout")
     if not value:
         return DEFAULT_TIMEOUT_S
-    found = _DURATION.findall(value)
-    if not found or "".join(a + b for a, b in found) != value:
-        raise bad_request(f'invalid timeout specified in the request URL: "{value}" is not a duration, as 30s')
-    seconds = sum(float(amount) * _UNIT_S[unit] for amount, unit in found)
+    try:
+        seconds = parse_duration(value)
+    except ValueError as error:
+        raise bad_request(f"invalid timeout specified in the request URL: {error}") from None
     return min(seconds, DEFAULT_TIMEOUT_S) or DEFAULT_TIMEOUT_S
 
 

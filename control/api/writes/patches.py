@@ -20,8 +20,9 @@ from control.api.writes.plans import Change, answering_scale, require_stored
 from control.identity import Caller
 from control.registry import Resource, codec, managedfields
 from control.registry.fielderrors import shown
-from control.registry.patches import json_patch, merge_patch
+from control.registry.patches import json_patch
 from control.registry.strategy import STALE
+from steersman._shared.mergepatch import merge_patch
 from steersman.errors import ApiError, bad_request, conflict, not_found
 from steersman.v1 import objects_pb2 as pb
 

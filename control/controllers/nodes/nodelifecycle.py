@@ -33,13 +33,14 @@ from control.controllers.nodes.nodezones import Zones
 from control.events import reference
 from control.scheduler.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY, UNREACHABLE, UNSCHEDULABLE
 from control.scheduler.volumes import is_exclusive
-from control.views import NODE_NOT_READY, PersistentVolumeClaim, Pod
+from control.views import NODE_NOT_READY, Pod
 from steersman import ApiError
 from steersman._shared.annotations import fenced_by_lease
 from steersman.clock import parse_time, rfc3339
 from steersman.types import Node
 from steersman.types.core import Taint
 from steersman.types.meta import Condition
+from steersman.types.storage import PersistentVolumeClaim
 
 NAME = "node-controller"
 LEASE_S = 8.0

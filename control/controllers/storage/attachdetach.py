@@ -19,10 +19,17 @@ from control.controllers.nodes.tainteviction import OUT_OF_SERVICE
 from control.events import reference
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import SHARED_MODES
-from control.views import CSIDriver, CSIVolumeSource, PersistentVolume, PersistentVolumeClaim, Pod, VolumeAttachment
+from control.views import Pod
 from steersman import ApiError
 from steersman._shared.csivolumes import attachment_name, name_on_node
 from steersman.types import Node
+from steersman.types.storage import (
+    CSIDriver,
+    CSIVolumeSource,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    VolumeAttachment,
+)
 
 NAME: Final = "attachdetach-controller"
 FORCE_S: Final = (

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from control.controllers.framework.intents import NORMAL, WARNING, Plan, RecordEvent, UpdateStatus
 from control.events import reference
-from control.views import PersistentVolume, PersistentVolumeClaim
 from steersman import quantity
 from steersman._shared import localvolumes as local
 from steersman.clock import rfc3339
 from steersman.types import Node
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 
 RESIZE_PENDING: Final = "FileSystemResizePending"
 OWN_CONDITIONS: Final = (RESIZE_PENDING, *local.PROBLEMS)

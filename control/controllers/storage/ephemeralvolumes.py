@@ -15,7 +15,8 @@ from control.controllers.framework.controller import Controller, ControllerConte
 from control.controllers.framework.intents import WARNING, Create, Failure, Plan, RecordEvent, Result
 from control.controllers.framework.ownerreferences import controller_reference
 from control.events import reference
-from control.views import PersistentVolumeClaim, Pod
+from control.views import Pod
+from steersman.types.storage import PersistentVolumeClaim
 
 NAME: Final = "ephemeral-volume-controller"
 

@@ -37,12 +37,13 @@ from control.events import reference
 from control.scheduler.nodeselector import selects
 from control.scheduler.pod import claims_of
 from control.scheduler.volumes import requested_size, size, unfit, waits
-from control.views import PersistentVolume, PersistentVolumeClaim, Pod, StorageClass
+from control.views import Pod
 from steersman import ApiError
 from steersman._shared.localvolumes import COPY_OF, FINALIZER, PROVISIONED_BY, SELECTED_NODE, is_local, node_of
 from steersman.clock import rfc3339
 from steersman.references import claim_names
 from steersman.types import Node, core
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 
 NAME: Final = "persistentvolume-binder"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"  # given by the API when the object is made

@@ -15,7 +15,6 @@ from typing import Any, Final
 from control.controllers.framework.intents import NORMAL, WARNING, Create, Patch, Plan, RecordEvent
 from control.events import reference
 from control.scheduler.volumes import NO_PROVISIONER, requested_size, size
-from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman._shared.localvolumes import (
     COPY_OF,
     DEFAULT_PARENT,
@@ -28,6 +27,7 @@ from steersman._shared.localvolumes import (
     name_on_node,
 )
 from steersman.types import Node
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 
 HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label
 PROVISIONER_ANNOTATIONS: Final = (

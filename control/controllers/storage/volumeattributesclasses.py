@@ -17,7 +17,8 @@ from control.controllers.framework.controller import (
     enqueue_changed,
 )
 from control.controllers.framework.intents import Failure, Patch, Plan, Result
-from control.views import PersistentVolume, PersistentVolumeClaim, VolumeAttributesClass
+from control.views import VolumeAttributesClass
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 
 FINALIZER: Final = "kubernetes.io/vac-protection"
 

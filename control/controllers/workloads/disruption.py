@@ -22,11 +22,12 @@ from typing import Any
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue, NamespacedName
 from control.controllers.framework.intents import WARNING, Failure, Patch, Plan, RecordEvent, Result
 from control.events import reference
-from control.views import Deployment, Pod, PodDisruptionBudget, ReplicaSet, ReplicationController, StatefulSet
+from control.views import Deployment, Pod, ReplicaSet, ReplicationController, StatefulSet
 from steersman import ApiError, AsyncClient, Cache
 from steersman.clock import parse_time, rfc3339
 from steersman.selectors import from_label_selector
 from steersman.types.meta import OwnerReference
+from steersman.types.policy import PodDisruptionBudget
 
 NAME = "disruption-controller"
 DELETION_S = 120.0  # how long an eviction may take to become a deletion; Kubernetes' DeletionTimeout

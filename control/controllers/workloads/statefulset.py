@@ -45,8 +45,9 @@ from control.controllers.workloads.statefulset_pods import (
     stateful_pod,
 )
 from control.events import reference
-from control.views import ControllerRevision, PersistentVolumeClaim, Pod, StatefulSet
+from control.views import ControllerRevision, Pod, StatefulSet
 from steersman.types.apps import RollingUpdateStatefulSet, StatefulSetStatus
+from steersman.types.storage import PersistentVolumeClaim
 
 NAME: Final = "statefulset-controller"
 

@@ -19,10 +19,11 @@ from control.controllers.framework.ownerreferences import controller_reference
 from control.controllers.workloads.pods import Document, pod_document
 from control.controllers.workloads.revisions import HASH_LABEL
 from control.events import reference
-from control.views import PersistentVolumeClaim, Pod, StatefulSet
+from control.views import Pod, StatefulSet
 from steersman import quantity
 from steersman.types import KubeObject
 from steersman.types.meta import OwnerReference
+from steersman.types.storage import PersistentVolumeClaim
 
 POD_NAME: Final = "statefulset.kubernetes.io/pod-name"
 POD_INDEX: Final = "apps.kubernetes.io/pod-index"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final
@@ -28,6 +27,7 @@ from control.ingress.gateway.views import (
     RewriteFilter,
     ValueMatch,
 )
+from steersman._shared.durations import parse_duration
 from steersman.types.proxy import (
     Backend,
     CrossOrigin,
@@ -42,7 +42,6 @@ from steersman.types.proxy import (
     TextMatch,
 )
 
-UNITS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
 PATHS: Final = {"PathPrefix": "prefix", "Exact": "exact", "RegularExpression": "regex"}
 TEXTS: Final = {"Exact": "exact", "RegularExpression": "regex"}
 WHOLE: Final = 1_000_000
@@ -64,7 +63,7 @@ class Rules:
 
 def seconds(text: str) -> float:
     """The seconds of a duration such as "1h30m" or "500ms" (GEP-2257); "" is 0, which is no limit."""
-    return sum(int(number) * UNITS[unit] for number, unit in re.findall(r"(\d+)(ms|h|m|s)", text))
+    return parse_duration(text or "0")
 
 
 def translate(route: HTTPRoute | GRPCRoute, references: References) -> Rules:

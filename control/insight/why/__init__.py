@@ -39,13 +39,14 @@ from control.insight.why import since as changed
 from control.insight.why.explanation import Explanation, Grade, by_severity
 from control.insight.why.view import View
 from control.registry import Resource
-from control.views import PersistentVolume, PersistentVolumeClaim, PodDisruptionBudget
 from steersman import types
 from steersman.answers import Answer, Finding
 from steersman.clock import rfc3339
 from steersman.types import KubeObject
 from steersman.types.autoscaling import HorizontalPodAutoscaler
 from steersman.types.core import ObjectReference
+from steersman.types.policy import PodDisruptionBudget
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 
 Document = dict[str, Any]
 Examine = Callable[[View, Any], Iterable[Explanation]]

@@ -8,11 +8,11 @@ from typing import Final
 from control.insight.why.explanation import Explanation, Grade, listed, warnings
 from control.insight.why.view import View
 from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
-from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman._shared.localvolumes import DATA_MISSING, PROBLEMS, PROVISIONER, node_of
 from steersman.answers import Finding
 from steersman.references import claim_names
 from steersman.types import Node, Pod
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 
 STATE: Final = "is not bound"
 

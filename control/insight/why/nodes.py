@@ -8,10 +8,10 @@ from control.insight.why import podnetwork
 from control.insight.why.explanation import Explanation, Grade, listed, several, warnings
 from control.insight.why.view import View
 from control.insight.why.workloads import change_of
-from control.views import PodDisruptionBudget
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import Node, Pod
+from steersman.types.policy import PodDisruptionBudget
 
 PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 

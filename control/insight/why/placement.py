@@ -23,19 +23,19 @@ from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import PodInfo, pod_info
 from control.scheduler.volumes import VolumeLookup
 from control.store.interface import CompactedError
-from control.views import (
+from control.views import Pod
+from steersman import quantity
+from steersman.answers import Finding
+from steersman.types import Namespace, Node
+from steersman.types.storage import (
     CSIDriver,
     CSINode,
     CSIStorageCapacity,
     PersistentVolume,
     PersistentVolumeClaim,
-    Pod,
     StorageClass,
     VolumeAttachment,
 )
-from steersman import quantity
-from steersman.answers import Finding
-from steersman.types import Namespace, Node
 
 STATE: Final = "is pending"
 PROFILE: Final = Profile()

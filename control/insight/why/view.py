@@ -13,9 +13,10 @@ from typing import Any, TypeVar, cast, overload
 import msgspec
 
 from control.insight.why.source import PAGE, RevisionFilter, Source, Written
-from control.registry import Registry, Resource, human_duration
+from control.registry import Registry, Resource
 from control.store.history import PastWrite
 from control.store.interface import KeyValue
+from steersman._shared.durations import human_duration
 from steersman.clock import parse_time
 from steersman.errors import ApiError
 from steersman.selectors import Selector

@@ -31,6 +31,7 @@ from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, ErrorList
 from control.registry.resources import Column, Document, Resource, ScalePaths
 from control.registry.schemas import META, Field, Schema, compile_check, published
 from control.registry.tables import age, created
+from steersman._shared.jsonpath import Budget
 from steersman.errors import ApiError, bad_request
 
 NAME: Final = Column("Name", "string", "Name must be unique within a namespace.", format="name")
@@ -302,7 +303,7 @@ def _column(column: Mapping[str, Any]) -> Column:
 def _row(columns: list[Mapping[str, Any]]) -> Callable[[Document, dt.datetime], list[Any]]:
     def row(document: Document, now: dt.datetime) -> list[Any]:
         cells: list[Any] = [document["metadata"]["name"]]
-        budget = jsonpath.Budget()
+        budget = Budget(jsonpath.STEP_LIMIT)
         for column in columns:
             if column["jsonPath"] == ".metadata.creationTimestamp" and column["type"] == "date":
                 cells.append(created(document, now))

@@ -21,7 +21,8 @@ from control.registry.kinds.pods.validation import validate_template
 from control.registry.kinds.pods.warnings import of_template
 from control.registry.resources import Column, Document, Resource
 from control.registry.selectors import parsed, validate_selector
-from control.registry.tables import NONE, age, created, human_duration
+from control.registry.tables import NONE, age, created
+from steersman._shared.durations import human_duration
 from steersman.clock import parse_time
 
 PREFIX: Final = "batch.kubernetes.io/"

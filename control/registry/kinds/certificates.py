@@ -18,7 +18,8 @@ from control.registry import formats
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.core import AGE, NAME
 from control.registry.resources import Column, Document, Resource, SubresourceUpdate
-from control.registry.tables import NONE, UNKNOWN, created, human_duration
+from control.registry.tables import NONE, UNKNOWN, created
+from steersman._shared.durations import human_duration
 
 GROUP: Final = "certificates.k8s.io"
 LEGACY_UNKNOWN: Final = "kubernetes.io/legacy-unknown"

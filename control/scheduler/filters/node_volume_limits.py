@@ -14,7 +14,7 @@ import numpy as np
 from control.scheduler.nodes import NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import PodInfo
-from control.views import PersistentVolumeClaim
+from steersman.types.storage import PersistentVolumeClaim
 
 REASON: Final = "node(s) exceed max volume count"
 

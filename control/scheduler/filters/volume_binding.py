@@ -15,10 +15,10 @@ from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.plugin import ClusterEvent, Filter, Refusal
 from control.scheduler.pod import ClaimName, PodInfo
 from control.scheduler.volumes import NO_PROVISIONER, requested_size, unfit
-from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman import quantity
 from steersman.types.core import NodeSelectorRequirement, NodeSelectorTerm
 from steersman.types.meta import LabelSelector
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 
 NAME: Final = "VolumeBinding"
 CONFLICT: Final = "node(s) didn't match PersistentVolume's node affinity"

@@ -25,7 +25,6 @@ import threading
 from pathlib import Path
 
 from node.host import sysctls
-from node.host.files import write_atomically
 from node.host.mounts import (
     CLONE_NEWIPC,
     CLONE_NEWNET,
@@ -41,6 +40,7 @@ from node.host.mounts import (
 )
 from node.runtime.interface import CREATE_SANDBOX_ERROR, RuntimeFailure, Sandbox, SandboxSpec
 from node.runtime.oci import userns
+from steersman._shared.files import write_atomically
 
 SIOCSIFFLAGS = 0x8914
 IFF_UP = 1

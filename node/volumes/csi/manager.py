@@ -22,7 +22,6 @@ from node.host import mounts
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state import tokens
-from node.state.persistentvolumes import CSIDriver, PersistentVolumeClaim
 from node.volumes.csi.driver import DriverError, Drivers, recounted
 from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records
@@ -30,6 +29,7 @@ from node.volumes.csi.registration import Registration
 from node.volumes.plugin import NotReadyYetError
 from steersman.clock import rfc3339
 from steersman.types.core import Pod
+from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 from steersman.v1 import node_pb2
 
 log = logging.getLogger(__name__)

@@ -20,7 +20,6 @@ from typing import Any, Final
 import msgspec
 
 from node.podspec.environment import ConfigError
-from node.state.persistentvolumes import CSIDriver, PersistentVolumeClaim
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import request
 from node.volumes.csi.driver import STATS_S, Capability, Driver, DriverError, Drivers
@@ -30,6 +29,7 @@ from node.volumes.ownership import give_to_pod
 from node.volumes.plugin import NotReadyYetError, Use, VolumePlugin, VolumeUsage
 from steersman import quantity
 from steersman.types.core import Pod
+from steersman.types.storage import CSIDriver, PersistentVolumeClaim
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import hashlib
 import logging
-import os
 import threading
 from collections import defaultdict
 from collections.abc import Iterator
@@ -20,6 +19,7 @@ import msgspec
 from msgspec import Struct, field
 
 from steersman._shared.csivolumes import name_on_node
+from steersman._shared.files import write_atomically
 
 log = logging.getLogger(__name__)
 
@@ -88,13 +88,7 @@ class Records:
         """Keep a record. Raises OSError."""
         path = self._path(record)
         path.parent.mkdir(parents=True, exist_ok=True)
-        fresh = path.with_suffix(".new")
-        handle = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        try:
-            os.write(handle, msgspec.json.encode(record))
-        finally:
-            os.close(handle)
-        fresh.replace(path)
+        write_atomically(path, msgspec.json.encode(record), 0o600)
         self._held[record.driver, record.handle] = record
 
     def remove(self, record: VolumeRecord) -> None:

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from node.podspec.environment import ConfigError, Surroundings
-from node.state.persistentvolumes import CSIDriver
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi.driver import Capability, Driver
 from node.volumes.interface import group_of
 from node.volumes.plugin import Use
 from steersman._shared.csivolumes import attachment_name
+from steersman.types.storage import CSIDriver
 
 PLUGIN: Final = "kubernetes.io/csi"
 TOKENS: Final = "csi.storage.k8s.io/serviceAccount.tokens"

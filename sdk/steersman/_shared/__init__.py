@@ -1,1 +1,1 @@
-"""Code that the control plane, the node agent and the lab share. It is not part of the SDK."""
+"""Code that the servers, the lab and the command line share. It is not part of the SDK."""

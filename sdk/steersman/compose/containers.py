@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any, Final
 
+from steersman._shared.durations import parse_duration
 from steersman.compose.notes import Notes
 
 Document = dict[str, Any]
 
-_DURATION: Final = re.compile(r"(\d+(?:\.\d+)?)(h|ms|us|m|s)")
-_SECONDS: Final = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "us": 1e-6}
 # Docker's defaults, but for the interval: a service that others wait for is noticed sooner than after 30 s.
 HEALTH_INTERVAL_S, HEALTH_TIMEOUT_S, HEALTH_RETRIES = 5, 30, 3
 
@@ -19,7 +17,7 @@ def seconds(text: str | float | None, default: int) -> int:
     """Whole seconds, at least one, of a duration as 1m30s."""
     if text in (None, ""):
         return default
-    return max(1, round(sum(float(number) * _SECONDS[unit] for number, unit in _DURATION.findall(str(text)))))
+    return max(1, round(parse_duration(str(text), default_unit="s")))
 
 
 def container(name: str, service: Document, image: str, notes: Notes) -> Document:

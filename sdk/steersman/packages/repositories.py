@@ -9,6 +9,8 @@ from typing import Any
 
 import yaml
 
+from steersman._shared.files import write_atomically
+
 Entry = dict[str, Any]
 
 
@@ -38,7 +40,5 @@ def save(entries: list[Entry]) -> None:
     """Replace the list of repositories. Raises OSError."""
     file = path()
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    fresh = file.with_suffix(".new")
-    fresh.touch(mode=0o600)  # it may hold passwords
-    fresh.write_text(yaml.safe_dump({"apiVersion": "", "repositories": entries}, sort_keys=False))
-    fresh.replace(file)
+    content = yaml.safe_dump({"apiVersion": "", "repositories": entries}, sort_keys=False)
+    write_atomically(file, content, 0o600)  # it may hold passwords

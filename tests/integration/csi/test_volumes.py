@@ -17,7 +17,7 @@ import pytest
 from node.host import mounts
 from node.host.isolation import in_thread
 from node.podspec.environment import ConfigError, Surroundings
-from node.state.persistentvolumes import CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes.csi.driver import Capability, Drivers, introduced, recounted
 from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records
@@ -27,6 +27,7 @@ from node.volumes.volumes import Volumes
 from steersman._shared.csivolumes import attachment_name
 from steersman.types import Pod
 from steersman.types.core import Secret
+from steersman.types.storage import CSIDriver, PersistentVolumeClaim, VolumeAttachment
 from tests.csi_driver import EVERYTHING, Driver, Trouble
 from tests.patience import PATIENCE_S, until
 

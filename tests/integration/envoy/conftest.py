@@ -15,12 +15,12 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from control.ingress import ingresses, rules
-from control.ingress.views import Ingress
 from node.envoy.manager import EnvoyManager
 from node.envoy.secrets import Pair
 from node.state.assignments import Assignments
 from steersman.clock import SystemClock
 from steersman.types import EndpointSlice, ObjectMeta, Secret, Service
+from steersman.types.ingress import Ingress
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports

@@ -18,10 +18,10 @@ from control.api.rest.bodies import json_of_yaml
 from control.api.rest.streams.spdy import Spdy, SpdyError
 from control.cel.types import DYN
 from control.ingress import annotations, ingresses
-from control.ingress.views import Ingress
 from control.registry.custom import jsonpath
 from steersman import quantity, selectors
 from steersman.errors import ApiError
+from steersman.types.ingress import Ingress
 
 CEL_BUDGET = 2_000
 NOW = dt.datetime(2026, 3, 28, 12, tzinfo=ZoneInfo("Europe/Berlin"))  # the day before the clocks change

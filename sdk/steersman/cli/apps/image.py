@@ -11,6 +11,7 @@ from typing import IO
 import click
 
 from steersman import config as configuration
+from steersman._shared.files import open_atomically
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows
 from steersman.cli.common.session import Session, program
 from steersman.errors import ApiError
@@ -236,13 +237,8 @@ def save_images(session: Session, names: tuple[Reference, ...], target: str | No
         if target is None:
             transfer.save(registry, names, sys.stdout.buffer, _say)
             return
-        part = Path(f"{target}.part")
-        try:
-            with part.open("wb") as file:
-                transfer.save(registry, names, file, _say)
-            part.replace(target)
-        finally:
-            part.unlink(missing_ok=True)
+        with open_atomically(Path(target), mode=None) as file:
+            transfer.save(registry, names, file, _say)
 
 
 @image.command("tag")

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any, Final
 
 import click
 
-_PATTERN = re.compile(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s?)?")
+from steersman._shared.durations import parse_duration
 
 
 def seconds_of(text: str) -> float:
@@ -16,11 +15,10 @@ def seconds_of(text: str) -> float:
     Raises:
         click.UsageError: it is not a duration.
     """
-    match = _PATTERN.fullmatch(text)
-    if not text or match is None:
-        raise click.UsageError(f"{text!r} is not a duration such as 10s, 5m or 1h30m")
-    hours, minutes, seconds = match.groups()
-    return int(hours or 0) * 3600 + int(minutes or 0) * 60 + float(seconds or 0)
+    try:
+        return parse_duration(text, default_unit="s")
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
 
 
 class _Duration(click.ParamType):  # type: ignore[type-arg]  # older releases of click know no argument

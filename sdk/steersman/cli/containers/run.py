@@ -9,8 +9,8 @@ from typing import Any, Final
 import click
 
 from steersman.cli.common.durations import DURATION
-from steersman.cli.common.mergepatch import overridden, overrides_option
 from steersman.cli.common.options import pairs, several
+from steersman.cli.common.overrides import overridden, overrides_option
 from steersman.cli.common.session import Session, Target
 from steersman.cli.containers.attach import follow
 from steersman.cli.containers.logs import show_log

@@ -124,7 +124,7 @@ def _by_template(output: str, template: str, document: Document) -> str:
             return GoTemplate(template).render(document)
         except GoTemplateError as error:
             raise click.ClickException(f'error executing template "{template}": {error}') from None
-    from steersman.cli.formats.jsonpath import JsonPathError, Template  # noqa: PLC0415
+    from steersman._shared.jsonpath import JsonPathError, Template  # noqa: PLC0415
 
     try:
         parsed = Template(template)

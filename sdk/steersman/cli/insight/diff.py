@@ -11,6 +11,7 @@ from typing import Any
 import click
 import msgspec
 
+from steersman._shared.durations import human_duration
 from steersman.answers import Finding
 from steersman.changes import IGNORED, LAST_APPLIED, changes
 from steersman.cli.common.errors import print_errors
@@ -18,7 +19,6 @@ from steersman.cli.common.manifests import Manifest, files_option, read_manifest
 from steersman.cli.common.output import print_rows
 from steersman.cli.common.session import Session, Target, label_of, namespace_for, one, targets
 from steersman.cli.formats.documents import print_documents, yaml_text
-from steersman.cli.objects.descriptions.page import human_duration
 from steersman.cli.objects.get import everywhere_option, selector_option
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time

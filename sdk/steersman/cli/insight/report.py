@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from steersman._shared.files import open_atomically
 from steersman.cli.common.output import format_option, print_json, print_line
 from steersman.cli.common.session import Session
 from steersman.client import AsyncClient
@@ -34,14 +35,9 @@ def report(session: Session, file: Path, since: str, output: str) -> None:
     """
 
     async def work(client: AsyncClient) -> None:
-        part = file.with_name(f"{file.name}.part")
-        try:
-            with gzip.open(part, "wb", compresslevel=6) as stream:
-                async for one in client.transport.stream("Simulation", "Report", pb.ReportRequest(since=since)):
-                    stream.write(one.data)
-            part.replace(file)
-        finally:
-            part.unlink(missing_ok=True)
+        with open_atomically(file, 0o600) as raw, gzip.GzipFile("", "wb", 6, raw) as stream:
+            async for one in client.transport.stream("Simulation", "Report", pb.ReportRequest(since=since)):
+                stream.write(one.data)
 
     session.run(work)
     size = file.stat().st_size

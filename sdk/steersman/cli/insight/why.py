@@ -18,11 +18,11 @@ from typing import Any, Final
 
 import click
 
+from steersman._shared.durations import human_duration
 from steersman.answers import Answer, Finding, LogReference
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
 from steersman.cli.common.output import format_option
 from steersman.cli.common.session import Session, Target, namespace_for, one, targets
-from steersman.cli.objects.descriptions.page import human_duration
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
 from steersman.errors import ApiError

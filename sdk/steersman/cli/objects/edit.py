@@ -15,8 +15,8 @@ from typing import Any, Final
 
 import click
 
+from steersman._shared.mergepatch import create_merge_patch
 from steersman.cli.common.errors import print_errors, reasons
-from steersman.cli.common.mergepatch import difference
 from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session, namespace_for, one
 from steersman.cli.formats.documents import without_managers, yaml_text
@@ -119,7 +119,7 @@ def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
             if _identity(new) != _identity(stored):
                 _kept(changed)
                 raise click.ClickException("At least one of apiVersion, kind and name was changed")
-            request = client.patch_request(target.key, name, difference(stored, how.prepared(new)), namespace)
+            request = client.patch_request(target.key, name, create_merge_patch(stored, how.prepared(new)), namespace)
             request.options.CopyFrom(how.options(client))
             try:
                 how.print_result(await written(session, client, "Patch", request), "edited")

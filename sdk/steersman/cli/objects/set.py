@@ -1,6 +1,6 @@
 """`set`: change one setting of stored objects, mostly of a workload's containers.
 
-A command changes a copy of the object, and the difference is sent as a patch of the state that was read: when somebody
+A command changes a copy of the object, and the create_merge_patch is sent as a patch of the state that was read: when somebody
 else wrote meanwhile, the object is read and changed again.
 """
 
@@ -16,8 +16,8 @@ from typing import Any, Final
 import click
 
 from steersman import quantity
+from steersman._shared.mergepatch import create_merge_patch
 from steersman.cli.common.groups import LazyGroup
-from steersman.cli.common.mergepatch import difference
 from steersman.cli.common.options import pairs, several
 from steersman.cli.common.session import Session, Target
 from steersman.cli.objects.generators.access import subjects, subjects_options
@@ -76,7 +76,7 @@ def _run(
             before = await client.get(target.key, name, namespace, timeout=session.timeout)
             after = copy.deepcopy(before)
             await change(client, after)
-            patch = difference(before, after)
+            patch = create_merge_patch(before, after)
             if how is None or not patch:
                 return
             if how.dry_run == "client":

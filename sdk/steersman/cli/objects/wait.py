@@ -8,10 +8,10 @@ from typing import Any
 
 import click
 
+from steersman._shared.jsonpath import JsonPathError, relaxed, text_of
 from steersman.cli.common.durations import seconds_of
 from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session, Target, label_of
-from steersman.cli.formats.jsonpath import JsonPathError, relaxed, text_of
 from steersman.cli.objects.selection import choices, chosen
 from steersman.cli.objects.writes import each
 from steersman.client import AsyncClient

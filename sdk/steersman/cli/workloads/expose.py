@@ -7,8 +7,8 @@ from typing import Any, Final
 import click
 
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman.cli.common.mergepatch import overridden, overrides_option
 from steersman.cli.common.options import pairs
+from steersman.cli.common.overrides import overridden, overrides_option
 from steersman.cli.common.session import Session, Target, namespace_for, targets
 from steersman.cli.objects.generators import meta
 from steersman.cli.objects.generators.services import target_port

@@ -10,7 +10,7 @@ import msgspec
 import yaml
 
 from control.ingress import ingresses, rules
-from control.ingress.views import Ingress
+from steersman.types.ingress import Ingress
 from steersman.types.proxy import PathMatch, Port, Route, TextMatch
 
 

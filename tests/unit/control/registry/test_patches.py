@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from control.registry.patches import json_patch, merge_patch
+from control.registry.patches import json_patch
+from steersman._shared.mergepatch import merge_patch
 from steersman.errors import ApiError
 
 # RFC 7386, appendix A.

@@ -8,7 +8,7 @@ import pytest
 
 from control.scheduler.filters import node_volume_limits, volume_binding
 from control.scheduler.volumes import VolumeLookup
-from control.views import (
+from steersman.types.storage import (
     CSIDriver,
     CSINode,
     CSIStorageCapacity,

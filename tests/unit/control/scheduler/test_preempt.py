@@ -8,7 +8,7 @@ from control.scheduler.decide import FilterCache, Profile, place
 from control.scheduler.nodes import NodeTable
 from control.scheduler.pod import PodInfo
 from control.scheduler.preempt import preempt, violating_budgets, with_nominated
-from control.views import PodDisruptionBudget
+from steersman.types.policy import PodDisruptionBudget
 
 ZONE = "topology.kubernetes.io/zone"
 

@@ -57,7 +57,7 @@ async def test_services_are_left_as_they_are_while_a_full_disk_keeps_changes_fro
 ) -> None:
     await keep(tmp_path, ("Service", "default/web", b"1"), ("ConfigMap", "default/conf", b"2"))
     with monkeypatch.context() as patch:
-        patch.setattr(Path, "write_bytes", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
+        patch.setattr(Path, "replace", Mock(side_effect=OSError(errno.ENOSPC, "No space left on device")))
         await keep(tmp_path, ("Service", "default/web", b"3"))
     assert known(tmp_path) == {("ConfigMap", "default/conf", b"2")}
     await keep(tmp_path, ("Service", "default/web", b"3"))

@@ -11,11 +11,12 @@ import pytest
 
 from node.podspec.environment import Surroundings
 from node.runtime.interface import Device
-from node.state.persistentvolumes import PersistentVolume, PersistentVolumeClaim
+from node.state.persistentvolumes import PersistentVolume
 from node.volumes.interface import VolumeError
 from node.volumes.plugin import Use, VolumePlugin
 from node.volumes.volumes import Volumes
 from steersman.types import Pod
+from steersman.types.storage import PersistentVolumeClaim
 from tests.patience import PATIENCE_S
 
 

@@ -6,15 +6,16 @@ import click
 import pytest
 from click.testing import CliRunner
 
+from steersman._shared.durations import human_duration
+from steersman._shared.mergepatch import create_merge_patch, merge_patch
 from steersman.cli.admin import taint
-from steersman.cli.common import durations, mergepatch, output
+from steersman.cli.common import durations, output
 from steersman.cli.common.arguments import reorder_arguments
 from steersman.cli.containers import exec as exec_command
 from steersman.cli.main import run, steer
 from steersman.cli.objects import discovery, label, wait
 from steersman.cli.objects import set as set_command
 from steersman.cli.objects.descriptions import description
-from steersman.cli.objects.descriptions.page import human_duration
 from steersman.cli.workloads import autoscale, rollout_status
 from steersman.client import ObjectList
 from steersman.types import DaemonSet, Deployment, StatefulSet
@@ -79,7 +80,7 @@ def test_durations(text: str, seconds: float) -> None:
 
 
 def test_a_bad_duration_is_refused_with_examples() -> None:
-    with pytest.raises(click.UsageError, match="such as 10s, 5m or 1h30m"):
+    with pytest.raises(click.UsageError, match="write it like 500ms, 10s, 5m or 1h30m"):
         durations.seconds_of("ten")
 
 
@@ -295,10 +296,10 @@ async def test_an_autoscaler_is_described_with_what_it_measures_and_how_fast_it_
 def test_what_a_command_changed_is_a_patch_that_makes_the_same_change() -> None:
     before = {"a": 1, "b": {"c": [1, 2], "d": 3}, "e": {"f": 4}}
     after = {"a": 1, "b": {"c": [1], "d": 3}, "g": {"h": 5}}
-    patch = mergepatch.difference(before, after)
+    patch = create_merge_patch(before, after)
     assert patch == {"b": {"c": [1]}, "e": None, "g": {"h": 5}}
-    assert mergepatch.merged_with(before, patch) == after
-    assert mergepatch.difference(after, after) == {}
+    assert merge_patch(before, patch) == after
+    assert create_merge_patch(after, after) == {}
 
 
 @pytest.mark.parametrize(

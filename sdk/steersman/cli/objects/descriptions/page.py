@@ -6,37 +6,13 @@ import datetime as dt
 from collections.abc import Iterable
 from typing import Any
 
+from steersman._shared.durations import human_duration
 from steersman.changes import LAST_APPLIED
 from steersman.cli.common.output import aligned
 from steersman.clock import parse_time
 from steersman.manifests import Document
 
 Lines = list[str]
-
-
-def human_duration(seconds: float) -> str:
-    """Age as Kubernetes prints it: 42s, 5m10s, 3h, 2d4h, 400d (apimachinery's HumanDuration)."""
-    total = int(seconds)
-    if total < 0:
-        return "0s" if total >= -1 else "<invalid>"
-    minutes, hours, days = total // 60, total // 3600, total // 86400
-    if total < 120:
-        return f"{total}s"
-    if minutes < 10:
-        return f"{minutes}m{total % 60}s" if total % 60 else f"{minutes}m"
-    if minutes < 180:
-        return f"{minutes}m"
-    if hours < 8:
-        return f"{hours}h{minutes % 60}m" if minutes % 60 else f"{hours}h"
-    if hours < 48:
-        return f"{hours}h"
-    if hours < 192:
-        return f"{days}d{hours % 24}h" if hours % 24 else f"{days}d"
-    if days < 365 * 2:
-        return f"{days}d"
-    if days < 365 * 8:
-        return f"{days // 365}y{days % 365}d" if days % 365 else f"{days // 365}y"
-    return f"{days // 365}y"
 
 
 def age_of(timestamp: str | None, now: dt.datetime) -> str:

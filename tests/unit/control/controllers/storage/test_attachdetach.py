@@ -9,9 +9,9 @@ import pytest
 
 from control.controllers.framework.intents import Create, Delete, RecordEvent
 from control.controllers.storage.attachdetach import FORCE_S, View, reconcile
-from control.views import CSIDriver, PersistentVolume, VolumeAttachment
 from steersman._shared.csivolumes import attachment_name, name_on_node
 from steersman.types import Node
+from steersman.types.storage import CSIDriver, PersistentVolume, VolumeAttachment
 
 
 def volume(mode: str = "ReadWriteOnce") -> PersistentVolume:

@@ -9,9 +9,9 @@ import pytest
 
 from control.controllers.framework.intents import Create, Patch, RecordEvent, UpdateStatus
 from control.controllers.storage.persistentvolumes import CLAIM_FINALIZER, COMPLETED, OLD_CLASS, View, reconcile, unfit
-from control.views import PersistentVolume, PersistentVolumeClaim, StorageClass
 from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SELECTED_NODE, name_on_node
 from steersman.types import Node
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 
 GONE = {"deletionTimestamp": "2026-01-01T11:00:00Z"}
 

@@ -10,7 +10,7 @@ import pytest
 
 from control.controllers.framework.intents import Patch, RecordEvent
 from control.controllers.workloads.disruption import DisruptionController, View, reconcile
-from control.views import PodDisruptionBudget
+from steersman.types.policy import PodDisruptionBudget
 
 
 def budget(status: dict[str, Any] | None = None, **spec: Any) -> PodDisruptionBudget:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from steersman.cli.formats.jsonpath import JsonPathError, Template, relaxed
+from steersman._shared.jsonpath import JsonPathError, Template, relaxed
 
 PODS = {
     "kind": "List",

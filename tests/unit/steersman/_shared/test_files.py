@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.host.files import write_atomically
+from steersman._shared.files import write_atomically
 
 
 def test_a_write_that_breaks_off_leaves_the_file_as_it_was(tmp_path):
@@ -11,6 +11,7 @@ def test_a_write_that_breaks_off_leaves_the_file_as_it_was(tmp_path):
     with pytest.raises(UnicodeEncodeError):
         write_atomically(path, "\ud800")
     assert path.read_text() == "first"
+    assert list(tmp_path.iterdir()) == [path]
 
     write_atomically(path, b"second", 0o600)
     assert path.read_text() == "second"

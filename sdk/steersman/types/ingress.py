@@ -1,4 +1,4 @@
-"""The fields of Ingresses and IngressClasses that the proxies need."""
+"""Ingresses, which route HTTP requests to Services, and their classes."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any, ClassVar
 
 from msgspec import field
 
-from steersman.types import KubeObject, View
+from steersman.types.meta import KubeObject, View
 
 
 class ServiceBackendPort(View, frozen=True):

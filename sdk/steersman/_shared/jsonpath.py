@@ -1,4 +1,6 @@
-r"""JSONPath as kubectl has it: a template of text and of paths between braces.
+r"""JSONPath in Kubernetes' dialect, for `-o jsonpath`, custom columns and the printer columns of custom resources.
+
+A template consists of text and of paths in braces:
 
     {.metadata.name} on {.spec.nodeName}                    text stands for itself
     {range .items[*]}{.metadata.name}{"\n"}{end}             once for each
@@ -13,6 +15,7 @@ dialect: kubernetes.io/docs/reference/kubectl/jsonpath.)
 
 from __future__ import annotations
 
+import math
 import operator
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -21,7 +24,7 @@ from typing import Any, Final
 
 import msgspec
 
-Step = Callable[[list[Any]], list[Any]]
+FILTER_LIMIT: Final = 32  # filters in one pair of brackets; nested ones are parsed by recursion
 
 _FIELD: Final = re.compile(r"(?:\\.|[^\s.,\[\]$@{}\\])*")
 _QUOTED: Final = re.compile(r""""(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'""", re.DOTALL)
@@ -44,6 +47,27 @@ class JsonPathError(ValueError):
     """The template is invalid, or cannot be applied to the document."""
 
 
+class BudgetError(JsonPathError):
+    """A path visited more values than its `Budget` allows."""
+
+
+class Budget:
+    """Limits how many values paths may visit. Each `..` and each union multiplies that number."""
+
+    def __init__(self, limit: float = math.inf) -> None:
+        self._limit = limit
+        self._spent = 0
+
+    def spend(self, values: int) -> None:
+        """Count visited values. Raises BudgetError when the budget is used up."""
+        self._spent += values
+        if self._spent > self._limit:
+            raise BudgetError(f"the JSONPath visits more than {self._limit} values")
+
+
+Step = Callable[[Any, Budget], Sequence[Any]]  # from one value to the values that it leads to
+
+
 @dataclass(frozen=True, slots=True)
 class Text:
     """Literal text outside braces."""
@@ -57,12 +81,18 @@ class Path:
 
     steps: tuple[Step, ...]
 
-    def find(self, document: Any) -> list[Any]:
-        """The values that it leads to. Raises JsonPathError."""
-        found = [document]
+    def find(self, document: Any, budget: Budget | None = None) -> list[Any]:
+        """The values that the path selects. Raises JsonPathError."""
+        budget = budget or Budget()
+        values = [document]
         for step in self.steps:
-            found = step(found)
-        return found
+            selected: list[Any] = []
+            for value in values:
+                reached = step(value, budget)
+                budget.spend(1 + len(reached))
+                selected += reached
+            values = selected
+        return values
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,18 +201,21 @@ def _pieces(text: str) -> Iterator[Text | tuple[str, Path]]:
             elif sign.isspace() or sign in "@$":
                 at += 1
             else:
+                if text.startswith("..", at):
+                    steps.append(_descendants)
+                    at += 1
                 step, at = _step(text, at)
                 steps.append(step)
         at += 1
         yield word, Path(tuple(steps))
 
 
-def _path(text: str) -> Path:
-    """A path inside a filter."""
-    ((word, path),) = _pieces("{" + text.strip() + "}")  # type: ignore[misc]  # no text stands outside of braces
-    if word:
-        raise JsonPathError(f"unrecognized identifier {word}")
-    return path
+def parse_path(text: str) -> Path:
+    """Parse one path without braces, such as `.spec.replicas`. Raises JsonPathError."""
+    match list(_pieces("{" + text.strip() + "}")):
+        case [("", Path() as path)]:
+            return path
+    raise JsonPathError(f"{text.strip()!r} is not a single path")
 
 
 def _step(text: str, at: int) -> tuple[Step, int]:
@@ -196,12 +229,10 @@ def _step(text: str, at: int) -> tuple[Step, int]:
         return _bracket(text[at + 1 : end].strip()), end + 1
     if text[at] != ".":
         raise JsonPathError(f"unrecognized character in action: {text[at]!r}")
-    deep = text.startswith("..", at)
-    match = _FIELD.match(text, at + 1 + deep)
+    match = _FIELD.match(text, at + 1)
     assert match is not None  # it may be empty
     name = re.sub(r"\\(.)", r"\1", match[0])
-    field = _everything if name == "*" else _field(name) if name else list
-    return (lambda found: field(_descendants(found))) if deep else field, match.end()
+    return _children if name == "*" else _field(name) if name else _itself, match.end()
 
 
 def _closing(text: str, at: int) -> int:
@@ -221,34 +252,40 @@ def _closing(text: str, at: int) -> int:
 def _bracket(text: str) -> Step:
     """The content of brackets: `*`, a filter, a quoted name, a number, a slice, or several of these with commas."""
     if text == "*":
-        return _everything
+        return _children
     if text.startswith("?(") and text.endswith(")"):
         return _filter(text[2:-1])
     if match := _QUOTED.fullmatch(text):
         return _field(_unquoted(match[0]).replace("\\.", "."))
     choices = [choice.strip() for choice in re.findall(rf"(?:{_QUOTED.pattern}|[^,])+", text)]
     if len(choices) > 1:
-        steps = [_bracket(choice) for choice in choices]
-        return lambda found: [value for step in steps for value in step(found)]
+        paths = [Path((_bracket(choice),)) for choice in choices]
+        return lambda value, budget: [selected for path in paths for selected in path.find(value, budget)]
     match = _SLICE.fullmatch(text)
     if match is None:
         raise JsonPathError(f"invalid array index {text}")
     first, last, pace = match.groups()
     if last is None:
         return _index(int(first or 0))
+    if pace and int(pace) <= 0:
+        raise JsonPathError("step must be > 0")
     return _slice(slice(*(int(number) if number else None for number in (first, last, pace))))
 
 
 def _filter(text: str) -> Step:
     """Those items of lists for which a comparison holds, or a path leads somewhere."""
+    if text.count("?(") >= FILTER_LIMIT:
+        raise JsonPathError(f"more than {FILTER_LIMIT} nested filters")
     comparison = _COMPARISON.fullmatch(text)
     if comparison is None:
-        chosen = _path(text)
-        return lambda found: [value for value in _items(found) if chosen.find(value)]
-    left, sign, right = _path(comparison[1]), comparison[2], _path(comparison[3])
+        path = parse_path(text)
+        return lambda value, budget: [item for item in _items(value, budget) if path.find(item, budget)]
+    left, sign, right = parse_path(comparison[1]), comparison[2], parse_path(comparison[3])
     if sign not in _OPERATORS:
         raise JsonPathError(f"unrecognized filter operator {sign}")
-    return lambda found: [value for value in _items(found) if _holds(left.find(value), sign, right.find(value))]
+    return lambda value, budget: [
+        item for item in _items(value, budget) if _holds(left.find(item, budget), sign, right.find(item, budget))
+    ]
 
 
 def _holds(left: list[Any], sign: str, right: list[Any]) -> bool:
@@ -263,66 +300,72 @@ def _holds(left: list[Any], sign: str, right: list[Any]) -> bool:
 
 
 def _constant(value: Any) -> Step:
-    return lambda _: [value]
+    return lambda _value, _budget: (value,)
 
 
 def _unquoted(text: str) -> str:
     return re.sub(r"\\(.)", lambda match: _ESCAPES.get(match[1], match[0] if match[1] == "." else match[1]), text[1:-1])
 
 
+def _itself(value: Any, _budget: Budget) -> Sequence[Any]:
+    return (value,)
+
+
 def _field(name: str) -> Step:
-    return lambda found: [value[name] for value in found if isinstance(value, dict) and name in value]
+    return lambda value, _budget: (value[name],) if isinstance(value, dict) and name in value else ()
 
 
-def _items(found: list[Any]) -> list[Any]:
-    return [item for value in found if isinstance(value, list) for item in value]
+def _items(value: Any, budget: Budget) -> list[Any]:
+    items = value if isinstance(value, list) else []
+    budget.spend(len(items))
+    return items
 
 
-def _everything(found: list[Any]) -> list[Any]:
-    """The items of lists and the fields of objects, these in the order of their names."""
-    return [item for value in found for item in _children(value)]
-
-
-def _children(value: Any) -> list[Any]:
+def _children(value: Any, _budget: Budget) -> Sequence[Any]:
+    """The items of a list, or the fields of an object in the order of their names."""
     if isinstance(value, dict):
         return [value[key] for key in sorted(value)]
-    return value if isinstance(value, list) else []
+    return value if isinstance(value, list) else ()
 
 
-def _descendants(found: list[Any]) -> list[Any]:
-    """Whatever has something in it, from the outside in."""
-    return [inner for value in found if (below := _children(value)) for inner in (value, *_descendants(below))]
+def _descendants(root: Any, budget: Budget) -> list[Any]:
+    """All lists and objects that are not empty, from the outside in."""
+    containers, waiting = [], [root]
+    while waiting:
+        value = waiting.pop()
+        if children := _children(value, budget):
+            budget.spend(len(children))
+            containers.append(value)
+            waiting += reversed(children)
+    return containers
 
 
 def _index(number: int) -> Step:
-    def step(found: list[Any]) -> list[Any]:
-        chosen = []
-        for value in _lists(found):
-            if not -len(value) <= number < len(value):
-                raise JsonPathError(f"array index out of bounds: index {number}, length {len(value)}")
-            chosen.append(value[number])
-        return chosen
+    def step(value: Any, _budget: Budget) -> Sequence[Any]:
+        if not _is_list(value):
+            return ()
+        if not -len(value) <= number < len(value):
+            raise JsonPathError(f"array index out of bounds: index {number}, length {len(value)}")
+        return (value[number],)
 
     return step
 
 
 def _slice(part: slice) -> Step:
-    def step(found: list[Any]) -> list[Any]:
-        chosen = []
-        for value in _lists(found):
-            first, last, _ = part.indices(len(value))
-            if first > last:
-                raise JsonPathError(f"starting index {first} is greater than ending index {last}")
-            chosen += value[part]
-        return chosen
+    def step(value: Any, _budget: Budget) -> Sequence[Any]:
+        if not _is_list(value):
+            return ()
+        first, last, _ = part.indices(len(value))
+        if first > last:
+            raise JsonPathError(f"starting index {first} is greater than ending index {last}")
+        return value[part]
 
     return step
 
 
-def _lists(found: list[Any]) -> Iterator[list[Any]]:
-    for value in found:
-        if isinstance(value, list):
-            yield value
-        elif value is not None:
-            kind = {str: "string", bool: "bool", int: "int64", float: "float64"}.get(type(value), "map")
-            raise JsonPathError(f"{kind} is not array or slice")
+def _is_list(value: Any) -> bool:
+    """True for a list and False for null. Raises JsonPathError for any other value."""
+    if value is not None and not isinstance(value, list):
+        kind = {str: "string", bool: "bool", int: "int64", float: "float64"}.get(type(value), "map")
+        raise JsonPathError(f"{kind} is not array or slice")
+    return value is not None

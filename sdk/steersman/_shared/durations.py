@@ -1,0 +1,71 @@
+"""Durations in Go's syntax (`500ms`, `1.5s`, `1h30m`), which Kubernetes uses in flags, annotations and objects."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+LIMIT_S: Final = 2**63 / 1e9  # Go's longest duration: 292 years
+LENGTH_LIMIT: Final = 100  # characters
+MINUTE_S, HOUR_S, DAY_S, YEAR_S = 60, 3600, 86400, 365 * 86400
+
+_UNITS_S: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
+_PART: Final = re.compile(rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(_UNITS_S)})")
+
+
+def parse_duration(text: str, *, default_unit: str = "", signed: bool = False) -> float:
+    """Parse a duration into seconds, as Go's `time.ParseDuration` does.
+
+    Args:
+        text: the duration.
+        default_unit: the unit of a last number that has none. Without it, only "0" needs no unit.
+        signed: whether a negative duration is accepted.
+
+    Raises:
+        ValueError: the text is not a duration, or it is longer than 292 years.
+    """
+    sign = -1 if signed and text.startswith("-") else 1
+    parts = text[1:] if sign < 0 else text.removeprefix("+")
+    if parts == "0":
+        return 0.0
+    if parts[-1:].isdigit():
+        parts += default_unit
+    if not parts or len(parts) > LENGTH_LIMIT or _PART.sub("", parts):
+        raise ValueError(f"{text[:LENGTH_LIMIT]!r} is not a duration: write it like 500ms, 10s, 5m or 1h30m")
+    seconds = sum(float(number) * _UNITS_S[unit] for number, unit in _PART.findall(parts))
+    if seconds > LIMIT_S:
+        raise ValueError(f"the duration {text!r} is longer than 292 years")
+    return sign * seconds
+
+
+def human_duration(seconds: float) -> str:
+    """Format an age as kubectl does: in at most two units, the second one only while it is significant.
+
+    >>> [human_duration(s) for s in (5, 119, 120, 185, 601, 4 * 3600 + 120, 3 * 86400 + 4 * 3600, 800 * 86400)]
+    ['5s', '119s', '2m', '3m5s', '10m', '4h2m', '3d4h', '2y70d']
+    """
+    whole = int(seconds)
+    if whole < -1:  # a second of clock skew is tolerated
+        return "<invalid>"
+    if whole < 2 * MINUTE_S:
+        return f"{max(0, whole)}s"
+    if whole < 10 * MINUTE_S:
+        return _two_units(whole, MINUTE_S, "m", 1, "s")
+    if whole < 3 * HOUR_S:
+        return f"{whole // MINUTE_S}m"
+    if whole < 8 * HOUR_S:
+        return _two_units(whole, HOUR_S, "h", MINUTE_S, "m")
+    if whole < 2 * DAY_S:
+        return f"{whole // HOUR_S}h"
+    if whole < 8 * DAY_S:
+        return _two_units(whole, DAY_S, "d", HOUR_S, "h")
+    if whole < 2 * YEAR_S:
+        return f"{whole // DAY_S}d"
+    if whole < 8 * YEAR_S:
+        return _two_units(whole, YEAR_S, "y", DAY_S, "d")
+    return f"{whole // YEAR_S}y"
+
+
+def _two_units(seconds: int, large_s: int, large_unit: str, small_s: int, small_unit: str) -> str:
+    rest = seconds % large_s // small_s
+    return f"{seconds // large_s}{large_unit}" + (f"{rest}{small_unit}" if rest else "")
