@@ -144,7 +144,8 @@ def create(session: Session, ttl: str, uses: int, description: str, output: str)
         return
     click.echo(made.token)
     where = " ".join(f"--server {address}" for address in servers)
-    click.echo(f"steer-node run --name NAME {where} --token-file FILE --ca-hash {made.ca_hash}", err=True)
+    join = f"steer-node run --name NAME --address ADDRESS {where} --token-file FILE --ca-hash {made.ca_hash}"
+    click.echo(join, err=True)
 
 
 @token.command("list")
