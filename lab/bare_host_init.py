@@ -2,7 +2,7 @@
 
 A lab host (`lab.host_init`) runs only what the lab starts on it. A *bare* one boots Debian's own systemd instead, so
 that it can be provisioned as real machines are: by SSH, with packages, users and units. Its disk is this machine's own
-root file system, seen through a layer that keeps what the host writes; private folders (homes,
+root file system, seen through a layer that keeps what the host writes; private directories (homes,
 projects) are empty there.
 
 Runs as process 1 of the host's namespaces, builds its root, moves there and becomes systemd. It gives up the right to
@@ -26,12 +26,12 @@ from typing import Any
 from lab.host_init import MS_BIND, MS_NODEV, MS_NOSUID, MS_PRIVATE, MS_REC, mount
 
 DEVICES = ("full", "fuse", "kmsg", "null", "random", "tty", "urandom", "zero")
-GIVEN_UP = "-sys_time,-sys_module"
+DROPPED_CAPABILITIES = "-sys_time,-sys_module"
 SYSTEMD = "/lib/systemd/systemd"
 CGROUPS = Path("/sys/fs/cgroup")
 
 
-def _control_groups(root: Path) -> None:
+def _mount_cgroups(root: Path) -> None:
     """The host's part of the hierarchies: in its own namespace each begins where the host was put."""
     target = root / "sys/fs/cgroup"
     if (CGROUPS / "cgroup.controllers").exists():
@@ -76,7 +76,7 @@ def prepare(description: dict[str, Any]) -> Path:
     mount("overlay", str(root), "overlay", data=layers)
     mount("proc", str(root / "proc"), "proc")
     mount("sysfs", str(root / "sys"), "sysfs")
-    _control_groups(root)
+    _mount_cgroups(root)
     _devices(root)
     for path in ("run", "tmp", *(path.strip("/") for path in description["empty"])):
         mount("tmpfs", str(root / path), "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777" if path == "tmp" else "mode=755")
@@ -96,7 +96,7 @@ def main() -> None:
     Path("/run/before").rmdir()
     os.execve(  # noqa: S606 - it becomes the host's init
         "/usr/bin/setpriv",
-        ["setpriv", f"--bounding-set={GIVEN_UP}", SYSTEMD, "systemd.unit=multi-user.target"],
+        ["setpriv", f"--bounding-set={DROPPED_CAPABILITIES}", SYSTEMD, "systemd.unit=multi-user.target"],
         {"container": "steersman-lab", "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
     )
 

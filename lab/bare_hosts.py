@@ -1,5 +1,4 @@
-"""Bare hosts, to be provisioned: hosts like a lab's, but with nothing on them except Debian's systemd and an SSH
-server.
+"""Empty hosts for testing provisioning: like a lab's hosts, but with only Debian's systemd and an SSH server.
 
 They are on a lab's segment (`lab.topology`), beside its registry, and are set up over SSH: by Ansible, in the
 tests of `ansible/`. They boot within two seconds. Packages that this machine lacks (a server for SSH, chrony) are
@@ -28,14 +27,14 @@ PACKAGES = (
     "iproute2", "kmod", "libfaketime", "libnftables1", "nftables",
     "openssh-server", "prometheus", "python3-apt", "runc", "systemd-sysv",
 )  # fmt: skip
-OWN = {  # folders that each host has for itself, beside what it writes elsewhere: some programs want a real file system
+PRIVATE_DIRECTORIES = {  # outside the overlay, because some programs need a real file system
     "/opt": "opt",
     "/root": "home",
     "/var/lib/containerd": "containerd",
     "/var/lib/steersman": "steersman",
 }
 SYSTEM = {"bin", "boot", "dev", "etc", "opt", "proc", "root", "run", "sbin", "sys", "tmp", "usr", "var"}
-START_S = 300.0  # until a host lets one log in; two seconds when there is nothing else to do
+BOOT_TIMEOUT_S = 300.0  # until a host lets one log in; two seconds when there is nothing else to do
 INSTALL = r"""
 set -e
 mount -t overlay overlay -o "lowerdir=/,upperdir=$1/written,workdir=$1/work" "$1/root"
@@ -117,7 +116,7 @@ class BareLab:
         disk = self.topology.host_directory(host)
         disk.mkdir(parents=True)
         subprocess.run(["cp", "--archive", str(layer), str(disk / "written")], check=True)
-        for name in ("work", "root", *OWN.values()):
+        for name in ("work", "root", *PRIVATE_DIRECTORIES.values()):
             (disk / name).mkdir()
         (disk / "home/.ssh").mkdir(mode=0o700)
         hosts.write_private(disk / "home/.ssh/authorized_keys", self.key.with_suffix(".pub").read_text())
@@ -142,7 +141,7 @@ class BareLab:
         description = {
             "hostname": host.name,
             "disk": str(disk),
-            "binds": [[str(disk / name), path] for path, name in OWN.items()],
+            "binds": [[str(disk / name), path] for path, name in PRIVATE_DIRECTORIES.items()],
             "empty": [
                 path.name
                 for path in Path("/").iterdir()
@@ -162,7 +161,7 @@ class BareLab:
 
     def wait(self, host: Host) -> None:
         """Until one can log in. Raises LabError."""
-        deadline = time.monotonic() + START_S  # noqa: TID251 - the lab acts on a real machine
+        deadline = time.monotonic() + BOOT_TIMEOUT_S  # noqa: TID251 - the lab acts on a real machine
         while True:
             done = subprocess.run(self.ssh(host, "true"), capture_output=True, text=True, check=False)
             if done.returncode == 0:

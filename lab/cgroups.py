@@ -1,4 +1,4 @@
-"""Control groups of lab hosts: find, freeze and end everything that runs on one.
+"""The cgroups of lab hosts: finds, freezes and kills all processes of a host.
 
 A host's processes and, below them, its pods' containers live in one subtree, `steersman/LAB/HOST`, of the unified
 hierarchy (cgroup v2) or, where that has no controllers (v1 and hybrid machines), of every v1 hierarchy; the freezer's
@@ -16,7 +16,7 @@ import signal
 from pathlib import Path
 
 ROOT = Path("/sys/fs/cgroup")
-COUNTING = ("cpuacct", "memory")  # controllers of version 1 that count what is used
+ACCOUNTING_CONTROLLERS = ("cpuacct", "memory")  # controllers of version 1 that count what is used
 CONTROLLERS = ("cpu", "memory", "pids")  # of version 2: those that measure and limit hosts and pods
 MACHINE_SHARES = 10240  # of processor time: a group weighs as much as ten processes beside it (1024 each), not as one
 
@@ -39,7 +39,7 @@ def create(group: str, *, everywhere: bool = False) -> list[Path]:
     if _v1() and everywhere:
         roots = sorted(path for path in ROOT.iterdir() if path.is_dir() and not path.is_symlink())
     elif _v1():
-        roots += [ROOT / name for name in COUNTING if (ROOT / name).is_dir()]
+        roots += [ROOT / name for name in ACCOUNTING_CONTROLLERS if (ROOT / name).is_dir()]
     for root in roots:
         (root / group).mkdir(parents=True, exist_ok=True)
         if not _v1():

@@ -42,7 +42,7 @@ CONNECT_TIMEOUT_S: Final = 20.0
 
 
 def check_root() -> None:
-    """Raises LabError when this user cannot touch what labs are made of."""
+    """Check that this user may manage labs. Raises LabError when this user cannot touch what labs are made of."""
     if os.geteuid() != 0:
         command = sudo_steer(*sys.argv[1:])
         raise LabError(f"a lab uses network namespaces and containers, so this needs root: {command}")

@@ -1,5 +1,4 @@
-"""A lab whose control plane keeps its state in etcd: one etcd member on each control host that it was raised with, with
-a CA of its own.
+"""Runs etcd for a lab with `--store etcd`: one etcd member on each original control host, with a separate CA.
 
 Control hosts that come later have none: they use the existing ones, with a certificate of the same CA.
 

@@ -1,5 +1,4 @@
-"""What goes wrong on a lab's hosts on purpose. Each fault lasts as long as its `with`, which undoes it whatever happens
-meanwhile.
+"""Fault injection for a lab's hosts. Each fault is a context manager that always removes the fault on exit.
 
 For `steer drill`, and for tests that ask what applications notice of a fault.
 """
@@ -23,13 +22,15 @@ from steersman import debian
 from steersman._shared.files import write_atomically
 from steersman.clock import SystemClock
 
-ETC: Final = Path(host_init.ENVIRONMENT_FILE).parent  # as a host sees the folder `etc` of its own
+ETC: Final = Path(host_init.ENVIRONMENT_FILE).parent  # as a host sees the directory `etc` of its own
 SLOW_DISK: Final = Path(__file__).with_name("slowdisk")
 # A clock that is set leaves the time since the boot alone.
 FAKETIME: Final = {"DONT_FAKE_MONOTONIC": "1", "FAKETIME_CACHE_DURATION": "1"}
-ROOM: Final = 128 << 20  # bytes that a host's small disk has beside what it holds: a log grows by whole segments
-LARGEST: Final = 1 << 30  # bytes of a host's state that are copied into memory for that
-LOOK_S: Final = 0.05
+SPARE_DISK_BYTES: Final = (
+    128 << 20
+)  # bytes that a host's small disk has beside what it holds: a log grows by whole segments
+MAX_STATE_BYTES: Final = 1 << 30  # bytes of a host's state that are copied into memory for that
+POLL_S: Final = 0.05
 
 
 @contextmanager
@@ -76,7 +77,7 @@ def _running(topology: Topology, host: Host, service: str, *, other_than: int = 
     while (found := hosts.services(topology, host).get(service, 0)) in (0, other_than):
         if clock.monotonic() > deadline:
             raise LabError(f"{service} is not running on {host.name}: see {topology.host_directory(host) / 'log'}")
-        time.sleep(LOOK_S)
+        time.sleep(POLL_S)
     return found
 
 
@@ -129,7 +130,7 @@ def slow_disk(topology: Topology, host: Host) -> Iterator[Callable[[float], None
 
 
 @contextmanager
-def small_disk(topology: Topology, host: Host, room: int = ROOM) -> Iterator[Path]:
+def small_disk(topology: Topology, host: Host, room: int = SPARE_DISK_BYTES) -> Iterator[Path]:
     """A disk of its own for a host's state, with so much room left; yields its mount point.
 
     The host's power is cut before and after. What it wrote meanwhile is kept.
@@ -139,40 +140,40 @@ def small_disk(topology: Topology, host: Host, room: int = ROOM) -> Iterator[Pat
     """
     state = topology.host_directory(host) / "state"
     used = sum(file.lstat().st_blocks * 512 for file in state.rglob("*"))
-    if used > LARGEST:
+    if used > MAX_STATE_BYTES:
         raise LabError(
-            f"{host.name} has {used >> 20} MiB of data, and a full disk can be simulated only up to {LARGEST >> 20} MiB"
+            f"{host.name} has {used >> 20} MiB of data, and a full disk can be simulated only up to {MAX_STATE_BYTES >> 20} MiB"
         )
     disk, kept = state.with_name("small-disk"), state.with_name("state.kept")
     disk.mkdir(exist_ok=True)
     with suppress(LabError):
         hosts.kill(topology, host)
-    _do("mount", "-t", "tmpfs", "-o", f"size={used + room},mode=0755", "tmpfs", str(disk))
+    _run_uninterrupted("mount", "-t", "tmpfs", "-o", f"size={used + room},mode=0755", "tmpfs", str(disk))
     try:
         _copy(state, disk)
-        _do("mount", "--bind", str(disk), str(state))
+        _run_uninterrupted("mount", "--bind", str(disk), str(state))
         cluster.start(topology, host)
         yield state
     finally:
         with suppress(LabError):
             hosts.kill(topology, host)
         if state.is_mount():
-            _do("umount", "--lazy", str(state))
+            _run_uninterrupted("umount", "--lazy", str(state))
             shutil.rmtree(kept, ignore_errors=True)
             kept.mkdir()
             _copy(disk, kept)
             shutil.rmtree(state)  # a mix of both would not be a valid log
             kept.rename(state)
-        _do("umount", "--lazy", str(disk))
+        _run_uninterrupted("umount", "--lazy", str(disk))
         disk.rmdir()
         cluster.start(topology, host)
 
 
 def _copy(source: Path, target: Path) -> None:
-    _do("cp", "--archive", f"{source}/.", str(target))
+    _run_uninterrupted("cp", "--archive", f"{source}/.", str(target))
 
 
-def _do(*argv: str) -> None:
+def _run_uninterrupted(*argv: str) -> None:
     """Run a command, beyond the reach of a Ctrl-C."""
     subprocess.run(argv, check=True, process_group=0)
 

@@ -1,4 +1,4 @@
-"""GlusterFS: what the hosts of a lab run for storage that all nodes share (`sharedstorage`)."""
+"""Installs GlusterFS, which provides a lab's shared storage (`sharedstorage`)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The first process of a lab host, its init system.
 
 It runs as process 1 of the host's process namespace, so that the host dies when it dies: the kernel kills whatever runs
-there, containers too, and drops the host's mounts. It lays the host's own folders over the usual paths, starts the
+there, containers too, and drops the host's mounts. It lays the host's own directories over the usual paths, starts the
 host's services, and starts each again when it ends. Run as a script with the path of a JSON description; imports
 nothing but the standard library, to start quickly.
 

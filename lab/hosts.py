@@ -145,7 +145,7 @@ def _description(topology: Topology, host: Host, secrets: dict[str, str]) -> dic
     ]
     if host.role == "node":
         binds.append([str(own / "containerd"), "/var/lib/containerd"])
-        # For drivers of volumes, which know no other place. First, as `state` hides the folder that it comes from.
+        # For drivers of volumes, which know no other place. First, as `state` hides the directory that it comes from.
         binds.insert(0, [str(own / "kubelet"), "/var/lib/kubelet"])
         if not topology.offline:
             binds.insert(0, [str(topology.login_socket.parent), nodes.SOCKET_DIRECTORY])

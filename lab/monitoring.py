@@ -1,4 +1,4 @@
-"""A lab that is watched: a host with Debian's Prometheus, which finds everything through the control plane.
+"""A lab's monitoring host: runs Debian's Prometheus, which discovers its targets through the control plane.
 
 What it scrapes, its rules and the queries of the autoscaler are the files of `monitoring/prometheus`, which a cluster
 of machines gets, too. The host reaches the members by way of the balancer, under the name `kubernetes`, and shows a
@@ -30,7 +30,7 @@ SERVER: Final = (
     "--log.level=warn",
 )
 GROUPS: Final = ("system:monitoring",)
-LOOK_S: Final = 0.05
+POLL_S: Final = 0.05
 
 
 def make_pki(topology: Topology, host: Host) -> None:
@@ -42,7 +42,7 @@ def make_pki(topology: Topology, host: Host) -> None:
 
 
 def configure(etc: Path) -> None:
-    """Write what Prometheus reads into the host's folder."""
+    """Write what Prometheus reads into the host's directory."""
     folder = etc / "prometheus"
     text = (SOURCE / "prometheus.yml.j2").read_text().replace("{{ steersman_scrape_interval }}", SCRAPE_INTERVAL)
     (folder / "prometheus.yml").write_text(text)
@@ -73,4 +73,4 @@ async def ready(topology: Topology) -> None:
                         return
             except aiohttp.ClientError:
                 pass
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(POLL_S)

@@ -18,7 +18,7 @@ NETNS = Path("/run/netns")
 UPLINK = "eth0"  # a host's one interface
 
 
-def _done(argv: list[str], script: str = "") -> subprocess.CompletedProcess[str]:
+def _run_uninterrupted(argv: list[str], script: str = "") -> subprocess.CompletedProcess[str]:
     """Run a command, beyond the reach of a Ctrl-C: what it does is done whole, and `steer` itself is what stops.
 
     It can only be interrupted before it has its own process group; it has then done nothing, and is run again.
@@ -31,7 +31,7 @@ def _done(argv: list[str], script: str = "") -> subprocess.CompletedProcess[str]
 
 def _ip(lines: Iterable[str], namespace: str = "") -> None:
     where = ["-n", namespace] if namespace else []
-    done = _done(["ip", *where, "-batch", "-"], "\n".join(lines) + "\n")
+    done = _run_uninterrupted(["ip", *where, "-batch", "-"], "\n".join(lines) + "\n")
     if done.returncode != 0:
         raise LabError(f"`ip` failed in {namespace or 'the root namespace'}: {done.stderr.strip()}")
 
@@ -119,18 +119,18 @@ CUT_TABLE = "inet lab-cuts"
 
 def shell(namespace: str, script: str) -> None:
     """Run a shell script in a network namespace. Raises LabError."""
-    done = _done(["nsenter", f"--net={NETNS / namespace}", "sh", "-ec", script])
+    done = _run_uninterrupted(["nsenter", f"--net={NETNS / namespace}", "sh", "-ec", script])
     if done.returncode != 0:
         raise LabError(f"cannot configure {namespace}: {done.stderr.strip()}")
 
 
 def has_default_route(namespace: str) -> bool:
-    return bool(_done(["ip", "-n", namespace, "route", "show", "default"]).stdout)
+    return bool(_run_uninterrupted(["ip", "-n", namespace, "route", "show", "default"]).stdout)
 
 
 def nft(namespace: str, script: str) -> None:
     """Apply an nftables script in a network namespace. Raises LabError."""
-    done = _done(["ip", "netns", "exec", namespace, "nft", "-f", "-"], script)
+    done = _run_uninterrupted(["ip", "netns", "exec", namespace, "nft", "-f", "-"], script)
     if done.returncode != 0:
         raise LabError(f"`nft` failed in {namespace}: {done.stderr.strip()}")
 
@@ -171,7 +171,10 @@ def cut(topology: Topology, receiver: str, sender: str) -> None:
 
 
 def _has_cuts(namespace: str) -> bool:
-    return _done(["ip", "netns", "exec", namespace, "nft", "list", "table", *CUT_TABLE.split()]).returncode == 0
+    return (
+        _run_uninterrupted(["ip", "netns", "exec", namespace, "nft", "list", "table", *CUT_TABLE.split()]).returncode
+        == 0
+    )
 
 
 def cuts(topology: Topology) -> list[tuple[str, str]]:
@@ -181,7 +184,9 @@ def cuts(topology: Topology) -> list[tuple[str, str]]:
     found = []
     for name in names:
         namespace = topology.switch if name == "api" else topology.namespace(topology.host(name))
-        listed = _done(["ip", "netns", "exec", namespace, "nft", "list", "set", *CUT_TABLE.split(), "from"])
+        listed = _run_uninterrupted(
+            ["ip", "netns", "exec", namespace, "nft", "list", "set", *CUT_TABLE.split(), "from"]
+        )
         if listed.returncode == 0:
             addresses = re.findall(r"\d+\.\d+\.\d+\.\d+", listed.stdout)
             found += [(senders[address], name) for address in addresses if address in senders]

@@ -6,7 +6,7 @@ import functools
 
 from steersman.clock import SystemClock
 
-LONGEST: float = 5.0  # a gauge beyond it says that the machine stood still for a moment
+MAX_GAUGE_S: float = 5.0  # a gauge beyond it says that the machine stood still for a moment
 
 
 @functools.cache
@@ -22,4 +22,4 @@ def noise_gauge() -> float:
 
 def patience(usual_s: float) -> float:
     """The timeout in seconds for something that on a fast machine never takes half of `usual_s`."""
-    return round(usual_s * max(1.0, 0.5 + min(noise_gauge(), LONGEST)))
+    return round(usual_s * max(1.0, 0.5 + min(noise_gauge(), MAX_GAUGE_S)))

@@ -40,7 +40,10 @@ def choose(topology: Topology, fields: Iterable[str], reserved: Mapping[int, str
 
 
 def check(topology: Topology, reserved: Mapping[int, str]) -> None:
-    """Raises LabError when one of the lab's ports belongs to another lab or program."""
+    """Check that the lab's ports are free.
+
+    Raises LabError when one of the lab's ports belongs to another lab or program.
+    """
     for field, port in of(topology).items():
         other_port = f"choose another port with --{field.replace('_', '-')}"
         if port in reserved:

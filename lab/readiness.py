@@ -39,7 +39,7 @@ class ExitWatch:
         self._offsets = {log: log.stat().st_size for log in self._logs()}
 
     async def run(self) -> NoReturn:
-        """Raises LabError as soon as a process has exited."""
+        """Watch the lab's processes. Raises LabError as soon as a process has exited."""
         loop = asyncio.get_running_loop()
         while True:
             began = loop.time()
@@ -47,7 +47,7 @@ class ExitWatch:
             await asyncio.sleep(max(WATCH_S, min(IDLE_FACTOR * (loop.time() - began), LONGEST_WATCH_S)))
 
     def check(self) -> None:
-        """Raises LabError with the end of the log of a process that has exited."""
+        """Check the lab's processes once. Raises LabError with the end of the log of a process that has exited."""
         topology = self._topology
         for log in self._logs():
             output, mark, rest = self._new_output(log).partition(EXIT_MARK)

@@ -131,7 +131,7 @@ def by_name() -> dict[str, BuiltImage]:
     return wanted | {f"busybox:{tag}": stand_in for tag in BUSYBOX_TAGS}
 
 
-def stock(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> list[str]:
+def push_missing(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> list[str]:
     """Store those images that the cluster's registry lacks, and return their names. Raises LabError."""
     left = REGISTRY_START_S
     while True:

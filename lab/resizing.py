@@ -1,4 +1,4 @@
-"""Hosts that come and go while a lab is up.
+"""Adds hosts to a running lab, and removes them.
 
 One that is added takes on its role in the steps that an operator would take: a member is added, started with
 `--join` and promoted; one that is removed leaves the cluster before its power is cut. Every step may be repeated after
@@ -91,7 +91,7 @@ async def _serves(host: Host, client: AsyncClient) -> None:
 
 
 async def check_no_volumes(node: str, client: AsyncClient, progress: Progress) -> None:
-    """Raises LabError if removing a node would delete the data of volumes."""
+    """Check that the nodes have no volumes. Raises LabError if removing a node would delete the data of volumes."""
     listing = await list_volumes(client, node)
     if refusal := removal.refusal(node, listing, "--delete-volumes"):
         raise LabError(refusal)

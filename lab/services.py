@@ -1,4 +1,4 @@
-"""Brings a lab's Services to this machine: load balancers' addresses and node ports, on loopback addresses of the lab's own.
+"""Publishes a lab's load balancers and node ports on this machine, on loopback addresses reserved for the lab.
 
 The control plane gives Services of type LoadBalancer addresses of 127/8 (`Topology.balancer_addresses`), and this
 process is the load balancer behind them: it listens there in the machine's own network namespace, and sends each
@@ -44,8 +44,8 @@ from steersman.types import EndpointSlice, Node, Service
 
 log = logging.getLogger("lab.services")
 
-GATHER_S: Final = 0.02  # changes come in bursts
-AGAIN_S: Final = 2.0  # until a port that was in use is tried again
+BATCH_WINDOW_S: Final = 0.02  # changes come in bursts
+BIND_RETRY_S: Final = 2.0  # until a port that was in use is tried again
 MEMBERS_S: Final = 30.0  # between refreshes of the list of members
 
 Address = tuple[str, int]
@@ -251,9 +251,9 @@ async def serve(name: str) -> None:
                 routes = present
             complete = await manager.follow(listeners(services.list(), slices.list(), topology))
             try:
-                async with asyncio.timeout(None if complete else AGAIN_S):
+                async with asyncio.timeout(None if complete else BIND_RETRY_S):
                     await changed.wait()
-                await asyncio.sleep(GATHER_S)
+                await asyncio.sleep(BATCH_WINDOW_S)
             except TimeoutError:
                 continue
 

@@ -18,7 +18,7 @@ from steersman.client import AsyncClient
 from steersman.errors import ApiError
 
 BRICK: Final = "/var/lib/steersman/shared"  # on the host that has the disk
-LOOK_S: Final = 0.1
+POLL_S: Final = 0.1
 
 
 async def ready(topology: Topology, client: AsyncClient) -> None:
@@ -26,7 +26,7 @@ async def ready(topology: Topology, client: AsyncClient) -> None:
     assert topology.storage is not None
     await _volume(topology, topology.storage)
     while not all(_is_mounted(topology, host) for host in topology.workers):
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(POLL_S)
     try:
         await client.create(shared_class())
     except ApiError as error:
@@ -36,7 +36,7 @@ async def ready(topology: Topology, client: AsyncClient) -> None:
 
 async def _volume(topology: Topology, host: Host) -> None:
     while _gluster(topology, host, "volume", "list").returncode != 0:
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(POLL_S)
     for words in (("create", VOLUME, f"{host.address}:{BRICK}", "force"), ("start", VOLUME)):
         done = _gluster(topology, host, "volume", *words)
         if done.returncode and "already" not in done.stderr + done.stdout:  # a resumed lab has it

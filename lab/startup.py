@@ -231,7 +231,7 @@ async def _wait_ready(topology: Topology, client: AsyncClient, progress: Progres
     status, images = await asyncio.gather(readiness.leader(topology, client), build_images)
     members = len(status.members)
     progress(f"{status.leader} is the leader of {members} member{'s' * (members != 1)}, term {status.term}")
-    if added := await asyncio.to_thread(registry_images.stock, cluster.access(topology), images):
+    if added := await asyncio.to_thread(registry_images.push_missing, cluster.access(topology), images):
         progress(f"loaded {len(added)} example images into the cluster's registry")
     if topology.monitoring:
         await monitoring.allow(client)

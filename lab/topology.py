@@ -52,7 +52,7 @@ class LabError(Exception):
 
 
 def check_name(name: str) -> None:
-    """Raises LabError when no cluster can have this name."""
+    """Validate a cluster's name. Raises LabError when no cluster can have this name."""
     if not NAME.fullmatch(name):
         raise LabError(
             f"invalid cluster name {name!r}: use 1 to 40 lower-case letters, digits and hyphens, beginning with a "

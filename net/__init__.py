@@ -1,6 +1,6 @@
 """The pod network of one host, as the node agent uses it.
 
-The agent makes one `PodNetwork`, starts it when the gateway has sent it the node's pod range, attaches a pod's network
+The agent makes one `PodNetwork`, starts it when the control plane has sent it the node's pod range, attaches a pod's network
 namespace before the pod's containers start, and hands over its view of the cluster after every change. Everything acts
 in the network namespace that the process is in. The cluster's DNS server is part of it: `start` runs it on
 `HostNetwork.dns_ip`, as a process that outlives the agent, and `sync` sends it the names.
@@ -14,5 +14,5 @@ in the network namespace that the process is in. The cluster's DNS server is par
     await network.detach(pod.uid)
     await network.stop()                                              # leave_pods=True (default): pods keep their network
 
-`environment.service_environment` gives a pod's environment variables for discovery (docker-link and SERVICE_HOST forms).
+`net.services.environment` gives a pod's environment variables for discovery (docker-link and SERVICE_HOST forms).
 """

@@ -1,4 +1,4 @@
-"""Which address a pod gets: a pure function of the node's range, the pod's uid and the addresses in use.
+"""Allocates pod addresses: a pure function of the node's pod CIDR, the pod's uid and the addresses in use.
 
 A pod keeps its address for life. A new pod's search starts at a place given by its uid, so that an address just freed is
 seldom the next one handed out (peers may still hold connections to its last owner). The network address, the gateway

@@ -1,4 +1,4 @@
-"""What the pod network reports to Prometheus."""
+"""The pod network's Prometheus metrics."""
 
 from __future__ import annotations
 

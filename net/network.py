@@ -53,7 +53,7 @@ from net.plan import (
     pod_link,
     pod_mtu,
 )
-from net.running import Running
+from net.running import NetworkResources
 from net.selftest import peers_to_test
 from net.services import iptables, ipvs
 from net.services.announcements import Announcements, open_socket
@@ -71,7 +71,7 @@ from steersman.types.core import ContainerPort
 
 log = logging.getLogger(__name__)
 
-PASSES = 3  # a repair may undo another (a link that is set up again loses its neighbours); more never helps
+MAX_REPAIR_PASSES = 3  # a repair may undo another (a link that is set up again loses its neighbours); more never helps
 
 
 class PodNetwork:
@@ -102,7 +102,7 @@ class PodNetwork:
         self._life = asyncio.Lock()  # start, stop
         self._syncing = asyncio.Lock()
         self._reap = asyncio.Lock()
-        self._running: Running | None = None
+        self._running: NetworkResources | None = None
 
     # --- life -----------------------------------------------------------------------------------------------------
 
@@ -125,7 +125,7 @@ class PodNetwork:
             if self._running:
                 await self._halt()
             self._pod_cidr = pod_cidr
-            running = Running(self.host)
+            running = NetworkResources(self.host)
             try:
                 await running.open(self.host, pod_cidr)
                 self._running = running
@@ -138,7 +138,7 @@ class PodNetwork:
                     self._rules_doubtful = True
                 held = await running.links_thread.run(self._addresses_of_balancers, running)
                 self._announcements.open(await running.links_thread.run(open_socket, running.underlay.name), held)
-                await self._look_at_links()
+                await self._check_links()
                 with suppress(NetworkError, OSError):  # the self-test tries again, and reports it
                     await running.links_thread.run(running.self_test.attach, self._gateway(running.underlay))
                 async with self._syncing:
@@ -189,12 +189,12 @@ class PodNetwork:
         if running:
             await running.close()
 
-    def _remove_all(self, running: Running) -> None:
+    def _remove_all(self, running: NetworkResources) -> None:
         there = running.links.read({})
         ours = [item for item in there.values() if isinstance(item, Link | Port | Route)]
         running.links.remove(sorted(ours, key=lambda item: isinstance(item, Link)))
 
-    def _the_running(self) -> Running:
+    def _require_resources(self) -> NetworkResources:
         if self._running is None:
             raise NetworkError("the pod network is not started")
         return self._running
@@ -209,7 +209,7 @@ class PodNetwork:
         Raises:
             NetworkError: the namespace is gone, or a step was refused; nothing is left half done.
         """
-        running = self._the_running()
+        running = self._require_resources()
         began = self._clock.monotonic()
         attachment = Attachment(pod_uid, netns_path, ip)
         name = pod_link(pod_uid)
@@ -250,7 +250,7 @@ class PodNetwork:
 
         Calls that wait together are served together: the kernel takes as long to delete one link as twenty.
         """
-        running = self._the_running()
+        running = self._require_resources()
         began = self._clock.monotonic()
         name = pod_link(pod_uid)
         known = self._attachments.pop(name, None)
@@ -275,7 +275,7 @@ class PodNetwork:
         live = {pod_link(uid) for uid in pod_uids}
         for name in [name for name in self._attachments if name not in live]:
             del self._attachments[name]
-        running = self._the_running()
+        running = self._require_resources()
         self._retained = live
         stale = await running.links_thread.run(self._reclaim, running)
         metrics.ATTACHED_PODS.set(len(self._attachments))
@@ -283,7 +283,7 @@ class PodNetwork:
             log.info("removed the network interfaces of deleted pods %s", fields(links=len(stale)))
         return stale
 
-    def _reclaim(self, running: Running) -> tuple[str, ...]:
+    def _reclaim(self, running: NetworkResources) -> tuple[str, ...]:
         ports = [item for item in running.links.read({}).values() if isinstance(item, Port)]
         stale = [port for port in ports if not self._may_be_owned(port) and port.name not in self._attachments]
         running.links.remove(stale)
@@ -336,7 +336,7 @@ class PodNetwork:
         if self._informed:
             nodes = frozenset(peer.address for peer in self._peers.values()) - {self.host.host_ip}
             health_checks = {OpenPort("TCP", check.port) for check in self._health_checks.values()}
-            self._the_running().firewall.update(Openings(nodes, self._view.proxy_ports | health_checks))
+            self._require_resources().firewall.update(Openings(nodes, self._view.proxy_ports | health_checks))
 
     def _take_in(self, view: NetworkView) -> set[str]:
         """Update what is known of the cluster; return the keys of the Services that changed."""
@@ -385,7 +385,7 @@ class PodNetwork:
 
     async def _commit(self, commands: Collection[str]) -> None:
         """Send commands to nftables, or everything when the kernel's state is in doubt."""
-        running = self._the_running()
+        running = self._require_resources()
         if not self._rules_doubtful:
             try:
                 await running.rules_thread.run(running.syncer.commit, commands)
@@ -404,7 +404,7 @@ class PodNetwork:
 
     async def _forget(self, change: Change) -> None:
         """Drop connections to old endpoints: at once, except for TCP, whose clients wait for a second anyway."""
-        running = self._the_running()
+        running = self._require_resources()
         running.forget_soon({target for target in change.dropped if target[0] == conntrack.TCP})
         gone = {target for target in change.dropped if target[0] != conntrack.TCP}
         opened = {door for door in change.opened if door[0] != conntrack.TCP}
@@ -412,7 +412,7 @@ class PodNetwork:
             await running.forget(gone, opened, self._services.endpoints({door[0] for door in opened}))
 
     async def _route_to(self, peers: dict[str, Peer]) -> None:
-        running = self._the_running()
+        running = self._require_resources()
         before, after = peers_to_compare(self.host, self._pod_cidr, self._routed, peers)
         change = difference(self._wanted(after), self._wanted(before))
         await running.links_thread.run(self._apply, running, change)
@@ -420,19 +420,19 @@ class PodNetwork:
 
     # --- load balancers' addresses ------------------------------------------------------------------------------------
 
-    def _addresses_of_balancers(self, running: Running) -> set[str]:
+    def _addresses_of_balancers(self, running: NetworkResources) -> set[str]:
         """What an earlier run has taken."""
         own = {gateway(self._pod_cidr), self.host.dns_ip}
         found = (item for item in running.links.read({}).values() if isinstance(item, Address) and item.listening)
         return {item.address for item in found if item.link == BRIDGE and item.address not in own}
 
     async def _take_address(self, address: str) -> None:
-        running = self._the_running()
+        running = self._require_resources()
         item = Address(BRIDGE, address, listening=True)
         await running.links_thread.run(running.links.add, item, {}, self._gateway(running.underlay))
 
     async def _release_address(self, address: str) -> None:
-        running = self._the_running()
+        running = self._require_resources()
         await running.links_thread.run(running.links.remove, [Address(BRIDGE, address, listening=True)])
 
     # --- faults ----------------------------------------------------------------------------------------------------
@@ -443,7 +443,7 @@ class PodNetwork:
         Raises:
             NetworkError, OSError: the test could not be run.
         """
-        running = self._the_running()
+        running = self._require_resources()
         if not self._informed:  # DNS and routes are not set up yet
             return None
         ready = {name: peer for name, peer in self._routed.items() if name in self._nodes and self._nodes[name].ready}
@@ -461,20 +461,20 @@ class PodNetwork:
         Raises:
             NetworkError: the kernel refused a repair.
         """
-        repaired = await self._look_at_links() if links else 0
-        return repaired + (await self._look_at_rules() if rules else 0)
+        repaired = await self._check_links() if links else 0
+        return repaired + (await self._check_rules() if rules else 0)
 
-    async def _look_at_links(self) -> int:
-        running = self._the_running()
+    async def _check_links(self) -> int:
+        running = self._require_resources()
         async with self._syncing:
-            found = await running.links_thread.run(self._mend_links, running)
+            found = await running.links_thread.run(self._repair_links, running)
             self._routed = dict(self._peers)
         return found
 
-    def _mend_links(self, running: Running) -> int:
+    def _repair_links(self, running: NetworkResources) -> int:
         """In the links thread: read, compare, mend, until nothing differs."""
         found = 0
-        for _ in range(PASSES):
+        for _ in range(MAX_REPAIR_PASSES):
             wanted = self._wanted(self._peers)
             change = self._ours(difference(wanted, running.links.read(wanted)))
             if not change:
@@ -508,18 +508,18 @@ class PodNetwork:
 
     def _wanted(self, peers: Mapping[str, Peer]) -> Items:
         pods = {attachment.pod_uid: attachment.address for attachment in list(self._attachments.values())}
-        items = desired(self.host, self._pod_cidr, self._the_running().underlay, peers, pods)
+        items = desired(self.host, self._pod_cidr, self._require_resources().underlay, peers, pods)
         taken = (Address(BRIDGE, address, listening=True) for address in tuple(self._announcements.held))
         return items | {item.key: item for item in taken}
 
-    def _apply(self, running: Running, change: Difference) -> None:
+    def _apply(self, running: NetworkResources, change: Difference) -> None:
         running.links.remove(change.remove)
         gateway = self._gateway(running.underlay)
         for item in change.add:
             running.links.add(item, self._attachments, gateway)
 
-    async def _look_at_rules(self) -> int:
-        running = self._the_running()
+    async def _check_rules(self) -> int:
+        running = self._require_resources()
         if not self._informed:
             return 0
         async with self._syncing:

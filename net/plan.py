@@ -1,4 +1,4 @@
-"""What this host's links, addresses, routes and neighbours should be: a pure function of what the agent knows.
+"""Computes the host's desired interfaces, addresses, routes and neighbours. Pure.
 
 The plan is a set of small items. Each has a `key`, which says what it is about (the link `st-br0`, the route to
 10.244.2.0/24), and a value. `desired` makes the items from the host, its pod range, its peers and its pods; `links.py`

@@ -1,6 +1,4 @@
-"""What a pod network has between start and stop: its threads and sockets, the watch for drift, and delayed work on open
-connections.
-"""
+"""The resources of a started pod network: threads, sockets, the watch for drift, and delayed conntrack cleanup."""
 
 from __future__ import annotations
 
@@ -27,14 +25,14 @@ log = logging.getLogger(__name__)
 
 RESCAN_S = 30.0  # without a hint; reading 250 pods' links takes some 30 ms: 0.1 % of a core
 SETTLE_S = 0.2  # after a hint: one check for a burst of changes
-REST_S = 1.0  # at least, between two checks, however many hints come
+MIN_INTERVAL_S = 1.0  # at least, between two checks, however many hints come
 FORGET_S = 0.5  # the kernel's whole table is walked once for all endpoints that leave together; a SYN repeats after 1 s
 REVIEW_S = 0.05  # until open connections are compared with changed policies
 
 Repair = Callable[..., Awaitable[int]]  # takes `links` and `rules`: what to check
 
 
-class Running:
+class NetworkResources:
     """Made by `PodNetwork.start`; `close` ends all of it."""
 
     links: HostLinks
@@ -50,8 +48,8 @@ class Running:
         self.settled = False  # whether the first comparison, which sets everything up, is over
         self._watch: DriftWatch | None = None
         self._task: asyncio.Task[None] | None = None
-        self._look_at_links = False
-        self._look_at_rules = False
+        self._check_links = False
+        self._check_rules = False
         self._hint = asyncio.Event()
         self._leaving: set[conntrack.Target] = set()
         self._forgetting: asyncio.Task[None] | None = None
@@ -73,11 +71,11 @@ class Running:
         self._task = asyncio.create_task(self._follow(repair), name="net-drift")
 
     def _links_hint(self) -> None:
-        self._look_at_links = True
+        self._check_links = True
         self._hint.set()
 
     def _rules_hint(self) -> None:
-        self._look_at_rules = True
+        self._check_rules = True
         self._hint.set()
 
     async def _follow(self, repair: Repair) -> None:
@@ -87,9 +85,9 @@ class Running:
                     await self._hint.wait()
                 await asyncio.sleep(SETTLE_S)
             except TimeoutError:
-                self._look_at_links = self._look_at_rules = True
-            links, rules = self._look_at_links, self._look_at_rules
-            self._look_at_links = self._look_at_rules = False
+                self._check_links = self._check_rules = True
+            links, rules = self._check_links, self._check_rules
+            self._check_links = self._check_rules = False
             self._hint.clear()
             try:
                 await repair(links=links, rules=rules)
@@ -97,7 +95,7 @@ class Running:
                 log.warning("cannot restore the network configuration, will retry: %s", error)
             except Exception:
                 log.exception("checking the network configuration for drift failed")
-            await asyncio.sleep(REST_S)
+            await asyncio.sleep(MIN_INTERVAL_S)
 
     def forget_soon(self, targets: Collection[conntrack.Target]) -> None:
         """Delete conntrack entries, together with those of other endpoints that leave within `FORGET_S`."""

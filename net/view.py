@@ -28,7 +28,7 @@ class HostNetwork:
         cluster_domain: the zone of the cluster's names.
         resolv_conf: the file that lists the nameservers for names outside the cluster; with "" such names are refused.
         netns: path of the host's network namespace; "" is the one the process is in (what agents use).
-        state_dir: the folder where the next agent finds the DNS server's process.
+        state_dir: the directory where the next agent finds the DNS server's process.
         proxy_mode: how Services' packets reach their endpoints; see `net.services.modes`.
         manage_firewall: whether to add rules for the cluster's traffic to the host's firewall; see `net.firewall`.
     """

@@ -212,12 +212,12 @@ class Agent:
             parts.workers.follow()
         parts.workers.surroundings_changed(difference)
         if difference.volumes:
-            parts.local_volumes.look()
+            parts.local_volumes.wake()
         if difference.volumes or difference.pods:
-            parts.volume_monitor.look()
+            parts.volume_monitor.wake()
         if changes.synced:
             parts.object_files.synced()
-            parts.housekeeping.ask()
+            parts.housekeeping.wake()
             parts.sampler.session_began()
 
     def status_ack(self, ack: node_pb2.StatusAck) -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from node.cleanup.image_gc import ENOUGH, FULL
+from node.cleanup.image_gc import HIGH_THRESHOLD, LOW_THRESHOLD
 from node.metrics.sampler import INTERVAL_S
 from node.nodestatus import MAX_PODS
 from node.pods.checkpoint import NetworkRecord
@@ -67,7 +67,7 @@ def kubelet_configuration(config: AgentConfig, cluster: ClusterFacts, ranges: Ne
         "evictionHard": {signal: threshold.text for signal, threshold in pressure.hard.items()},
         "evictionSoft": {signal: threshold.text for signal, threshold in pressure.soft.items()},
         "podPidsLimit": pressure.pod_max_pids,
-        "imageGCHighThresholdPercent": round(FULL * 100),
-        "imageGCLowThresholdPercent": round(ENOUGH * 100),
+        "imageGCHighThresholdPercent": round(HIGH_THRESHOLD * 100),
+        "imageGCLowThresholdPercent": round(LOW_THRESHOLD * 100),
         "enableServer": False,
     }

@@ -16,12 +16,12 @@ import msgspec
 from steersman.clock import Clock, nanoseconds, rfc3339
 from steersman.types.core import Pod
 
-REMEMBERED = 1_024  # distinct events whose count goes on; a busy node has a few per pod
+CACHE_SIZE = 1_024  # distinct events whose count goes on; a busy node has a few per pod
 COMPONENT = "kubelet"  # the name that tools know the node's agent by
 
 
 @dataclass(slots=True)
-class _Seen:
+class _EventSeries:
     name: str
     first: str
     count: int
@@ -34,7 +34,7 @@ class EventRecorder:
         self._node = node_name
         self._clock = clock
         self._sink = sink
-        self._seen: OrderedDict[tuple[str, ...], _Seen] = OrderedDict()
+        self._seen: OrderedDict[tuple[str, ...], _EventSeries] = OrderedDict()
         self._stamp = 0
 
     def pod(
@@ -71,10 +71,10 @@ class EventRecorder:
         seen = self._seen.get(key)
         if seen is None:
             self._stamp = max(self._stamp + 1, nanoseconds(when))
-            seen = self._seen[key] = _Seen(f"{reference['name']}.{self._stamp:016x}", now, 0)
+            seen = self._seen[key] = _EventSeries(f"{reference['name']}.{self._stamp:016x}", now, 0)
         seen.count += 1
         self._seen.move_to_end(key)
-        if len(self._seen) > REMEMBERED:
+        if len(self._seen) > CACHE_SIZE:
             self._seen.popitem(last=False)
         self._sink(
             msgspec.json.encode(

@@ -218,7 +218,7 @@ def run(
     """
     logs.setup(log_level.upper())
     members, token = _addresses(servers), _token(token, token_file)
-    pressure = pressureoptions.take(options)
+    pressure = pressureoptions.pop_settings(options)
     pulls, providers = pulloptions.read(**options)
     interval_s = _interval(metrics_interval)
     resolv_conf = resolv_conf and str(Path(resolv_conf).absolute())
@@ -246,7 +246,7 @@ def run(
             raise click.ClickException(f"another agent is already running with --data-dir {data_dir}") from None
         standby.start(data_dir)
         _share(kubelet_dir)
-        podlogs.show(config.logs_dir)
+        podlogs.bind_mount(config.logs_dir)
         from steersman._shared.eventloop import EventLoop  # noqa: PLC0415
 
         with asyncio.Runner(loop_factory=EventLoop) as runner:
@@ -272,7 +272,7 @@ def run(
 
 
 def _share(kubelet_dir: Path) -> None:
-    """Prepare the folders of drivers of volumes. Pods without such volumes need none of it."""
+    """Prepare the directories of drivers of volumes. Pods without such volumes need none of it."""
     try:
         csi.prepare(kubelet_dir)
     except OSError as error:

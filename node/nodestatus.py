@@ -1,4 +1,4 @@
-"""The node as the agent sees it: what it has, how it is, what runs on it. `document` is pure; `Observer` reads the host."""
+"""Builds the Node's status: capacity, conditions and images. `NodeStatus` does no I/O; `Observer` reads the host."""
 
 from __future__ import annotations
 

@@ -88,7 +88,7 @@ class StatusUpdater:
         """List the images and update the status periodically, until cancelled."""
         while True:
             try:
-                await self._images.look()
+                await self._images.collect()
             except Exception as error:
                 log.debug("image garbage collection failed: %s", error)
             self.update()

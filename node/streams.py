@@ -1,6 +1,6 @@
 """Logs, exec, attach, connections to ports and the agent's pages: byte streams that the agent opens towards a client.
 
-The gateway says `OpenStream`; the agent dials `NodeGateway.Stream` on the session's channel, names the stream and
+The leader sends `OpenStream`; the agent dials `NodeGateway.Stream` on the session's channel, names the stream and
 serves it. A request that cannot be served is answered with a `Refused` frame that says why in Kubernetes' words. A
 stream that breaks takes with it what was made for it, and nothing else: an exec whose client is gone is killed, a connection
 is closed; a container that someone was attached to goes on.
@@ -42,7 +42,7 @@ log = logging.getLogger(__name__)
 CHUNK = 32 << 10  # bytes per frame: larger ones gain nothing, smaller ones cost a call each
 BUFFERED = 1 << 20  # bytes of log read ahead of a slow reader
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
-QUEUED = 64  # frames of input that wait for a slow process
+MAX_QUEUED_FRAMES = 64  # frames of input that wait for a slow process
 FIRST_SIZE_S = 0.25  # for a terminal's size to follow the request for it: kubectl sends it at once, some clients never
 
 LOOPBACK = ("127.0.0.1", "::1")
@@ -105,7 +105,7 @@ class _Peer:
 
     def __init__(self, call: Any) -> None:
         self._call = call
-        self._frames: asyncio.Queue[Frame] = asyncio.Queue(QUEUED)
+        self._frames: asyncio.Queue[Frame] = asyncio.Queue(MAX_QUEUED_FRAMES)
         self._held: Frame | None = None  # looked at, but not received yet
         self.gone = asyncio.Event()  # the other side has ended its half, or the connection broke
         self.reader = asyncio.create_task(self._read())

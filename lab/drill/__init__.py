@@ -1,4 +1,4 @@
-"""`steer drill`: a fault for a bounded time, while the promises of a cluster are watched.
+"""`steer drill`: injects a fault for a limited time, and checks that the cluster keeps its promises.
 
 command ─► run ─► drills: what goes wrong, on which hosts ─► hosts (a lab's), machines (by SSH)
              ├─► applications: what runs meanwhile

@@ -1,6 +1,4 @@
-"""Small applications that run while something goes wrong, for drills and tests: a web server, its clients, a singleton
-pod.
-"""
+"""Test workloads for drills and tests: a web server, its clients and a singleton pod."""
 
 from __future__ import annotations
 

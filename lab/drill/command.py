@@ -1,4 +1,4 @@
-"""`steer drill`."""
+"""The `steer drill` command."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from steersman.cli.common.durations import DURATION
 from steersman.cli.common.output import format_option, print_json, print_rows
 from steersman.cli.common.session import Session
 
-SHORTEST_S, LONGEST_S = 1, 3600
+MIN_DURATION_S, MAX_DURATION_S = 1, 3600
 INTERRUPTED = 130
 FAULTS = {
     "quorum-loss": "Kill a majority of the control plane members.",
@@ -106,9 +106,10 @@ def drill(
     from lab.drill.run import run  # noqa: PLC0415
     from steersman import Client, config  # noqa: PLC0415
 
-    if not SHORTEST_S <= seconds <= LONGEST_S:
+    if not MIN_DURATION_S <= seconds <= MAX_DURATION_S:
         raise click.BadParameter(
-            f"{seconds:g} s is out of range: the duration must be between {SHORTEST_S} s and 1 hour", param_hint="--for"
+            f"{seconds:g} s is out of range: the duration must be between {MIN_DURATION_S} s and 1 hour",
+            param_hint="--for",
         )
     if click.get_current_context().get_parameter_source("name") is ParameterSource.DEFAULT:
         name = config.load(session.config, session.cluster).name if ssh else session.cluster or name

@@ -1,4 +1,4 @@
-"""The drills: what goes wrong, and on which hosts."""
+"""The timed drills: which fault each one injects, and on which hosts."""
 
 from __future__ import annotations
 

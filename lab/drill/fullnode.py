@@ -24,9 +24,9 @@ from steersman.v1 import streams_pb2 as pb
 
 NAME: Final = "full-node"
 ROWS: Final = 1000
-ROOM: Final = 512 << 20  # bytes that the node may use beyond its usage at the start
+MEMORY_HEADROOM_BYTES: Final = 512 << 20  # bytes that the node may use beyond its usage at the start
 DATABASE: Final = f"seq {ROWS} >/data/rows; while sleep 1; do wc -l </data/rows; done"
-HOG: Final = f"dd if=/dev/zero of=/data/$RANDOM bs=1M count={2 * ROOM >> 20}; exec sleep 86400"
+HOG: Final = f"dd if=/dev/zero of=/data/$RANDOM bs=1M count={2 * MEMORY_HEADROOM_BYTES >> 20}; exec sleep 86400"
 
 
 def _pod(name: str, node: str, image: str, script: str, requests: dict[str, str]) -> Document:
@@ -72,14 +72,14 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
     if usage is None or not limit_file.exists():
         raise LabError(f"the drill needs the memory cgroup controller, and {limit_file} does not exist")
     services, limit, began = hosts.services(topology, node), limit_file.read_text(), CLOCK.monotonic()
-    fault = f"a pod fills the memory of {node.name}, which has {ROOM >> 20} MiB left"
+    fault = f"a pod fills the memory of {node.name}, which has {MEMORY_HEADROOM_BYTES >> 20} MiB left"
     progress(fault)
     try:
-        limit_file.write_text(str(usage.working_set + ROOM))
+        limit_file.write_text(str(usage.working_set + MEMORY_HEADROOM_BYTES))
         eventually(
             lambda: (
                 (pods := machine.cgroup(f"{cgroup}/pods", full=True))
-                and 0 < pods.memory_limit < usage.working_set + ROOM
+                and 0 < pods.memory_limit < usage.working_set + MEMORY_HEADROOM_BYTES
             )
         )
         client.apply([_pod("hog", node.name, image, HOG, {})], namespace=namespace, check=True)

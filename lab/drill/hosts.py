@@ -1,4 +1,4 @@
-"""What a drill does to hosts, and how a lab does it. `machines` does the same to hosts that are reached by SSH."""
+"""The interface through which a drill injects faults, and its implementation for labs. `machines` implements it over SSH."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from lab.drill.verdict import Promise, Verdict
 from lab.output import Progress
 from lab.patience import patience
 from lab.topology import LabError, Topology
-from node.volumes.volumes import MADE
+from node.volumes.volumes import PROVISIONED_RECORDS
 from steersman import ApiError, Client
 from steersman._shared import localvolumes
 from steersman._volumes import recovery
@@ -32,7 +32,7 @@ from steersman.v1 import streams_pb2 as pb
 
 NAME: Final = "lost-disk"
 ROWS: Final = 1000
-LOOK_S: Final = 0.25
+POLL_S: Final = 0.25
 POD, CLAIM = "db-0", "data-db-0"
 # Says at each start how many rows it finds, and writes them if there are none.
 DATABASE: Final = (
@@ -61,7 +61,7 @@ def eventually(condition: Callable[[], object]) -> bool:
         with suppress(ApiError):
             if condition():
                 return True
-        time.sleep(LOOK_S)
+        time.sleep(POLL_S)
     return False
 
 
@@ -106,7 +106,7 @@ class _LostDisk:
         state = self._topology.host_directory(host) / "state"
         with faults.powered_off(self._topology, host):
             shutil.rmtree(state / "volumes" / volume, ignore_errors=True)
-            for file in (f"volumes/{volume}.img", f"volumes/.{volume}.json", f"{MADE}/{volume}"):
+            for file in (f"volumes/{volume}.img", f"volumes/.{volume}.json", f"{PROVISIONED_RECORDS}/{volume}"):
                 (state / file).unlink(missing_ok=True)
 
     async def _accept_loss(self) -> bool:

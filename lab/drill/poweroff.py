@@ -39,7 +39,7 @@ def _identity_file(topology: Topology, node: Host) -> credentials.IdentityFile:
 
 
 def _age_certificates(topology: Topology) -> dict[Host, bytes]:
-    """Returns each node's key."""
+    """Replace the certificates with expired ones. Returns each node's key."""
     for member in topology.controls:
         pki = files.PkiFolder(topology.host_directory(member) / "etc" / "pki")
         files.renew_member(pki, member.name, certificates.server_names(pki.read(pki.certificate)), _PastClock())

@@ -12,7 +12,7 @@ from lab.drill.applications import Document, deployment, pod, service, stateful_
 from lab.drill.drills import DRILLS, Scene
 from lab.drill.hosts import Hosts
 from lab.drill.verdict import Verdict
-from lab.drill.watchers import Places, Writer
+from lab.drill.watchers import InstanceCounter, Writer
 from lab.output import Progress
 from lab.patience import patience
 from lab.topology import LabError
@@ -21,11 +21,11 @@ from steersman.clock import SystemClock, SystemEntropy
 from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb
 
-LOOK_S: Final = 0.25
+POLL_S: Final = 0.25
 SETTLED_S: Final = 2.0  # after the cluster noticed a silent node: until the update takes effect on the other nodes
 STEADY_S: Final = 5.0  # of being healthy, to count as recovered: longer than a silent connection looks alive
 REQUEST_S: Final = 10  # that a client waits for an answer: a busy machine is no failure
-ONE_S: Final = 31_536_000  # the one pod sleeps for about a year: a command line of its own
+SINGLETON_SLEEP_S: Final = 31_536_000  # the one pod sleeps for about a year: a command line of its own
 WEB: Final = "hostname >/tmp/index.html; exec httpd -f -p 8080 -h /tmp"
 
 CLOCK = SystemClock()
@@ -118,7 +118,7 @@ def _wait(hosts: Hosts, client: Client, applications: _Applications) -> float:
             return well_since - began
         if problem and now - began > limit:
             raise LabError(f"the cluster {hosts.name!r} is still unhealthy after {now - began:.0f} s: {problem}")
-        time.sleep(LOOK_S)
+        time.sleep(POLL_S)
 
 
 def _containers(client: Client) -> dict[str, tuple[str, str]]:
@@ -145,7 +145,7 @@ class _Run:
         self._noticed = 0.0  # monotonic; when the cluster had noticed that a node is silent
 
     def run(self, writing: Client, image: str, progress: Progress) -> Verdict:
-        one = str(ONE_S + int(CLOCK.now().timestamp()) % 1_000_000)
+        one = str(SINGLETON_SLEEP_S + int(CLOCK.now().timestamp()) % 1_000_000)
         with _applications(self._client, image, one) as applications:
             _wait(self._hosts, self._client, applications)
             progress("the test workloads are ready: a Service with clients on every node, and a StatefulSet")
@@ -153,9 +153,9 @@ class _Run:
             leader = self._client.cluster_status().leader
             scene = Scene(self._hosts, self._client, leader, victim)
             before, began = _containers(self._client), CLOCK.monotonic()
-            with Places(self._hosts, one) as places:
+            with InstanceCounter(self._hosts, one) as places:
                 with Writer(writing, applications.namespace) as writer:
-                    self._suffer(scene, progress)
+                    self._inject_fault(scene, progress)
                     progress("interrupted: the fault was removed" if self._interrupted else "the fault was removed")
                     recovered = _wait(self._hosts, self._client, applications)
                     time.sleep(SETTLED_S)  # what its end may still bring
@@ -179,7 +179,7 @@ class _Run:
                 ),
             )
 
-    def _suffer(self, scene: Scene, progress: Progress) -> None:
+    def _inject_fault(self, scene: Scene, progress: Progress) -> None:
         """Keep the fault for its duration, or until it is interrupted."""
         try:
             with self._drill.fault(scene) as self._fault:
@@ -189,7 +189,7 @@ class _Run:
                     if self._drill.takes_node and not self._noticed and self._lost(scene.node):
                         self._noticed = CLOCK.monotonic() + SETTLED_S
                         progress(f"the cluster detected that {scene.node} is unreachable")
-                    time.sleep(min(left, LOOK_S))
+                    time.sleep(min(left, POLL_S))
         except KeyboardInterrupt:
             self._interrupted = True
 

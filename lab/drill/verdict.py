@@ -1,4 +1,4 @@
-"""Which promises a drill found kept, with figures."""
+"""The result of a drill: which promises were kept, with measurements."""
 
 from __future__ import annotations
 

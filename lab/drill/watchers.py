@@ -1,4 +1,4 @@
-"""What is watched while something goes wrong: acknowledged writes, and where a pod runs that must never run twice."""
+"""Checks that run during a fault: no acknowledged write is lost, and a singleton pod never runs twice."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from steersman.clock import SystemClock
 
 CALL_S: Final = 2.0  # for one write: then it is tried again
 WRITE_PAUSE_S: Final = 0.05
-LOOK_S: Final = 0.25
+POLL_S: Final = 0.25
 
 
 class _Watcher(ABC):
@@ -22,18 +22,18 @@ class _Watcher(ABC):
     watched is not kept.
     """
 
-    pause_s = LOOK_S
+    pause_s = POLL_S
 
     def __init__(self) -> None:
         self._stop = threading.Event()
         self._thread = ThreadPoolExecutor(1, type(self).__name__)
 
     @abstractmethod
-    def look(self) -> None: ...
+    def poll(self) -> None: ...
 
     def _run(self) -> None:
         while not self._stop.wait(self.pause_s):
-            self.look()
+            self.poll()
 
     def __enter__(self) -> Self:
         self._watching = self._thread.submit(self._run)
@@ -65,7 +65,7 @@ class Writer(_Watcher):
         self._last = self._clock.monotonic()
         self.longest_s = 0.0
 
-    def look(self) -> None:
+    def poll(self) -> None:
         name = f"write-{len(self.acknowledged)}"
         document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
         try:
@@ -85,7 +85,7 @@ class Writer(_Watcher):
         return sorted({*self.acknowledged} - {document["metadata"]["name"] for document in found})
 
 
-class Places(_Watcher):
+class InstanceCounter(_Watcher):
     """Counts the processes with an argument that only one pod's container has.
 
     Attributes:
@@ -98,5 +98,5 @@ class Places(_Watcher):
         self._hosts = hosts
         self._argument = argument
 
-    def look(self) -> None:
+    def poll(self) -> None:
         self.most = max(self.most, self._hosts.running(self._argument))

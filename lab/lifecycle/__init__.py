@@ -1,4 +1,4 @@
-"""Clusters as a whole: `steer cluster create|list|describe|resize|delete`, whatever their hosts are made of.
+"""The cluster lifecycle commands (`steer cluster create|list|describe|resize|delete`) and their providers.
 
 A provider makes hosts that become a cluster, and ends them: `netns.py` by network namespaces (the lab), `vagrant.py` by
 virtual machines. What is the same for all is in `clusters.py`: a cluster's state is read from its API, a node is

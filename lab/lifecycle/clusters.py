@@ -1,4 +1,4 @@
-"""What is the same for all clusters, whatever makes their hosts.
+"""The cluster operations that are the same for every provider.
 
 Clusters are found with the providers that made them and in the configuration of `steer`: one that is only there was
 made by hand (Ansible on own machines); it is shown, and its hosts are left to their owner.
@@ -26,7 +26,7 @@ from steersman.v1 import cluster_pb2 as pb
 
 Document = dict[str, Any]
 
-LOOK_S: Final = 3.0  # until an unreachable cluster is reported as such
+STATUS_TIMEOUT_S: Final = 3.0  # until an unreachable cluster is reported as such
 ANSWER_S: Final = 15.0  # how long a reachable one may take to report its state: a busy machine is no error
 READY_S: Final = 600.0  # how long new nodes may take to be Ready; of network namespaces a second
 
@@ -36,7 +36,7 @@ def providers() -> dict[str, Provider]:
     return {provider.name: provider for provider in (NetnsProvider(), VagrantProvider())}
 
 
-def _maker(name: str) -> Provider | None:
+def _creating_provider(name: str) -> Provider | None:
     return next((provider for provider in providers().values() if name in provider.names()), None)
 
 
@@ -50,7 +50,7 @@ def names() -> dict[str, str]:
 
 def provider_of(name: str) -> Provider:
     """The provider that made a cluster. Raises LabError: none did, or there is no such cluster."""
-    maker = _maker(name)
+    maker = _creating_provider(name)
     if maker is not None:
         return maker
     known = names()
@@ -195,7 +195,7 @@ async def described(name: str, provider: str, *, hosts: bool) -> Document:
     try:
         entry = access(name, provider)
         document["endpoint"] = kubeconfig.server_of(entry)
-        transport = GrpcTransport.from_config(entry, patience_s=LOOK_S)
+        transport = GrpcTransport.from_config(entry, patience_s=STATUS_TIMEOUT_S)
         async with asyncio.timeout(ANSWER_S), AsyncClient(transport) as client:
             answer = await client.cluster_status(timeout=ANSWER_S)
             members = list(answer.members)

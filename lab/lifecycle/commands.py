@@ -93,11 +93,11 @@ def list_clusters(output: str) -> None:
     """
     from lab.lifecycle import clusters  # noqa: PLC0415
 
-    async def look() -> list[Document]:
+    async def describe_all() -> list[Document]:
         known = clusters.names().items()
         return await asyncio.gather(*(clusters.described(name, provider, hosts=False) for name, provider in known))
 
-    found = run(look())
+    found = run(describe_all())
     if output == "json":
         print_json(found)
     elif found:

@@ -1,4 +1,4 @@
-"""The provider `netns`: every host a network namespace of this machine; the cluster is a lab of the same name."""
+"""The provider `netns`: the cluster is a lab of the same name, and each host is a network namespace."""
 
 from __future__ import annotations
 

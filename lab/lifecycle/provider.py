@@ -1,4 +1,4 @@
-"""What a provider of hosts can do; there is one for each way to make a cluster."""
+"""The interface of a provider, which creates and manages a cluster's hosts."""
 
 from __future__ import annotations
 

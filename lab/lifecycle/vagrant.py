@@ -1,5 +1,4 @@
-"""The provider `vagrant`: every host a virtual machine of the project's `Vagrantfile`, which Ansible makes a part of
-the cluster.
+"""The provider `vagrant`: each host is a virtual machine from the project's `Vagrantfile`, provisioned by Ansible.
 
 A cluster has a Vagrant environment of its own, beside the secrets that Ansible keeps of it:
 
@@ -37,12 +36,16 @@ if TYPE_CHECKING:
 PROJECT: Final = Path(__file__).resolve().parents[2]
 NETWORKS: Final = tuple(f"192.168.{number}.0/24" for number in range(56, 64))  # VirtualBox allows these by default
 OWN_SETTINGS: Final = ("cluster", "control", "nodes", "network")  # the others may come from the project's lab.yaml
-OWN_PLACE: Final = ("VAGRANT_CWD", "VAGRANT_DOTFILE_PATH", "VAGRANT_VAGRANTFILE")  # would lead to another environment
-SHOWN: Final = ("==> ", "TASK [", "fatal: ")  # the lines of Vagrant and Ansible that show their progress
-DETAIL: Final = ":  -- "  # one of the many properties of a machine
+LOCATION_VARIABLES: Final = (
+    "VAGRANT_CWD",
+    "VAGRANT_DOTFILE_PATH",
+    "VAGRANT_VAGRANTFILE",
+)  # would lead to another environment
+PROGRESS_PREFIXES: Final = ("==> ", "TASK [", "fatal: ")  # the lines of Vagrant and Ansible that show their progress
+PROPERTY_MARKER: Final = ":  -- "  # one of the many properties of a machine
 OFF_STATES: Final = {"shutoff", "poweroff"}  # of libvirt and of VirtualBox
 JOIN: Final = "ansible/join-node.yml"
-LAST_WORDS: Final = 15  # lines of the log that a failure repeats
+LOG_TAIL_LINES: Final = 15  # lines of the log that a failure repeats
 
 VAGRANTFILE: Final = (
     "# The machines of one cluster, created by `steer cluster create`. You can run Vagrant's commands in this "
@@ -52,7 +55,7 @@ VAGRANTFILE: Final = (
 
 
 class VagrantProvider:
-    """Clusters of virtual machines, below the folder where Ansible keeps each cluster's secrets."""
+    """Clusters of virtual machines, below the directory where Ansible keeps each cluster's secrets."""
 
     name = "vagrant"
 
@@ -183,7 +186,7 @@ class VagrantProvider:
                 for line in process.stdout:
                     log.write(line)
                     log.flush()
-                    if line.startswith(SHOWN) and DETAIL not in line:
+                    if line.startswith(PROGRESS_PREFIXES) and PROPERTY_MARKER not in line:
                         progress(line.removeprefix("==> ").rstrip(" *\n"))
             except KeyboardInterrupt:
                 progress("interrupted: waiting for Vagrant to clean up")
@@ -197,7 +200,7 @@ class VagrantProvider:
         return self._directory(name) / "log"
 
     def _environment(self) -> dict[str, str]:
-        own = {*OWN_PLACE, *(f"STEERSMAN_{setting.upper()}" for setting in OWN_SETTINGS)}
+        own = {*LOCATION_VARIABLES, *(f"STEERSMAN_{setting.upper()}" for setting in OWN_SETTINGS)}
         return {key: value for key, value in os.environ.items() if key not in own}
 
     def _run(self, name: str, work: Callable[[Vagrant], Any]) -> Any:
@@ -214,7 +217,7 @@ class VagrantProvider:
     def _failure(self, name: str, verb: str, code: int) -> LabError:
         log = self._log(name)
         lines = [line for line in log.read_text(errors="replace").splitlines() if line.strip()]
-        words = "\n  ".join(lines[-LAST_WORDS:])
+        words = "\n  ".join(lines[-LOG_TAIL_LINES:])
         return LabError(f"`vagrant {verb}` failed with exit code {code} (log: {log}):\n  {words}")
 
 

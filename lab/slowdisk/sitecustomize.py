@@ -1,4 +1,4 @@
-"""A slow disk for one process: Python imports this file where PYTHONPATH names its folder.
+"""Slows down fsync in one process. Python imports this file when its directory is on PYTHONPATH.
 
 Each sync then takes as many seconds longer as the file $SLOW_DISK says at that moment.
 """

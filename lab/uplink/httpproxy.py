@@ -1,4 +1,4 @@
-"""Translates the machine's proxy variables for use inside a lab. Pure."""
+"""Translates the machine's HTTP proxy variables for use inside a lab. Pure."""
 
 from __future__ import annotations
 

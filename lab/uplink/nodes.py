@@ -1,4 +1,4 @@
-"""What a node of an online lab is given so that it pulls images as the lab's user would."""
+"""Configures the nodes of an online lab to pull images with the HTTP proxy and registry logins of the lab's user."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an agent and the DNS server's process say to each other: messages on a Unix socket.
+"""The protocol between the agent and the DNS server process: messages on a Unix socket.
 
     the process, first        the `Settings` that it has, and with them its sockets (`greet`)
     the agent                 `Names`: all Services, then whatever changes; at last perhaps `END`
@@ -79,5 +79,5 @@ def send(writer: asyncio.StreamWriter, message: bytes) -> None:
 
 
 async def receive(reader: asyncio.StreamReader) -> bytes:
-    """Raises OSError, or IncompleteReadError when the other side is gone."""
+    """Read one message. Raises OSError, or IncompleteReadError when the other side is gone."""
     return await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))

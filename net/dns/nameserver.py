@@ -1,4 +1,4 @@
-"""The DNS server of a host, as its agent sees it: a process that answers also while no agent runs (`net.dns.process`).
+"""Starts and updates the node's DNS server process (`net.dns.process`), which keeps running without an agent.
 
 `start` finds the process that a previous agent started. Where there is none, or one of another version or with other
 settings, one is started, and the old one ends when the new one has received all names. Agent and process hold the same
@@ -35,8 +35,8 @@ PORT: Final = 53
 BACKLOG: Final = 256  # connections that wait while a process starts
 IP_FREEBIND: Final = 15  # listen though the address may come back only with the next repair
 RETRY_S: Final = 1.0  # before a process that ended is started again
-PATIENCE_S: Final = 10.0  # for a running process's greeting
-CALLS: Final = 3  # to a process that hangs up without a greeting
+GREETING_TIMEOUT_S: Final = 10.0  # for a running process's greeting
+CONNECT_ATTEMPTS: Final = 3  # to a process that hangs up without a greeting
 CONTROL: Final = "dns.sock"
 
 
@@ -121,9 +121,9 @@ class Nameserver:
 
     def _greeted(self) -> tuple[socket.socket, bytes, Sockets] | None:
         """The connection to the process, and its greeting; None: there is no process. Raises OSError."""
-        for _ in range(CALLS):
+        for _ in range(CONNECT_ATTEMPTS):
             process = socket.socket(socket.AF_UNIX)
-            process.settimeout(PATIENCE_S)
+            process.settimeout(GREETING_TIMEOUT_S)
             try:
                 with _reachable(self._control) as path:
                     process.connect(path)
@@ -199,7 +199,7 @@ class Nameserver:
 
 
 def _listen(address: tuple[str, int]) -> Sockets:
-    """Raises OSError."""
+    """Open the DNS server's sockets. Raises OSError."""
     made: list[socket.socket] = []
     try:
         for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):

@@ -1,4 +1,4 @@
-"""The process of a host's DNS server. An agent starts it, and it outlives the agent: names are answered while none runs.
+"""The node's DNS server process. It outlives the agent that started it, so DNS works while no agent runs.
 
 It begins to answer with the first `Names` that it receives, and answers from the last ones when its agent ends. The next
 agent finds it at its control socket and sends it all names again. It ends when an agent says so, and when none will
@@ -37,7 +37,7 @@ from steersman.clock import SystemClock
 log = logging.getLogger("net.dns.server")
 
 REPORT_S: Final = 1.0  # between metrics reports, while queries arrive
-LOOK_S: Final = 0.1  # between checks for a new agent: one that serves DNS itself needs the address soon
+AGENT_POLL_S: Final = 0.1  # between checks for a new agent: one that serves DNS itself needs the address soon
 
 
 class DnsProcess:
@@ -71,7 +71,7 @@ class DnsProcess:
     async def _next_agent(self) -> socket.socket | None:
         while self._may_come():
             with suppress(TimeoutError, OSError):
-                async with asyncio.timeout(LOOK_S):
+                async with asyncio.timeout(AGENT_POLL_S):
                     agent, _ = await asyncio.get_running_loop().sock_accept(self._control)
                 greet(agent, msgspec.json.encode(self._settings), self._sockets)
                 return agent

@@ -23,16 +23,15 @@ from dnslib import EDNS0, DNSError, DNSQuestion, DNSRecord
 from net import metrics
 from net.dns.messages import EDNS_LIMIT, HEADER, fitted, pack, refusal, resource_records
 from net.dns.records import CNAME, FORMERR, NOTIMP, REFUSED, SERVFAIL, A, Answer, Record, Zone
-from net.dns.upstream import AT_ONCE as UPSTREAM_AT_ONCE
-from net.dns.upstream import Upstream
+from net.dns.upstream import MAX_IN_FLIGHT, Upstream
 from steersman.clock import Clock
 
 log = logging.getLogger(__name__)
 
-REMEMBERED = 4096  # answers kept; at some 200 bytes each, under 1 MB
+CACHE_SIZE = 4096  # answers kept; at some 200 bytes each, under 1 MB
 TCP_IDLE_S = 10.0
-TCP_AT_ONCE = 256
-AT_ONCE = 64  # datagrams read per loop iteration, so that streams and upstream replies get a turn too
+MAX_TCP_CONNECTIONS = 256
+DATAGRAM_BATCH_SIZE = 64  # datagrams read per loop iteration, so that streams and upstream replies get a turn too
 LAST_ANSWERS_S = 5.0  # for questions under way when the server stops; their clients wait no longer
 TRANSFERS = (251, 252)  # IXFR, AXFR: zone transfers, which are not offered
 
@@ -126,7 +125,7 @@ class DnsServer:
         reply = pack(self._reply(record, answer), record, stream=stream)
         # Several records are rotated on each answer, to spread clients.
         if not stream and not outside and len(answer.records) <= 1:
-            if len(self._known) >= REMEMBERED:
+            if len(self._known) >= CACHE_SIZE:
                 self._known.clear()
             self._known[bytes(query[2:])] = (reply[2:], answer.rcode)
         return _counted(reply, answer.rcode)
@@ -170,7 +169,7 @@ class DnsServer:
 
     def _read(self) -> None:
         assert self._datagrams
-        for _ in range(AT_ONCE):
+        for _ in range(DATAGRAM_BATCH_SIZE):
             try:
                 query, client = self._datagrams.recvfrom(65535)
             except OSError:  # nothing left to read
@@ -201,7 +200,7 @@ class DnsServer:
 
     async def _serve_stream(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
-        if task is None or len(self._tasks) >= TCP_AT_ONCE + UPSTREAM_AT_ONCE:
+        if task is None or len(self._tasks) >= MAX_TCP_CONNECTIONS + MAX_IN_FLIGHT:
             writer.close()
             return
         self._tasks.add(task)

@@ -23,7 +23,7 @@ PORT = 53
 TIMEOUT_S = 2.0  # for one nameserver; a stub resolver gives up after 5
 DOWN_TIMEOUT_S = 0.3  # when all are down: enough for one that is back, and clients fail quickly
 CHECK_PERIOD_S = 0.5  # at least, between two health checks of a nameserver
-AT_ONCE = 256  # queries in flight; more are refused, so that a dead nameserver cannot use up the sockets
+MAX_IN_FLIGHT = 256  # queries in flight; more are refused, so that a dead nameserver cannot use up the sockets
 TRY_NEXT = (SERVFAIL, NOTIMP, REFUSED)  # response codes after which glibc asks the next nameserver, too
 
 
@@ -33,7 +33,7 @@ class Upstream:
     def __init__(self, nameservers: Callable[[], Sequence[str]], port: int = PORT) -> None:
         self._nameservers = nameservers
         self._port = port
-        self._asking = asyncio.Semaphore(AT_ONCE)
+        self._asking = asyncio.Semaphore(MAX_IN_FLIGHT)
         self.down: set[str] = set()
         self._checks: dict[str, asyncio.Task[None]] = {}
 

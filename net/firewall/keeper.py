@@ -27,7 +27,7 @@ from steersman._shared.cancellation import cancel_and_wait
 log = logging.getLogger(__name__)
 
 POLL_S: Final = 3.0  # for iptables-legacy, and until the next try after a failure
-REST_S: Final = 0.5  # at least, between two passes
+MIN_INTERVAL_S: Final = 0.5  # at least, between two passes
 LONGEST_RETRY_S: Final = 60.0
 
 
@@ -106,7 +106,7 @@ class Firewall:
             except Exception:
                 log.exception("cannot check the host's firewall")
                 succeeded = False
-            await asyncio.sleep(REST_S)
+            await asyncio.sleep(MIN_INTERVAL_S)
             if succeeded:
                 retry_s = POLL_S
                 while not await self._outdated_within(POLL_S) and not await self._thread.run(self._legacy_changed):

@@ -1,4 +1,4 @@
-"""Deletes conntrack entries that point where a Service, or a host port, no longer leads.
+"""Deletes stale conntrack entries: those that point at a removed endpoint of a Service or a host port.
 
 Address translation is decided by a connection's first packet; later ones follow the conntrack entry. A UDP "connection" whose
 client keeps sending from one port (a resolver, a metrics sender) would thus follow a dead endpoint for ever; and one
@@ -43,7 +43,7 @@ TIMEOUT_S = 5.0  # for one read; the table may hold a million entries
 READ_SIZE = 1 << 16
 
 Target = tuple[int, str, int]  # protocol number, address, port
-NOBODY: Target = (0, "", 0)
+NO_TARGET: Target = (0, "", 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class Entry:
     destination: Target
     endpoint: Target
     key: bytes
-    client: Target = NOBODY
+    client: Target = NO_TARGET
 
 
 def forget(gone: Collection[Target], opened: Collection[Target] = (), served: Collection[Target] = ()) -> int:
@@ -77,7 +77,7 @@ def forget(gone: Collection[Target], opened: Collection[Target] = (), served: Co
             channel.send(question(protocol))
             found = [entry for entry in entries(_answers(channel)) if _is_stale(entry, gone, opened, served)]
             for entry in found:
-                _do(channel, deletion(entry.key))
+                _change_entry(channel, deletion(entry.key))
             deleted += len(found)
     return deleted
 
@@ -96,7 +96,7 @@ def end(forbidden: Collection[Entry]) -> int:
     """End connections and return their number. Raises OSError."""
     with _open() as channel:
         for entry in forbidden:
-            _do(channel, marking(entry.key) if entry.endpoint[0] == TCP else deletion(entry.key))
+            _change_entry(channel, marking(entry.key) if entry.endpoint[0] == TCP else deletion(entry.key))
     return len(forbidden)
 
 
@@ -106,7 +106,7 @@ def _open() -> socket.socket:
     return channel
 
 
-def _do(channel: socket.socket, message: bytes) -> None:
+def _change_entry(channel: socket.socket, message: bytes) -> None:
     """Change an entry; a missing entry is not an error."""
     channel.send(message)
     code = _error(channel.recv(READ_SIZE))
@@ -166,7 +166,7 @@ def entries(answers: Iterator[bytes]) -> Iterator[Entry]:
         endpoint = _place(found.get(CTA_TUPLE_REPLY, b""), CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)  # the source of replies
         client = _place(key, CTA_IP_V4_SRC, CTA_PROTO_SRC_PORT)
         if destination and endpoint:
-            yield Entry(destination, endpoint, key, client or NOBODY)
+            yield Entry(destination, endpoint, key, client or NO_TARGET)
 
 
 def _place(flow: bytes, address_kind: int, port_kind: int) -> Target | None:

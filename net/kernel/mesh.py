@@ -1,5 +1,4 @@
-"""The kernel's part in the mesh: it leads clients of its Services to this node's proxy, and what proxies send to pods
-to the proxy of the pods' node.
+"""The mesh's redirects: clients are sent to this node's Envoy, and traffic from other Envoys to the Envoy of the pod's node.
 
     client ─► Service's address ─► proxy of its node ─► pod's address, packets with `DSCP` ─► proxy of the pod's node ─► pod
 

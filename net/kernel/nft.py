@@ -38,7 +38,7 @@ from net.kernel.conntrack import FORBIDDEN
 from net.kernel.links import NetworkError
 from net.kernel.mesh import DSCP, INBOUND
 from net.kernel.ruleset import TABLE, Element, Rule, RuleTable, fingerprint
-from net.kernel.servicesyntax import CLIENTS, DROP_MARK, KEEP_SOURCE_MARK
+from net.kernel.servicesyntax import AFFINITY_SET_PREFIX, DROP_MARK, KEEP_SOURCE_MARK
 from net.plan import BRIDGE
 from net.view import HostNetwork
 
@@ -366,7 +366,7 @@ def content_of(objects: Iterable[Mapping[str, Any]]) -> TableContent:
         elif container := entry.get("map") or entry.get("set"):
             name = container["name"]
             sets.add(name)
-            if not name.startswith(CLIENTS):  # those are the kernel's to fill
+            if not name.startswith(AFFINITY_SET_PREFIX):  # those are the kernel's to fill
                 for element in container.get("elem", ()):
                     key, value = element if "map" in entry else (element, None)
                     elements[name, _key(key)] = f"goto {value['goto']['target']}" if value and "goto" in value else ""

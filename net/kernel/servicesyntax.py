@@ -18,7 +18,7 @@ from steersman.types.core import ServicePort
 
 KEEP_SOURCE_MARK = 0x8000  # on packets whose client address the endpoint must see (externalTrafficPolicy: Local)
 DROP_MARK = 0x2000  # on packets that are to be dropped, where the table that says so cannot do it
-CLIENTS = "clients"  # how the names of session affinity's sets begin
+AFFINITY_SET_PREFIX = "clients"  # how the names of session affinity's sets begin
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,13 +36,15 @@ class Target:
         return f"{self.address} . {self.port}"
 
 
-Known = Sequence[tuple[str, str]]  # the set that remembers an endpoint's clients, and the endpoint's chain
+AffinityEndpoints = Sequence[tuple[str, str]]  # the set that remembers an endpoint's clients, and the endpoint's chain
 
 
 class Syntax(Protocol):
-    """Attributes:
-    keep_source: lets the endpoint see the client's own address.
-    drop: discards a packet.
+    """Writes the parts of a Service's rules for one proxy mode.
+
+    Attributes:
+        keep_source: lets the endpoint see the client's own address.
+        drop: discards a packet.
     """
 
     keep_source: Rule
@@ -60,11 +62,11 @@ class Syntax(Protocol):
         """Only clients of these ranges go there."""
         ...
 
-    def lead(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
+    def route(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
         """To any of the endpoints."""
         ...
 
-    def lead_again(self, known: Known, seconds: int) -> tuple[Rule, ...]:
+    def route_by_affinity(self, known: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:
         """To the endpoint that a client had before, else to any."""
         ...
 
@@ -94,13 +96,13 @@ class _Nftables:
     def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
         return f"ip saddr != {{ {', '.join(ranges)} }} drop" if ranges else "drop", f"goto {chain}"
 
-    def lead(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
+    def route(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
         if len(targets) == 1:
             return (f"meta l4proto {protocol} dnat ip to {targets[0].address}:{targets[0].port}",)
         pairs = ", ".join(f"{number} : {target.pair}" for number, target in enumerate(targets))
         return (f"meta l4proto {protocol} dnat ip to numgen random mod {len(targets)} map {{ {pairs} }}",)
 
-    def lead_again(self, known: Known, seconds: int) -> tuple[Rule, ...]:  # noqa: ARG002 - the sets know it
+    def route_by_affinity(self, known: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:  # noqa: ARG002 - the sets know it
         choices = ", ".join(f"{number} : goto {endpoint}" for number, (_, endpoint) in enumerate(known))
         again = (f"ip saddr @{memory} goto {endpoint}" for memory, endpoint in known)
         return *again, f"numgen random mod {len(known)} vmap {{ {choices} }}"
@@ -112,7 +114,7 @@ class _Nftables:
         return {name: f"type ipv4_addr; flags dynamic,timeout; timeout {seconds}s;"}
 
     def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
-        return f"update @{memory} {{ ip saddr }}", *self.lead(protocol, [target])
+        return f"update @{memory} {{ ip saddr }}", *self.route(protocol, [target])
 
 
 class _Iptables:
@@ -129,22 +131,22 @@ class _Iptables:
     def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
         return *(f"-s {one} -g {chain}" for one in ranges), self.drop
 
-    def lead(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
+    def route(self, protocol: int, targets: Sequence[Target]) -> tuple[Rule, ...]:
         led = (f"-p {NAMES[protocol]} -j DNAT --to-destination {one.address}:{one.port}" for one in targets)
         return tuple(f"{chance}{rule}" for chance, rule in zip(_chances(len(targets)), led, strict=True))
 
-    def lead_again(self, known: Known, seconds: int) -> tuple[Rule, ...]:
+    def route_by_affinity(self, known: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:
         again = (f"-m recent --name {memory} --rcheck --seconds {seconds} --reap -g {chain}" for memory, chain in known)
         return *again, *(f"{chance}-g {chain}" for chance, (_, chain) in zip(_chances(len(known)), known, strict=True))
 
     def stay(self, protocol: int, target: Target) -> Rule:
-        return f"-s {target.address}/32 {self.lead(protocol, [target])[0]}"
+        return f"-s {target.address}/32 {self.route(protocol, [target])[0]}"
 
     def memory(self, name: str, seconds: int) -> dict[str, str]:  # noqa: ARG002 - the rules make it
         return {}
 
     def remember(self, memory: str, protocol: int, target: Target) -> tuple[Rule, ...]:
-        (rule,) = self.lead(protocol, [target])
+        (rule,) = self.route(protocol, [target])
         return (f"-m recent --name {memory} --set {rule}",)
 
 
@@ -210,7 +212,7 @@ class Builder:
         here = [target for target in targets if self._is_here(target)]
         chain = self._syntax.name("service", self._service.namespace, self._service.name, protocol, port.port)
         own = (self._syntax.stay(protocol, target) for target in here)
-        self._chains[chain] = (*own, *self._syntax.lead(protocol, [proxy]))
+        self._chains[chain] = (*own, *self._syntax.route(protocol, [proxy]))
         self._targets.update((protocol, target.address, target.port) for target in (proxy, *here))
         for target in here:
             self._elements["hairpin", f"{target.address} . {target.address}"] = ""
@@ -276,14 +278,14 @@ class Builder:
             if self._is_here(target):
                 self._elements["hairpin", f"{target.address} . {target.address}"] = ""
         if not self._affinity_s:
-            self._chains[chain] = (*before, *syntax.lead(protocol, targets))
+            self._chains[chain] = (*before, *syntax.route(protocol, targets))
             return chain
         known = []
         for target in targets:  # both forms of a port (cluster and external) share these
-            memory = syntax.name(CLIENTS, *parts, target.address, target.port)
+            memory = syntax.name(AFFINITY_SET_PREFIX, *parts, target.address, target.port)
             endpoint = syntax.name("endpoint", *parts, target.address, target.port)
             self._sets |= syntax.memory(memory, self._affinity_s)
             self._chains[endpoint] = syntax.remember(memory, protocol, target)
             known.append((memory, endpoint))
-        self._chains[chain] = (*before, *syntax.lead_again(known, self._affinity_s))
+        self._chains[chain] = (*before, *syntax.route_by_affinity(known, self._affinity_s))
         return chain

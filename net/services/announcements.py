@@ -1,4 +1,4 @@
-"""Takes load balancers' addresses on this host's network when no other host has them, and announces them.
+"""Claims load balancer addresses that no other host has, and announces them with ARP.
 
 The control plane names one node for each address. That node asks the network first (an ARP probe, RFC 5227): while
 another host still answers, it waits. So an address moves without ever being in two places, and stays on a working host
@@ -23,11 +23,11 @@ log = logging.getLogger(__name__)
 ETH_P_ARP = 0x0806
 REQUEST, REPLY = 1, 2
 PROBES, PROBE_S = 2, 0.1  # a host of the same segment answers within a millisecond; the second is for a lost frame
-HELD_S = 0.3  # until an address that another host still has is asked for again
+CONFLICT_RETRY_S = 0.3  # until an address that another host still has is asked for again
 REPEATS_S = (0.0, 0.2, 1.0, 2.0)  # announcements may be lost, or come before a switch has learnt the port
 BROADCAST, NOBODY = b"\xff" * 6, b"\0" * 6
 
-Take = Callable[[str], Awaitable[None]]
+AssignAddress = Callable[[str], Awaitable[None]]
 
 
 def message(operation: int, mac: bytes, sender: str, target: str) -> bytes:
@@ -52,7 +52,7 @@ class Announcements:
         release: take it away again.
     """
 
-    def __init__(self, take: Take, release: Take) -> None:
+    def __init__(self, take: AssignAddress, release: AssignAddress) -> None:
         self.held: set[str] = set()
         self._take = take
         self._release = release
@@ -87,7 +87,7 @@ class Announcements:
                 if not waits:
                     log.info("address %s is still announced by another host, waiting", address)
                 waits = True
-                await asyncio.sleep(HELD_S)
+                await asyncio.sleep(CONFLICT_RETRY_S)
                 continue
             self.held.add(address)  # recorded first, so that a concurrent check of the links completes it
             try:
@@ -95,7 +95,7 @@ class Announcements:
             except Exception:
                 log.exception("cannot assign address %s to this host, will retry", address)
                 self.held.discard(address)
-                await asyncio.sleep(HELD_S)
+                await asyncio.sleep(CONFLICT_RETRY_S)
                 continue
             log.info("announcing address %s from this host", address)
         for pause in REPEATS_S:

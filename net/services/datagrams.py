@@ -11,7 +11,7 @@ IDLE_S: Final = 60.0
 
 Address = tuple[str, int]
 Choose = Callable[[str], Address | None]  # chooses the endpoint for a client's address; None: there is none
-Remains = Callable[[Address], bool]
+IsEndpoint = Callable[[Address], bool]
 Connect = Callable[[int, Address], Awaitable[socket.socket]]  # a socket of this kind to an endpoint
 
 
@@ -21,7 +21,7 @@ async def connected(kind: int, endpoint: Address) -> socket.socket:
 
 
 async def connect(channel: socket.socket, endpoint: Address) -> socket.socket:
-    """Raises OSError, and closes the socket then."""
+    """Connect a datagram socket to an endpoint. Raises OSError, and closes the socket then."""
     try:
         await asyncio.get_running_loop().sock_connect(channel, endpoint)
     except BaseException:
@@ -38,7 +38,7 @@ class Datagrams(asyncio.DatagramProtocol):
         remains: whether an endpoint still exists; if not, its clients get another.
     """
 
-    def __init__(self, choose: Choose, remains: Remains, connect: Connect = connected) -> None:
+    def __init__(self, choose: Choose, remains: IsEndpoint, connect: Connect = connected) -> None:
         self._choose = choose
         self._connect = connect
         self._remains = remains

@@ -1,4 +1,4 @@
-"""Which Services changed between two views, and the EndpointSlices of each: the index that the proxy and DNS share.
+"""An index of EndpointSlices by Service, shared by the Service proxy and DNS. It reports which Services changed.
 
 `update` walks the view's mappings and compares objects by identity (a watch cache never edits an object), so that a
 sync in which nothing changed costs some 50 ns for each object and nothing else.

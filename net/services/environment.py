@@ -1,4 +1,4 @@
-"""Discovery by environment variables: what a pod's containers see of the Services that were there before them.
+"""Service environment variables: a container gets them for the Services that exist when it starts.
 
 Two forms, as Kubernetes and, before it, docker links had: `REDIS_MASTER_SERVICE_HOST` and `REDIS_MASTER_PORT_6379_TCP_ADDR`.
 Headless Services and ExternalNames have no address and so no variables. The API server's own Service

@@ -19,7 +19,7 @@ from steersman.types import EndpointSlice, Service
 
 log = logging.getLogger(__name__)
 
-PATIENCE_S = 10.0  # for a request
+REQUEST_TIMEOUT_S = 10.0  # for a request
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ class HealthChecks:
 
     async def _serve(self, key: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 while (await reader.readline()).strip():
                     pass
             endpoints, body = self.answer(key)

@@ -59,12 +59,12 @@ class Iptables:
         """Update the rules of some Services; return what to commit."""
         return self._table.apply(changes).commands
 
-    def doubt(self) -> None:
+    def invalidate(self) -> None:
         """Somebody else may have changed the rules: the next commit writes all."""
         self._complete = False
 
     def commit(self, lines: Collection[str]) -> None:
-        """Raises NetworkError when iptables refuses."""
+        """Write the changed chains. Raises NetworkError when iptables refuses."""
         if self._complete and not lines:
             return
         written, self._complete = self._complete, False

@@ -1,4 +1,4 @@
-"""The proxy mode `ipvs`: the kernel's load balancer chooses the endpoints behind the addresses that Services have in the cluster.
+"""The proxy mode `ipvs`: the kernel's load balancer chooses the endpoints for Services' cluster IPs.
 
 It takes packets on their way to the host, so a route makes all of these addresses the host's (`plan`). Node ports, load
 balancers and external addresses stay with nftables, as does all else that belongs to Services. Not every kernel has it
@@ -46,7 +46,7 @@ class Endpoints(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class IpvsState:
     """A virtual server as the kernel has it; `abandoned` are endpoints that were seen without weight and without connections."""
 
     weights: dict[str, int]
@@ -95,17 +95,17 @@ def split_rules(rules: Rules, servers: Collection[VirtualServer]) -> Rules:
     return Rules(chains, rules.sets, elements | {("virtual", key): "" for key in own}, rules.targets)
 
 
-def next_state(server: VirtualServer, held: Held | None, wanted: Endpoints | None) -> Held | None:
+def next_state(server: VirtualServer, held: IpvsState | None, wanted: Endpoints | None) -> IpvsState | None:
     """The kernel's next state: the desired endpoints, plus, with weight 0, those that may still have clients."""
     weights = {}
     if held is not None and server.protocol == TCP:
         weights = {place: 0 for place in held.weights if place not in held.abandoned}
     if wanted is None:
-        return Held(weights, 0) if weights else None
-    return Held(weights | dict.fromkeys(wanted.places, 1), wanted.seconds)
+        return IpvsState(weights, 0) if weights else None
+    return IpvsState(weights | dict.fromkeys(wanted.places, 1), wanted.seconds)
 
 
-def commands(server: VirtualServer, old: Held | None, new: Held | None) -> Iterator[str]:
+def commands(server: VirtualServer, old: IpvsState | None, new: IpvsState | None) -> Iterator[str]:
     """The ipvsadm arguments that turn one state into the other."""
     if new is None:
         if old is not None:
@@ -122,11 +122,11 @@ def commands(server: VirtualServer, old: Held | None, new: Held | None) -> Itera
     yield from (f"-d {server} -r {place}" for place in before if place not in new.weights)
 
 
-def parse(listing: str, service_cidr: str) -> dict[VirtualServer, Held]:
+def parse(listing: str, service_cidr: str) -> dict[VirtualServer, IpvsState]:
     """The virtual servers in the Services' range, from the output of `ipvsadm -Ln`."""
     ours = ipaddress.ip_network(service_cidr)
-    found: dict[VirtualServer, Held] = {}
-    held = Held({}, 0)
+    found: dict[VirtualServer, IpvsState] = {}
+    held = IpvsState({}, 0)
     for line in listing.splitlines():
         match line.split():
             case ["->", place, _, weight, active, _] if weight.isdigit():
@@ -134,7 +134,7 @@ def parse(listing: str, service_cidr: str) -> dict[VirtualServer, Held]:
                 if weight == active == "0":
                     held.abandoned.add(place)
             case [protocol, door, *flags]:
-                held = Held({}, int(flags[flags.index("persistent") + 1]) if "persistent" in flags else 0)
+                held = IpvsState({}, int(flags[flags.index("persistent") + 1]) if "persistent" in flags else 0)
                 address, _, port = door.rpartition(":")
                 if protocol in PROTOCOLS and ipaddress.ip_address(address.strip("[]")) in ours:
                     found[VirtualServer(PROTOCOLS[protocol], address, int(port))] = held
@@ -150,7 +150,7 @@ class Ipvs:
         self._service_cidr = service_cidr
         self._by_service: dict[str, Servers] = {}
         self._changed: set[VirtualServer] = set()
-        self._held: dict[VirtualServer, Held] | None = None  # None: the kernel must be asked
+        self._held: dict[VirtualServer, IpvsState] | None = None  # None: the kernel must be asked
 
     def apply(self, key: str, servers: Servers) -> None:
         """Update the virtual servers of one Service."""
@@ -159,7 +159,7 @@ class Ipvs:
             self._by_service[key] = servers
 
     def commit(self) -> None:
-        """Raises NetworkError when ipvsadm refuses; the next commit compares all."""
+        """Write the changed virtual servers. Raises NetworkError when ipvsadm refuses; the next commit compares all."""
         if self._held is None:
             self.repair()
         elif self._changed:
@@ -172,7 +172,7 @@ class Ipvs:
         self._write(held, set(held).union(*self._by_service.values()))
         return drifted
 
-    def _write(self, held: dict[VirtualServer, Held], servers: Iterable[VirtualServer]) -> None:
+    def _write(self, held: dict[VirtualServer, IpvsState], servers: Iterable[VirtualServer]) -> None:
         wanted = {server: endpoints for own in self._by_service.values() for server, endpoints in own.items()}
         self._held, self._changed = None, set()
         lines: list[str] = []
@@ -192,7 +192,7 @@ def remove(service_cidr: str) -> None:
         _restore(f"-D {server}" for server in _read(service_cidr))
 
 
-def _read(service_cidr: str) -> dict[VirtualServer, Held]:
+def _read(service_cidr: str) -> dict[VirtualServer, IpvsState]:
     return parse(_run("ipvsadm", "-Ln").stdout, service_cidr)
 
 

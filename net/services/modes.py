@@ -63,7 +63,7 @@ class ServiceProxy:
         if self._iptables is None:
             await thread.run(iptables.remove)
         else:
-            self._iptables.doubt()
+            self._iptables.invalidate()
         if self._ipvs is None:
             await thread.run(ipvs.remove, self._host.service_cidr)
 
@@ -106,7 +106,10 @@ class ServiceProxy:
         return found
 
     async def commit(self, thread: NamespaceThread) -> None:
-        """Raises NetworkError when iptables or ipvsadm refuses; the next commit writes all."""
+        """Apply the pending changes.
+
+        Raises NetworkError when iptables or ipvsadm refuses; the next commit writes all.
+        """
         if self._ipvs is not None:
             await thread.run(self._ipvs.commit)
         elif self._iptables is not None:

@@ -43,11 +43,14 @@ EVERY_ADDRESS = "0.0.0.0"
 SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"  # annotation; the field takes precedence
 
 HEADLESS = "service.kubernetes.io/headless"  # label of Services and slices that no proxy serves
-OTHERS = ("service.kubernetes.io/service-proxy-name", HEADLESS)  # labels of Services that this proxy leaves alone
+IGNORED_SERVICE_LABELS = (
+    "service.kubernetes.io/service-proxy-name",
+    HEADLESS,
+)  # labels of Services that this proxy leaves alone
 
 NO_HINTS = EndpointHints()
 
-Through = Callable[[ServicePort, list[Target]], list[Target]]
+RewriteTargets = Callable[[ServicePort, list[Target]], list[Target]]
 
 
 def rules_of(
@@ -60,7 +63,7 @@ def rules_of(
     dns_ip: str,
     zone: str = "",
     syntax: Syntax = NFTABLES,
-    through: Through = lambda _port, targets: targets,
+    through: RewriteTargets = lambda _port, targets: targets,
     meshed: str = "",
 ) -> Rules:
     """The rules of one Service.
@@ -107,7 +110,7 @@ def rules_of(
 def is_proxied(service: Service) -> bool:
     """Whether a Service has addresses for this proxy to serve."""
     addressed = service.spec.type != "ExternalName" and not service.headless
-    return addressed and not any(label in service.metadata.labels for label in OTHERS)
+    return addressed and not any(label in service.metadata.labels for label in IGNORED_SERVICE_LABELS)
 
 
 def proxied(slices: Iterable[EndpointSlice]) -> list[EndpointSlice]:

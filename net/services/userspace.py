@@ -1,4 +1,4 @@
-"""The proxy mode `userspace`: the agent itself passes on what is sent to Services.
+"""The proxy mode `userspace`: the agent itself relays connections to Services.
 
 Every port of a Service has a listener on the bridge's address, and the table leads there instead of to the endpoints.
 The kernel's modes are faster, keep clients' addresses and go on while the agent restarts: this one is for hosts

@@ -17,7 +17,7 @@ from node.pods.podworkers import PodWorkers
 log = logging.getLogger(__name__)
 
 PERIOD_S = 60.0
-LONGEST_S = 60.0  # for one thing to go: what hangs is left to the next round
+REMOVAL_TIMEOUT_S = 60.0  # for one thing to go: what hangs is left to the next round
 
 
 class Housekeeping:
@@ -29,7 +29,7 @@ class Housekeeping:
         self._network = network
         self._requested = asyncio.Event()
 
-    def ask(self) -> None:
+    def wake(self) -> None:
         self._requested.set()
 
     async def run(self) -> None:
@@ -50,16 +50,16 @@ class Housekeeping:
         for container in await runtime.containers():
             if container.key.pod_uid not in self._workers:
                 what = f"container {container.id[:12]} of unknown pod {container.key.namespace}/{container.key.pod}"
-                await _try(what, self._remove(container.id))
+                await _try_removal(what, self._remove(container.id))
         for uid in await runtime.sandboxes():
             if uid not in self._workers:
-                await _try(f"the sandbox of unknown pod {uid}", runtime.remove_sandbox(uid))
+                await _try_removal(f"the sandbox of unknown pod {uid}", runtime.remove_sandbox(uid))
         if not self._network.problem:
             alive = [uid for uid, worker in self._workers.items() if not worker.torn_down]
-            await _try("the network interfaces of unknown pods", self._network.retain(alive), quiet=True)
+            await _try_removal("the network interfaces of unknown pods", self._network.retain(alive), quiet=True)
         for uid in host.checkpoint.directories():
             if uid not in self._workers:
-                await _try(f"the directory of unknown pod {uid}", self._forget(uid), quiet=True)
+                await _try_removal(f"the directory of unknown pod {uid}", self._forget(uid), quiet=True)
 
     async def _remove(self, container_id: str) -> None:
         await self._host.runtime.remove(container_id)
@@ -71,9 +71,9 @@ class Housekeeping:
             self._host.checkpoint.remove(uid)
 
 
-async def _try(what: str, removal: Awaitable[object], *, quiet: bool = False) -> None:
+async def _try_removal(what: str, removal: Awaitable[object], *, quiet: bool = False) -> None:
     try:
-        async with asyncio.timeout(LONGEST_S):
+        async with asyncio.timeout(REMOVAL_TIMEOUT_S):
             await removal
     except Exception as error:
         log.warning("cannot remove %s, will retry: %s", what, error)

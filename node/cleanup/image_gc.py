@@ -1,4 +1,4 @@
-"""Which images may go when the disk fills.
+"""Image garbage collection: removes unused images when the disk fills up.
 
 An image is in use while a container here was made from it or a pod assigned here names it. The one that has been out of
 use for longest goes first, and none that came a moment ago: the pod that it was pulled for may not be known yet. The disk
@@ -21,7 +21,7 @@ from steersman.clock import Clock
 log = logging.getLogger(__name__)
 
 # The kubelet's defaults, as shares of the disk: low enough to act well before pods are evicted for want of disk.
-FULL, ENOUGH = 0.85, 0.80
+HIGH_THRESHOLD, LOW_THRESHOLD = 0.85, 0.80
 MIN_AGE_S = 120.0
 
 
@@ -69,22 +69,22 @@ class ImageCollector:
         self._clock = clock
         self._use = ImageUse()
 
-    async def look(self) -> None:
+    async def collect(self) -> None:
         """List the images; remove some for as long as the disk is full. Raises RuntimeFailure."""
         self.images = await self._runtime.images()
         self._use.observe([image.name for image in self.images], await self._in_use(), self._clock.monotonic())
-        if not self._assignments.synced or not self._fuller_than(FULL):
+        if not self._assignments.synced or not self._fuller_than(HIGH_THRESHOLD):
             return
         for name in self._use.removable(self._clock.monotonic()):
-            if not self._fuller_than(ENOUGH):
+            if not self._fuller_than(LOW_THRESHOLD):
                 return
             if name not in await self._in_use():
                 log.info("removing unused image %s: disk usage is above the garbage collection threshold", name)
                 await self._runtime.remove_image(name)
-        if self._fuller_than(FULL):
+        if self._fuller_than(HIGH_THRESHOLD):
             self._events.node(
                 "FreeDiskSpaceFailed",
-                f"Disk usage is above {FULL:.0%}, and there are no unused images left to remove",
+                f"Disk usage is above {HIGH_THRESHOLD:.0%}, and there are no unused images left to remove",
                 warning=True,
             )
 

@@ -1,4 +1,4 @@
-"""How a node becomes known to the cluster: it trades a join token for a certificate of its own.
+"""Joining a cluster: the node exchanges a join token for its own certificate.
 
 Before the node has a certificate it knows two things: the token and the SHA-256 of the cluster's CA certificate. It
 connects without verifying the server, looks for the certificate with that hash in the chain that the server presents,

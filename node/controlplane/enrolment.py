@@ -30,9 +30,9 @@ log = logging.getLogger("node")
 JOIN_RETRY_S: Final = 0.3  # between rounds over the servers: a cluster that just starts is there within a second
 MAX_JOIN_RETRY_S: Final = 5.0
 # A refusal counts only when it has lasted this long: a cluster that just begins learns its first token a moment late.
-JOIN_PATIENCE_S: Final = 5.0
+JOIN_DEADLINE_S: Final = 5.0
 # How long an agent with an expired certificate waits for a member before it runs the pods that it remembers.
-START_PATIENCE_S: Final = 30.0
+START_DEADLINE_S: Final = 30.0
 CHECK_PERIOD_S: Final = 10.0  # short, because timers stand still while a machine is suspended
 REJOIN: Final = "put a token from `steer token create` into --token-file, and restart the agent"
 
@@ -50,7 +50,7 @@ class Enrolment:
     """Holds the identity that every new channel uses."""
 
     def __init__(
-        self, files: IdentityFile, clock: Clock, entropy: Entropy, patience_s: float = JOIN_PATIENCE_S
+        self, files: IdentityFile, clock: Clock, entropy: Entropy, patience_s: float = JOIN_DEADLINE_S
     ) -> None:
         self._files = files
         self._patience_s = patience_s
@@ -77,7 +77,7 @@ class Enrolment:
         else:
             self.identity = stored
             if credentials.life(stored.certificate)[1] <= self._clock.now():
-                await self._obtain("", give_up_s=START_PATIENCE_S)
+                await self._obtain("", give_up_s=START_DEADLINE_S)
         assert self.identity is not None
         return self.identity
 
@@ -121,7 +121,7 @@ class Enrolment:
             pause = min(pause * 1.5, MAX_JOIN_RETRY_S)
 
     def _use(self, identity: Identity) -> None:
-        """Raises OSError."""
+        """Save an identity and use it from now on. Raises OSError."""
         self._files.save(identity)
         self.identity = identity
 
@@ -156,7 +156,7 @@ class Enrolment:
             await asyncio.sleep(CHECK_PERIOD_S)
 
     async def renew_if_due(self, control: ControlPlane) -> None:
-        """Raises JoinError, or OSError if the new key cannot be saved."""
+        """Renew the node's certificate if it is due. Raises JoinError, or OSError if the new key cannot be saved."""
         assert self.identity is not None
         certificate, now = self.identity.certificate, self._clock.now()
         if control.connected and control.channel is not None:

@@ -1,4 +1,4 @@
-"""Which pods a node that is cut off must stop, and when.
+"""Decides which pods a node must stop when it is cut off from the control plane, and when.
 
 Most run on while the control plane is away: running twice for a while does them no harm, or the control plane does not
 replace them before it hears from their node (`control/controllers/nodes/nodelifecycle.py`). A pod whose annotation asks for

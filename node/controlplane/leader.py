@@ -20,7 +20,7 @@ import grpc.aio
 from steersman.clock import Clock, Entropy
 
 NEXT_S: Final = 0.2  # a connection inside a network takes milliseconds
-LOOK_S: Final = 0.02  # between two checks of the connections
+POLL_S: Final = 0.02  # between two checks of the connections
 FIRST_PAUSE_S: Final = 0.05  # a leader change takes about a second: the first rounds may be quick
 MAX_PAUSE_S: Final = 1.0  # several such must fit into a node's lease
 
@@ -30,7 +30,7 @@ Connect = Callable[[str], grpc.aio.Channel]
 
 
 @dataclass(slots=True)
-class _Line:
+class _DialledMember:
     """A member that was dialled. `due`: when it may be asked (again), `pause`: how long it is left alone after that."""
 
     channel: grpc.aio.Channel
@@ -61,7 +61,7 @@ class Search:
         self._clock = clock
         self._entropy = entropy
         self._sleep = sleep
-        self._lines: dict[str, _Line] = {}
+        self._lines: dict[str, _DialledMember] = {}
         self._leader = ""  # according to a member
         self._next_dial = 0.0
         self.redial = False  # set when the open channels have an outdated certificate
@@ -81,11 +81,11 @@ class Search:
                 if line is None:
                     if now < self._next_dial and address != self._leader:
                         continue
-                    line = self._lines[address] = _Line(self._connect(address), now)
+                    line = self._lines[address] = _DialledMember(self._connect(address), now)
                     self._next_dial = now + max(NEXT_S, connect_s)
                 if now >= line.due and line.is_settled:
                     return address, line.channel
-            await self._sleep(LOOK_S)
+            await self._sleep(POLL_S)
 
     def refused(self, address: str, leader: str, retry_after: float = 0.0) -> None:
         """The member refused the session; `leader`: the leader according to that member, "" if it knows none.
@@ -114,6 +114,6 @@ class Search:
             await _close(self._lines.popitem()[1])
 
 
-async def _close(line: _Line) -> None:
+async def _close(line: _DialledMember) -> None:
     with suppress(Exception):
         await line.channel.close()

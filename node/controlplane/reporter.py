@@ -19,7 +19,7 @@ URGENT_WINDOW_S = 0.015  # readiness, ends: long enough to gather what happens t
 PLAIN_WINDOW_S = 0.25  # intermediate states that are mostly overtaken before anybody reads them
 EVENT_WINDOW_S = 1.0  # events are for people; later is cheaper
 MAX_EVENTS = 200  # in one report
-KEPT_EVENTS = 2_000  # waiting for a session; beyond that the oldest are dropped
+MAX_QUEUED_EVENTS = 2_000  # waiting for a session; beyond that the oldest are dropped
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +94,8 @@ class Reporter:
 
     def event(self, document: bytes) -> None:
         self._events.append(document)
-        if len(self._events) > KEPT_EVENTS:
-            del self._events[: len(self._events) - KEPT_EVENTS]
+        if len(self._events) > MAX_QUEUED_EVENTS:
+            del self._events[: len(self._events) - MAX_QUEUED_EVENTS]
         self._events_ready.set()
 
     def forget(self, uid: str) -> None:

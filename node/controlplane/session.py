@@ -1,4 +1,4 @@
-"""The one session with the control plane: found, held, found again.
+"""The agent's session with the control plane: connects to the leader, sends heartbeats, and reconnects.
 
 The agent asks any member it knows. One that does not lead names the leader in the trailing metadata
 `steersman-leader`, and the agent asks that one; when nobody leads it goes round the members (see `leader`).

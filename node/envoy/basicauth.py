@@ -22,7 +22,7 @@ from steersman.types import Secret
 from steersman.types.proxy import BasicAuth
 
 SOCKET: Final = "passwords.sock"
-REMEMBERED: Final = 10_000
+CACHE_SIZE: Final = 10_000
 
 
 def question(auth: BasicAuth) -> str:
@@ -31,7 +31,7 @@ def question(auth: BasicAuth) -> str:
     return f"/{auth.secret}?{urlencode(query)}"
 
 
-def kept(secret: Secret, user: str, *, by_user: bool) -> str:
+def stored_password(secret: Secret, user: str, *, by_user: bool) -> str:
     """A user's password as stored in the Secret; "": there is no such user."""
     if by_user:
         return _text(secret.data.get(user, ""))
@@ -87,12 +87,12 @@ class BasicAuthServer:
         if secret is None or given is None:
             return False
         user, password = given
-        held = kept(secret, user, by_user=by_user)
+        held = stored_password(secret, user, by_user=by_user)
         if not held or (password, held) in self._right:
             return bool(held)
         async with self._one:
             right = bool(await in_thread(matches, password, held))
         if right:
-            self._right = self._right if len(self._right) < REMEMBERED else set()
+            self._right = self._right if len(self._right) < CACHE_SIZE else set()
             self._right.add((password, held))
         return right

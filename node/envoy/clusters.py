@@ -1,4 +1,4 @@
-"""Where requests go: a cluster for each Service port and protocol."""
+"""Builds Envoy's clusters: one for each Service port and protocol."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ NOWHERE: Final = "nowhere"  # no cluster has this name
 PASSWORDS: Final = "passwords"  # the agent's server that checks them
 # Servers close idle connections, some after 5 s. A request sent just then is lost, so close them earlier.
 IDLE_S: Final = 4.0
-MANY: Final = 1 << 30  # Envoy's own bounds of 1,024 connections and requests would refuse what a node can carry
+CIRCUIT_BREAKER_LIMIT: Final = (
+    1 << 30
+)  # Envoy's own bounds of 1,024 connections and requests would refuse what a node can carry
 HTTP2: Final = frozenset(("kubernetes.io/h2c", "h2c", "grpc", "http2"))
 TLS: Final = frozenset(("https", "kubernetes.io/wss", "grpcs", "tls"))
 
@@ -123,7 +125,7 @@ def assignment(
 
 
 def _unbounded() -> cluster_pb2.CircuitBreakers:
-    many = UInt32Value(value=MANY)
+    many = UInt32Value(value=CIRCUIT_BREAKER_LIMIT)
     bounds = cluster_pb2.CircuitBreakers.Thresholds(
         max_connections=many, max_pending_requests=many, max_requests=many, max_retries=many
     )

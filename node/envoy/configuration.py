@@ -25,7 +25,7 @@ from steersman.types.proxy import Backend, BackendTLS, Port, ProxyHost, ProxyPor
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 ACCESS_LOG: Final = "access.log"
-NOBODY: Final = Ranges()
+NO_RANGES: Final = Ranges()
 FORWARDED: Final = {  # headers sent to backends besides X-Forwarded-For and -Proto, as ingress-nginx does
     "X-Real-IP": "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%",
     "X-Forwarded-Host": "%REQ(:AUTHORITY)%",
@@ -118,7 +118,7 @@ class Configuration:
         """Everything as it should be now."""
         ports, tables = inputs.ports.ports, self._hosts(inputs)
         meshed = mesh.ports(inputs.member, inputs.services, tables) if inputs.member is not None else ()
-        tables |= self._usual_tables(meshed, tables, inputs)
+        tables |= self._default_tables(meshed, tables, inputs)
         names = dict.fromkeys((*_tables(ports), *(port.table for port in meshed if port.table)))
         hosts = {table: self.trials.choose(table, tables.get(table, {})) for table in names}
         backends = dict.fromkeys(one for table in hosts.values() for host in table.values() for one in host.backends)
@@ -151,7 +151,7 @@ class Configuration:
                     tables.setdefault(host.namespace, {})[key] = made
         return tables
 
-    def _usual_tables(
+    def _default_tables(
         self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], inputs: Inputs
     ) -> dict[str, dict[str, _Host]]:
         """The default routes of mesh ports that have no routes attached."""
@@ -162,7 +162,7 @@ class Configuration:
                 made = self._memo.get(
                     ("usual", port.table),
                     (service,),
-                    lambda port=port, service=service: _host(mesh.usual_routes(port, service)),  # type: ignore[misc]
+                    lambda port=port, service=service: _host(mesh.default_routes(port, service)),  # type: ignore[misc]
                 )
                 found[port.table] = {f"{port.table}/*": made} if made is not None else {}
         return found
@@ -216,7 +216,7 @@ class Configuration:
             service, pieces = inputs.services.get(one.service), tuple(inputs.slices(one.service))
             if service is not None and service.spec.type == "ExternalName":
                 continue  # Envoy asks DNS
-            secured = member.secured if member is not None and one.service in member.modes else NOBODY
+            secured = member.secured if member is not None and one.service in member.modes else NO_RANGES
 
             def make(
                 name: str = name,

@@ -35,8 +35,10 @@ def route_metadata(route: str, limit: int) -> Iterator[tuple[str, str]]:
 
 
 class ConnectionCounter(external_processor_pb2_grpc.ExternalProcessorServicer):
-    """Attributes:
-    open: requests in flight, by route and client.
+    """An external processor for Envoy that counts each client's requests in flight.
+
+    Attributes:
+        open: requests in flight, by route and client.
     """
 
     def __init__(self) -> None:

@@ -24,8 +24,8 @@ log = logging.getLogger(__name__)
 
 ALL: Final = "*"
 ABSENT: Final = ""  # the version of a resource that was reported to Envoy as missing
-FOUNDATIONS: Final = (CLUSTERS, ENDPOINTS, SECRETS)  # what listeners and routes depend on
-BUILT: Final = (LISTENERS, ROUTES)
+DEPENDENCY_TYPES: Final = (CLUSTERS, ENDPOINTS, SECRETS)  # what listeners and routes depend on
+DEPENDENT_TYPES: Final = (LISTENERS, ROUTES)
 TABLES_MAX: Final = 64 << 10  # bytes of routes after which a response ends: Envoy reads all of it before it uses any
 
 Change = tuple[str, Resource | None]  # a name, and its new value
@@ -84,15 +84,15 @@ class DeltaStream:
 
         `patient`: listeners and routes wait until Envoy has what they depend on.
         """
-        for kind in FOUNDATIONS:
+        for kind in DEPENDENCY_TYPES:
             if response := self._news(kind, removing=False):
                 return response
         if patient and not self._has_all_clusters():
             return None
-        for kind in BUILT:
+        for kind in DEPENDENT_TYPES:
             if response := self._news(kind, removing=True):
                 return response
-        if any(self._open(kind) for kind in BUILT):
+        if any(self._open(kind) for kind in DEPENDENT_TYPES):
             return None
         return self._news(CLUSTERS, removing=True) or self._news(ENDPOINTS, removing=True)
 
@@ -104,7 +104,7 @@ class DeltaStream:
     def _has_all_clusters(self) -> bool:
         """Whether Envoy has all clusters with their endpoints."""
         endpoints = self._subscriptions.get(ENDPOINTS)
-        if any(self._open(kind, removing=False) for kind in FOUNDATIONS):
+        if any(self._open(kind, removing=False) for kind in DEPENDENCY_TYPES):
             return False
         return not self.snapshot.get(ENDPOINTS) or (
             endpoints is not None and self.snapshot[ENDPOINTS].keys() <= endpoints.held.keys()

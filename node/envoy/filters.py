@@ -38,7 +38,7 @@ CONNECTIONS: Final = "envoy.filters.http.ext_proc"
 SCRIPT: Final = "envoy.filters.http.lua"
 AUTHENTICATION: Final = "authentication"  # the script's name
 ROUTER: Final = "envoy.filters.http.router"
-CLIENTS: Final = 10_000  # addresses whose requests are counted at once; then those seen least are forgotten
+MAX_TRACKED_CLIENTS: Final = 10_000  # addresses whose requests are counted at once; then those seen least are forgotten
 QUESTION: Final = {"method": "GET", "signin": "", "parameter": "", "forward": [], "passwords": False}
 UNBOUNDED: Final = (1 << 32) - 1
 
@@ -115,7 +115,7 @@ def limits(rate_limits: Sequence[RateLimit]) -> Packed:
         status=type_pb2.HttpStatus(code=type_pb2.StatusCode.Value("ServiceUnavailable")),
         filter_enabled=always,
         filter_enforced=always,
-        max_dynamic_descriptors=UInt32Value(value=CLIENTS),
+        max_dynamic_descriptors=UInt32Value(value=MAX_TRACKED_CLIENTS),
         token_bucket=type_pb2.TokenBucket(
             max_tokens=UNBOUNDED, tokens_per_fill=UInt32Value(value=UNBOUNDED), fill_interval=duration(1)
         ),  # a default is required for clients that no descriptor matches

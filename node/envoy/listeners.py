@@ -1,6 +1,4 @@
-"""Ports as Envoy's listeners. Each of their chains stands alone: one that comes, changes or goes leaves the connections
-of the others open.
-"""
+"""Builds Envoy's listeners. Filter chains are independent: changing one leaves the connections of the others open."""
 
 from __future__ import annotations
 

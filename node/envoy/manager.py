@@ -30,14 +30,14 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-GATHER_S: Final = 0.005  # changes that arrive together are batched
-FIRST_LOOK_S: Final = 0.2  # until Envoy is asked again whether it listens on a new port
-LOOK_S: Final = 5.0  # how often Envoy is checked
+BATCH_WINDOW_S: Final = 0.005  # changes that arrive together are batched
+LISTENER_POLL_S: Final = 0.2  # until Envoy is asked again whether it listens on a new port
+CHECK_PERIOD_S: Final = 5.0  # how often Envoy is checked
 
 RecordEvent = Callable[[str, str], None]  # reason and message of an event about the node
 
 
-def nobody() -> None:
+def _do_nothing() -> None:
     """The default when there is no mesh."""
 
 
@@ -70,11 +70,11 @@ class EnvoyManager:
         self._sleep = sleep
         self._outdated = asyncio.Event()
         self._problem = ""
-        self.member: Callable[[], Member | None] = nobody
-        self.on_mesh: Callable[[], None] = nobody
+        self.member: Callable[[], Member | None] = _do_nothing
+        self.on_mesh: Callable[[], None] = _do_nothing
         self._mark = folder / "serves-mesh"  # for the next agent, which finds Envoy running
         self.serves_mesh = self._mark.exists() and bool(self.process.pid)
-        self.on_ports: Callable[[], None] = nobody
+        self.on_ports: Callable[[], None] = _do_nothing
         self._ports_file = folder / "open-ports.json"  # likewise
         self._published = asyncio.Event()
         self.open_ports: frozenset[OpenPort] = frozenset()
@@ -117,14 +117,14 @@ class EnvoyManager:
 
     async def _serve(self) -> None:
         """Until there is nothing to serve."""
-        from node.envoy.serving import Serving  # noqa: PLC0415 - Envoy's messages: only those load them who need them
+        from node.envoy.serving import ConfigurationServer  # noqa: PLC0415 - Envoy's messages: only those load them who need them
 
         self._folder.mkdir(mode=0o700, exist_ok=True)
-        serving = Serving(
+        serving = ConfigurationServer(
             self._folder, self._assignments, self._clock, self._refused, self.outdated, self.member, self._joined
         )
         await serving.start()
-        look = asyncio.create_task(self._look_after(), name="envoy")
+        look = asyncio.create_task(self._supervise(), name="envoy")
         follow = asyncio.create_task(self._follow_listeners(), name="envoy-ports")
         try:
             while (proxy_ports := self._ports()) is None or proxy_ports.ports or self.member() is not None:
@@ -132,13 +132,13 @@ class EnvoyManager:
                 serving.publish()
                 self._published.set()
                 await self._outdated.wait()
-                await self._sleep(GATHER_S)
+                await self._sleep(BATCH_WINDOW_S)
         finally:
             look.cancel()
             follow.cancel()
             await serving.stop()
 
-    async def _look_after(self) -> None:
+    async def _supervise(self) -> None:
         """Start Envoy, and start it again when it ended."""
         while True:
             try:
@@ -147,17 +147,17 @@ class EnvoyManager:
                     self._set_open_ports(frozenset())
                     self._published.set()
                     self.process.start(find())
-                await self.process.turn_log()
+                await self.process.rotate_log()
                 self._problem = ""
             except OSError as error:
                 self._report_problem("ProxyMissing", str(error))
-            await self._sleep(LOOK_S)
+            await self._sleep(CHECK_PERIOD_S)
 
     async def _follow_listeners(self) -> None:
         """Keep `open_ports` current. A port counts only once Envoy has it: another server of the host may hold it."""
         while True:
             await self._published.wait()
-            pause_s = FIRST_LOOK_S
+            pause_s = LISTENER_POLL_S
             while (proxy_ports := self._ports()) is not None:
                 self._published.clear()
                 wanted = frozenset(OpenPort(port.protocol, port.number) for port in proxy_ports.ports)
@@ -172,7 +172,7 @@ class EnvoyManager:
                         frozenset(port for port in wanted if f"{port.protocol.lower()}-{port.number}" in listeners)
                     )
                 await asyncio.sleep(pause_s)
-                pause_s = FIRST_LOOK_S if self._published.is_set() else min(2 * pause_s, LOOK_S)
+                pause_s = LISTENER_POLL_S if self._published.is_set() else min(2 * pause_s, CHECK_PERIOD_S)
             else:
                 self._published.clear()
 

@@ -1,4 +1,4 @@
-"""The proxy's part in the mesh, as Envoy's resources.
+"""Builds the Envoy resources for the mesh.
 
     client ─► `mesh-out`: a chain and routes for each Service's port ─► the endpoint's node, by TLS ─► `mesh-in` ─► endpoint
 
@@ -65,7 +65,7 @@ class Member:
     Attributes:
         node, zone: which one it is.
         bridge: where its pods reach the proxy.
-        namespaces: the folder in which a client's network namespace is found by its address.
+        namespaces: the directory in which a client's network namespace is found by its address.
         domain: of the cluster.
         authority: the cluster's CA, PEM.
         modes: the Services in the mesh and how (`steersman._shared.mesh`), by key.
@@ -115,7 +115,7 @@ def _table(service: str, port: ServicePort, routed: Mapping[str, Any]) -> str:
     return name if mesh.carries_http(port) or name in routed else ""
 
 
-def usual_routes(port: MeshPort, service: Service) -> ProxyHost:
+def default_routes(port: MeshPort, service: Service) -> ProxyHost:
     """The default routes, for requests that have no route attached."""
     sticky = service.spec.session_affinity == "ClientIP"
     route = Route(

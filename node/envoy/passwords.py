@@ -1,6 +1,4 @@
-"""Passwords as `htpasswd` keeps them: MD5 in Apache's way (its default), SHA-1, and whatever the system's libcrypt
-knows, bcrypt among it.
-"""
+"""Verifies `htpasswd` hashes: Apache MD5 (the default), SHA-1, and those of the system's libcrypt, including bcrypt."""
 
 from __future__ import annotations
 

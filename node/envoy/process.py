@@ -1,4 +1,4 @@
-"""Envoy itself: found, started, and found again by the next agent, since it keeps running without one.
+"""Finds and starts the Envoy process. Envoy outlives the agent, and the next agent adopts it.
 
 <data>/envoy/bootstrap.json    what it starts with: where the agent's socket is
 <data>/envoy/pid               its process
@@ -26,7 +26,7 @@ log = logging.getLogger(__name__)
 
 DRAIN_S: Final = 60  # how long connections of a chain that changed may go on
 WORKERS_MAX: Final = 16
-FULL: Final = 64 << 20  # bytes of access log
+MAX_ACCESS_LOG_BYTES: Final = 64 << 20  # bytes of access log
 STOP_S: Final = 5.0
 RETRY_S: Final = 0.1
 
@@ -98,7 +98,7 @@ class EnvoyProcess:
         return pid if ours else 0
 
     def start(self, program: Path) -> None:
-        """Raises OSError."""
+        """Start Envoy. Raises OSError."""
         configuration = self.folder / "bootstrap.json"
         configuration.write_text(json.dumps(bootstrap(self.folder, self._node)))
         (self.folder / "admin.sock").unlink(missing_ok=True)
@@ -140,10 +140,10 @@ class EnvoyProcess:
             answer.raise_for_status()
             return await answer.read()
 
-    async def turn_log(self) -> None:
+    async def rotate_log(self) -> None:
         """Rotate the access log when it is full."""
         current = self.folder / "access.log"
         with suppress(OSError, aiohttp.ClientError):
-            if current.stat().st_size > FULL:
+            if current.stat().st_size > MAX_ACCESS_LOG_BYTES:
                 current.replace(self.folder / "access.log.1")
                 await self.ask("/reopen_logs", method="POST")

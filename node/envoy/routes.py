@@ -1,4 +1,4 @@
-"""A host's routes as Envoy's.
+"""Translates a host's routes into an Envoy virtual host.
 
 What a route asks for beyond matching and forwarding is done by filters that are off unless a route switches them on
 (`typed_per_filter_config`).
@@ -38,9 +38,9 @@ CODES: Final = {
     308: route_pb2.RedirectAction.PERMANENT_REDIRECT,
 }
 # Failures that are safe to retry for any request: its backend has not seen it.
-UNSEEN: Final = "connect-failure,refused-stream,reset-before-request"
+SAFE_RETRY_CONDITIONS: Final = "connect-failure,refused-stream,reset-before-request"
 TRIES: Final = 3
-LARGEST: Final = (1 << 63) - 1
+MAX_INT64: Final = (1 << 63) - 1
 
 
 def virtual_host(host: ProxyHost) -> route_pb2.VirtualHost:
@@ -58,7 +58,7 @@ def backends_of(route: Route) -> Iterator[Backend]:
 
 def _routes(route: Route) -> Iterator[route_pb2.Route]:
     if route.max_body:
-        length = type_pb2.Int64Range(start=route.max_body + 1, end=LARGEST)
+        length = type_pb2.Int64Range(start=route.max_body + 1, end=MAX_INT64)
         match = request_match(route.match)
         match.headers.add(name="content-length", range_match=length)
         yield route_pb2.Route(name=route.name, match=match, direct_response=_answer(413))
@@ -230,7 +230,7 @@ def _retries(route: Route) -> route_pb2.RetryPolicy:
         name="envoy.retry_host_predicates.previous_hosts", typed_config=packed_previous_hosts()
     )
     policy = route_pb2.RetryPolicy(
-        retry_on=UNSEEN,
+        retry_on=SAFE_RETRY_CONDITIONS,
         num_retries=UInt32Value(value=TRIES if retries is None else retries.attempts),
         retry_host_predicate=[elsewhere],
         host_selection_retry_max_attempts=TRIES,
@@ -238,7 +238,7 @@ def _retries(route: Route) -> route_pb2.RetryPolicy:
     if route.try_timeout:
         policy.per_try_timeout.CopyFrom(duration(route.try_timeout))
     if retries is not None and retries.codes:
-        policy.retry_on = f"{UNSEEN},retriable-status-codes"
+        policy.retry_on = f"{SAFE_RETRY_CONDITIONS},retriable-status-codes"
         policy.retriable_status_codes.extend(retries.codes)
     if retries is not None and retries.backoff:
         policy.retry_back_off.base_interval.CopyFrom(duration(retries.backoff))

@@ -1,4 +1,4 @@
-"""The agent's side of Envoy's stream, on a Unix socket. Envoy dials, and dials again when the agent was away."""
+"""The xDS server, on a Unix socket. Envoy connects to it, and reconnects after the agent restarts."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from node.envoy.resources import Snapshot
 
 log = logging.getLogger(__name__)
 
-PATIENCE_S: Final = 2.0  # for Envoy to request a cluster's endpoints; after that its routes are sent anyway
+ENDPOINTS_TIMEOUT_S: Final = 2.0  # for Envoy to request a cluster's endpoints; after that its routes are sent anyway
 UNBOUNDED: Final = (("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1))
 
 
@@ -81,7 +81,7 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
                 wake.clear()
                 while response := stream.next_response(patient=patient):
                     await context.write(response)
-                patient = await _woken(wake, PATIENCE_S if stream.waits else None)
+                patient = await _woken(wake, ENDPOINTS_TIMEOUT_S if stream.waits else None)
         finally:
             listening.cancel()
             del self._streams[stream]

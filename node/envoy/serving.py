@@ -1,4 +1,4 @@
-"""Serves the configuration to Envoy as snapshots. It is separate from `proxy` because it imports Envoy's messages."""
+"""Serves configuration snapshots to Envoy. It is separate from `manager` so that Envoy's messages are imported lazily."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from steersman.clock import Clock
 from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
 
 SOCKET: Final = "agent.sock"
-AGAIN_S: Final = 10.0  # until what was refused is offered once more: a port may be free by then
+REJECTED_RETRY_S: Final = 10.0  # until what was refused is offered once more: a port may be free by then
 IPV6: Final = Path("/proc/net/if_inet6")
 
 
-class Serving:
+class ConfigurationServer:
     """The servers that Envoy calls, and the configuration that it is sent.
 
     Args:
@@ -60,7 +60,7 @@ class Serving:
         self._configuration = Configuration(_own(folder, clock), folder, refused, listen)
 
     async def start(self) -> None:
-        """Raises OSError, RuntimeError."""
+        """Start the servers. Raises OSError, RuntimeError."""
         await self._passwords.start(self._folder)
         await self.server.start(self._folder / SOCKET, self._snapshot())
 
@@ -87,7 +87,7 @@ class Serving:
                 self._joined(True)
         if reason:
             self._refused(", ".join(sent), reason)
-            asyncio.get_running_loop().call_later(AGAIN_S, self.server.offer_again, kind, tuple(sent))
+            asyncio.get_running_loop().call_later(REJECTED_RETRY_S, self.server.offer_again, kind, tuple(sent))
 
     def _snapshot(self) -> Snapshot:
         objects = self._assignments.objects

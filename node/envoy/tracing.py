@@ -1,4 +1,4 @@
-"""Traces of requests, by OpenTelemetry: sent to the Service that says it collects them."""
+"""Configures OpenTelemetry tracing of requests. Traces go to the Service that is labelled as the collector."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from typing import Final, Generic, TypeVar
 
 H = TypeVar("H")
 OnRefusal = Callable[[str, str], None]  # what is refused, and why
-REMEMBERED: Final = 8  # offers of a table whose answer may still come
+MAX_PENDING_OFFERS: Final = 8  # offers of a table whose answer may still come
 
 
 class Trials(Generic[H]):
@@ -40,7 +40,7 @@ class Trials(Generic[H]):
         """Note what a version of a table is made of."""
         offers = self._offers.setdefault(table, {})
         offers[version] = hosts
-        while len(offers) > REMEMBERED:
+        while len(offers) > MAX_PENDING_OFFERS:
             del offers[next(iter(offers))]
 
     def answer(self, table: str, version: str, reason: str) -> bool:

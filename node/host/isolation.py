@@ -1,4 +1,4 @@
-"""Keeps one pod's failure from spreading: loops that restart, work in its own threads, slots that are not held for ever.
+"""Keeps one pod's failure from spreading: loops that restart, dedicated threads, and concurrency slots that expire.
 
 Everything that the agent does for one pod may fail or hang: its disk is full, a server behind one of its volumes is
 gone, the runtime does not answer about it. The other pods of the node share with it the event loop, the loops that

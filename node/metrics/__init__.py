@@ -1,4 +1,4 @@
-"""What the agent measures: itself (`agent`), and what the node, its pods and containers use.
+"""Metrics of the agent itself (`agent`), and the resource usage of the node, its pods and their containers.
 
     cgroups     the kernel's files, parsed              host        the machine's
     usage       what was read, once, of everything      sampler     every interval: up the session to the leader

@@ -1,4 +1,4 @@
-"""What the agent measures of itself, and the small HTTP listener on the loopback address."""
+"""The agent's own Prometheus metrics, and the small HTTP server that exposes metrics on the loopback address."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """/metrics/cadvisor: containers, pods and the machine under the names and labels that cAdvisor has in a kubelet. Pure.
 
-Dashboards select by them, so: `container` is empty for a pod's own control group and "/" (with neither pod nor
+Dashboards select by them, so: `container` is empty for a pod's own cgroup and "/" (with neither pod nor
 namespace) is the node; network series belong to the pod; `name` is the runtime's id. What is not measured here is
 left out and not reported as 0.
 """

@@ -1,4 +1,4 @@
-"""A control group's files, parsed: versions 1 and 2 into one form. No I/O.
+"""Parses the statistics files of cgroup v1 and v2 into one form. No I/O.
 
 What one version does not provide is derived as cAdvisor derives it, or 0. A file that is missing counts as empty, because
 controllers may be off; a group whose memory file is missing is gone, or, on a host without the memory controller, one

@@ -1,5 +1,5 @@
-"""How full volume claims are: `kubelet_volume_stats_*`, the summary's volumes, what `steer get pvc` shows, and an event
-for each pod whose claim holds more than it asked for.
+"""Measures the usage of PersistentVolumeClaims, for `kubelet_volume_stats_*`, the Summary API and `steer get pvc`. A
+pod whose claim exceeds its capacity gets an event.
 
 Each volume's plug-in is asked every few seconds; one that takes long, because it has to count files or its driver is
 slow, in proportion less often. One that does not answer does not delay the others.
@@ -29,8 +29,8 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 
 PERIOD_S: Final = 15.0
-SHARE: Final = 100.0  # a volume is left alone for this many times what it took to measure it
-LONGEST_S: Final = 30.0
+IDLE_FACTOR: Final = 100.0  # a volume is left alone for this many times what it took to measure it
+MEASURE_TIMEOUT_S: Final = 30.0
 FAMILIES: Final[Mapping[str, tuple[str, str]]] = {
     f"kubelet_volume_stats_{name}": ("gauge", description)
     for name, description in (
@@ -76,10 +76,10 @@ class ClaimUsage:
     async def run(self) -> None:
         """Measure until cancelled."""
         while True:
-            await self.look()
+            await self.measure_due_claims()
             await self._sleep(PERIOD_S)
 
-    async def look(self) -> None:
+    async def measure_due_claims(self) -> None:
         """Measure what is due."""
         found: dict[str, _Measured] = {}
         for pod in [pod for pod in self._assignments.pods.values() if not pod.finished]:
@@ -97,7 +97,7 @@ class ClaimUsage:
         if before is not None and began < before.due:
             return before
         try:
-            async with asyncio.timeout(LONGEST_S):
+            async with asyncio.timeout(MEASURE_TIMEOUT_S):
                 fullness = await self._in_thread(self._volumes.measure, pod, volume)
         except (OSError, TimeoutError, LookupError, ValueError) as error:
             log.debug("cannot measure the usage of volume %s of pod %s: %s", volume.name, pod.key, error)
@@ -105,7 +105,7 @@ class ClaimUsage:
         if fullness is None:
             return None
         now = self._clock.monotonic()
-        return _Measured(fullness, rfc3339(self._clock.now()), now + SHARE * (now - began))
+        return _Measured(fullness, rfc3339(self._clock.now()), now + IDLE_FACTOR * (now - began))
 
     def _record_events(self, pod: Pod, key: str, found: VolumeUsage) -> None:
         """Events when a volume that is only watched holds too much, and when one can't grow in use."""

@@ -1,4 +1,4 @@
-"""Prometheus' text format, written by hand: the pages' series come and go with containers, and a page is made whole each time.
+"""Writes Prometheus' text format directly, because series come and go with containers and each page is rebuilt in full.
 
 One `Page` collects samples by family in any order and writes them grouped, as the format demands.
 """

@@ -1,6 +1,6 @@
-"""The machine's own files, parsed, and the reader of everything on disk that the metrics are made of.
+"""Reads and parses the host's statistics files, from which the metrics are computed.
 
-A node is the whole machine, unless it is given a control group (`--node-cgroup`): several nodes of a lab share
+A node is the whole machine, unless it is given a cgroup (`--node-cgroup`): several nodes of a lab share
 one machine, and each would otherwise report the load of all.
 """
 
@@ -85,7 +85,7 @@ def parse_meminfo(text: str) -> dict[str, int]:
 
 
 def machine(stat: str, meminfo: str, vmstat: str) -> Cgroup:
-    """The whole machine as if it were a control group."""
+    """The whole machine as if it were a cgroup."""
     cpu, memory, faults = parse_cpu(stat), parse_meminfo(meminfo), cgroups.keyed(vmstat)
     return Cgroup(
         cpu_ns=cpu.cpu_ns,
@@ -124,7 +124,7 @@ class Host:
         self._data_dir = data_dir
 
     def cgroup(self, path: str, *, full: bool = False) -> Cgroup | None:
-        """A reading of one control group; None: it is gone."""
+        """A reading of one cgroup; None: it is gone."""
         if self.version == 2:
             return cgroups.parse_2(
                 self._files(path, cgroups.FULL_2 if full else cgroups.BRIEF_2), has_memory=self._has_memory
@@ -156,7 +156,7 @@ class Host:
         return filesystem(self._data_dir)
 
     def open_files(self, path: str) -> tuple[int, int]:
-        """How many files, and sockets among them, the processes of a control group have open."""
+        """How many files, and sockets among them, the processes of a cgroup have open."""
         controller = "" if self.version == 2 else "pids/"
         files = sockets = 0
         for pid in _text(f"{self._root}/{controller}{path.lstrip('/')}/cgroup.procs").split():

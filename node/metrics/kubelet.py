@@ -1,4 +1,4 @@
-"""The agent's series under the names that a kubelet has, for the dashboards and alerts that there are for kubelets.
+"""The agent's metrics under the kubelet's names, so that existing dashboards and alerts work.
 
 They are made of what the agent counts anyway (`agent`, `node.runtime.metrics`) on each scrape. What a kubelet
 counts of parts that the agent does not have (its PLEG, its volume manager's loop) has no series here.

@@ -1,4 +1,4 @@
-"""The pages that an agent serves, by path.
+"""The agent's HTTP endpoints, by path.
 
     metrics             the agent's own series            healthz    "ok", or why not
     metrics/cadvisor    containers, pods, the machine     pods       the pods assigned to this node (PodList)

@@ -1,5 +1,4 @@
-"""Every interval: what the node and each container used since the last time, and how full volumes are, up the session
-to the leader.
+"""Periodically samples the resource usage of the node, its containers and its volumes, and sends it to the leader.
 
 A sample carries the span that its CPU time was used in, so rates can be computed from a single message. A container
 that was not there the last time is averaged over its life, once that is long enough to be meaningful. The last samples
@@ -26,7 +25,7 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 
 INTERVAL_S: Final = 15.0  # as Kubernetes' metrics-server; shorter sees load sooner and costs in proportion
-YOUNGEST_S: Final = 1.0  # a container's first sample covers at least this: less is mostly its start
+MIN_WINDOW_S: Final = 1.0  # a container's first sample covers at least this: less is mostly its start
 FIRST_S: Final = 1.0  # between the agent's first two rounds
 NODE: Final = ""  # the node's key among the containers' ids
 
@@ -126,7 +125,7 @@ class Sampler:
             known = before.get(container.id)
             if known is None:
                 age = (wall - container.started_at).total_seconds()
-                known = Reading(at - age, 0) if age >= YOUNGEST_S else None
+                known = Reading(at - age, 0) if age >= MIN_WINDOW_S else None
             self._before[container.id] = Reading(at, cgroup.cpu_ns)
             pod = pods.get(key.pod_uid)
             if pod is None:

@@ -1,6 +1,6 @@
 """/stats/summary: the kubelet's Summary API (k8s.io/kubelet/pkg/apis/stats/v1alpha1). Pure.
 
-`usageNanoCores` needs two readings: `Rates` keeps the one before for each control group and returns the mean between
+`usageNanoCores` needs two readings: `Rates` keeps the one before for each cgroup and returns the mean between
 them.
 """
 
@@ -47,7 +47,7 @@ class Rates:
 def document(readings: Readings, node_name: str, rates: Rates, *, only_cpu_and_memory: bool = False) -> Document:
     """The summary."""
     at, node = readings.at, readings.node
-    shown = _Shown(at, rates, node, only_cpu_and_memory)
+    shown = _SummaryBuilder(at, rates, node, only_cpu_and_memory)
     pods = [shown.pod(pod) for pod in readings.pods]
     rates.retain(
         {node.path, *(pod.path for pod in readings.pods), *(c.path for pod in readings.pods for c in pod.containers)}
@@ -61,7 +61,7 @@ def document(readings: Readings, node_name: str, rates: Rates, *, only_cpu_and_m
     return {"node": stats, "pods": pods}
 
 
-class _Shown:
+class _SummaryBuilder:
     """What the parts of one summary share."""
 
     def __init__(self, at: dt.datetime, rates: Rates, node: NodeReading, brief: bool) -> None:

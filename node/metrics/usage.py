@@ -1,6 +1,6 @@
-"""What was read, once, of everything on a node: what the pages are made from.
+"""Takes one snapshot of the resource usage on a node, from which all metrics endpoints are rendered.
 
-`Reader.read` reads every control group whole, in a thread; requests that come together share a round. What takes long
+`Reader.read` reads every cgroup whole, in a thread; requests that come together share a round. What takes long
 is kept for a minute, as in cAdvisor: how much the containers' writable layers hold, which containerd finds by walking
 them, and volumes (`volumes`). Nothing is read while nobody asks.
 """
@@ -24,7 +24,7 @@ from steersman.clock import Clock
 
 SHARED_S: Final = 1.0  # a round serves requests this long: a Prometheus asks for several pages at once
 LAYERS_S: Final = 60.0  # how old a layer's size may be
-WALKS: Final = 4  # layers that containerd walks at once
+CONCURRENT_WALKS: Final = 4  # layers that containerd walks at once
 
 Name = tuple[str, str]  # namespace, name
 
@@ -34,7 +34,7 @@ class ContainerReading:
     """A running container."""
 
     container: Container
-    path: str  # of its control group
+    path: str  # of its cgroup
     cgroup: Cgroup
     layer: Filesystem | None = None  # None: not known
     logs: Filesystem | None = None
@@ -113,7 +113,7 @@ class Reader:
         self._size = size
         self._clock = clock
         self._round = asyncio.Lock()
-        self._walking = asyncio.Semaphore(WALKS)
+        self._walking = asyncio.Semaphore(CONCURRENT_WALKS)
         self._last: tuple[float, Readings] | None = None
         self._layers: dict[str, tuple[float, Filesystem]] = {}  # by container id: when it was walked
         self._started = clock.now()

@@ -1,4 +1,4 @@
-"""How full pods' volumes are.
+"""Measures the disk usage of pods' volumes.
 
 Each lies in a directory of its pod's. One that is a file system of its own (an emptyDir in memory, a Secret) is asked;
 of any other the whole tree is walked, as the kubelet does, and the sum kept for a minute. A hostPath belongs to the

@@ -1,4 +1,4 @@
-"""Which pod has which address of the node's range: the pure choice is `net.ipam`, this remembers what was chosen."""
+"""Tracks which pod has which address of the node's pod CIDR. `net.ipam` chooses the addresses."""
 
 from __future__ import annotations
 

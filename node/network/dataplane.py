@@ -88,7 +88,7 @@ class DataPlane:
             self._sync_rules()
         self.envoy.changed(difference)
         if difference.pods or difference.network:
-            self.mesh.look()
+            self.mesh.wake()
 
     async def run_network(self) -> None:
         """Keep routes and Service rules up to date, until cancelled."""
@@ -99,7 +99,7 @@ class DataPlane:
         while True:
             await self._mesh_toggled.wait()
             self._mesh_toggled.clear()
-            await self.network.in_line()
+            await self.network.wait_until_synced()
             self._status_changed()
 
     def _sync_rules(self) -> None:

@@ -36,10 +36,10 @@ log = logging.getLogger(__name__)
 
 NODE: Final = ""  # the account of the node itself
 READY: Final = "MeshReady"  # the condition by which nodes report that their proxies take part
-LOOK_S: Final = 60.0  # for certificates that are due
+RENEWAL_CHECK_S: Final = 60.0  # for certificates that are due
 RETRY_S: Final = 1.0
 
-Ask = Callable[[node_pb2.MeshCertificateRequest], Awaitable[node_pb2.JoinResponse]]  # raises TokenError
+RequestCertificate = Callable[[node_pb2.MeshCertificateRequest], Awaitable[node_pb2.JoinResponse]]  # raises TokenError
 
 
 class Certificate(msgspec.Struct, frozen=True):
@@ -47,7 +47,7 @@ class Certificate(msgspec.Struct, frozen=True):
     key: bytes
 
 
-class Kept(msgspec.Struct):
+class StoredCertificates(msgspec.Struct):
     """What is on disk: the CA, and certificates by service account ("namespace/name")."""
 
     authority: bytes = b""
@@ -55,8 +55,12 @@ class Kept(msgspec.Struct):
 
 
 class Mesh:
-    """Args: facts: the network's, once they are known. listens: whether the proxy serves the mesh. changed: is called
-    when the certificates change.
+    """Knows which Services are in the mesh, and keeps this node's mesh certificates current.
+
+    Args:
+        facts: returns the network's address ranges, once they are known.
+        listens: returns whether Envoy serves the mesh.
+        changed: called when the certificates change.
     """
 
     def __init__(
@@ -67,7 +71,7 @@ class Mesh:
         addresses: AddressBook,
         facts: Callable[[], NetworkRecord | None],
         listens: Callable[[], bool],
-        ask: Ask,
+        ask: RequestCertificate,
         clock: Clock,
         changed: Callable[[], None],
         run_in_thread: InThread = in_thread,
@@ -140,7 +144,7 @@ class Mesh:
 
     # --- certificates ---
 
-    def look(self) -> None:
+    def wake(self) -> None:
         """Pods or Services changed."""
         self._outdated.set()
 
@@ -148,7 +152,7 @@ class Mesh:
         """Keep a certificate for every service account that pods here run as, while there is a mesh."""
         while True:
             self._outdated.clear()
-            pause = LOOK_S
+            pause = RENEWAL_CHECK_S
             if self.modes():
                 wanted: dict[str, Pod | None] = {NODE: None, **{account_of(pod): pod for pod in self._pods()}}
                 try:
@@ -169,7 +173,7 @@ class Mesh:
         return held is None or credentials.renewal_due(held.chain, self._clock.now()) <= 0
 
     async def _fetch(self, account: str, pod: Pod | None) -> None:
-        """Raises TokenError."""
+        """Request and store a certificate for a service account. Raises TokenError."""
         key, csr = await self._in_thread(credentials.new_key, self._name)
         request = node_pb2.MeshCertificateRequest(csr_pem=csr)
         if pod is not None:
@@ -180,11 +184,11 @@ class Mesh:
         await self._in_thread(self._save)
         self._changed()
 
-    def _load(self) -> Kept:
+    def _load(self) -> StoredCertificates:
         try:
-            return msgspec.json.decode(self._file.read_bytes(), type=Kept)
+            return msgspec.json.decode(self._file.read_bytes(), type=StoredCertificates)
         except (OSError, msgspec.MsgspecError):
-            return Kept()
+            return StoredCertificates()
 
     def _save(self) -> None:
         self._file.parent.mkdir(mode=0o700, exist_ok=True)
@@ -202,7 +206,7 @@ class NamespaceLinks:
         self._folder = folder
 
     def put(self, address: str, namespace: str) -> None:
-        """Raises OSError."""
+        """Link an address to its network namespace. Raises OSError."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         fresh = self._folder / f".{address}"
         fresh.unlink(missing_ok=True)

@@ -1,6 +1,4 @@
-"""The pod network as the agent uses it: set up from what the control plane said last, kept in line with the objects
-that it receives.
-"""
+"""Drives the pod network: sets it up from the saved address ranges, and syncs it with the assigned objects."""
 
 from __future__ import annotations
 
@@ -26,7 +24,7 @@ from steersman.types.core import ContainerPort
 log = logging.getLogger(__name__)
 
 RETRY_S = 1.0
-PATIENCE_S = 10.0  # for a network that is slow, on a busy host; one that is broken is not waited for
+SYNC_TIMEOUT_S = 10.0  # for a network that is slow, on a busy host; one that is broken is not waited for
 
 
 class PodNetworking(Protocol):
@@ -46,10 +44,12 @@ MakeNetwork = Callable[[NetworkRecord], PodNetworking]
 
 
 class Networking:
-    """Attributes:
-    facts: the ranges, as last received; None before a first session.
-    problem: why pods cannot be attached; "" when they can.
-    health: whether the pods' packets really arrive.
+    """Sets up the pod network, attaches pods to it, and keeps its rules up to date.
+
+    Attributes:
+        facts: the ranges, as last received; None before a first session.
+        problem: why pods cannot be attached; "" when they can.
+        health: whether the pods' packets really arrive.
     """
 
     def __init__(
@@ -167,13 +167,13 @@ class Networking:
         self._changes += 1
         self._outdated.set()
 
-    async def in_line(self) -> None:
+    async def wait_until_synced(self) -> None:
         """Wait until all changes so far are applied, but not for ever: a broken network must not hold up pods."""
         changes = self._changes
         if self._done >= changes or self._network is None:
             return
         with suppress(TimeoutError):
-            async with asyncio.timeout(PATIENCE_S), self._turn:
+            async with asyncio.timeout(SYNC_TIMEOUT_S), self._turn:
                 await self._turn.wait_for(lambda: self._done >= changes)
 
     async def _followed(self, changes: int) -> None:

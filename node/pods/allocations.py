@@ -1,4 +1,4 @@
-"""What the pods of a node have been given of its cpu and memory, and which wait for more.
+"""Tracks the CPU and memory allocated to each pod on the node, and the resizes that wait for capacity.
 
 A resize that the node can never fulfil is Infeasible. One that only lacks room now is Deferred and tried again whenever a pod
 gives something back: the most important first (priority, then QoS class, then who waited longest), as the kubelet does it.

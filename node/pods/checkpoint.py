@@ -1,4 +1,4 @@
-"""What a restarted agent must find again: one small record per pod, on disk before it matters.
+"""The checkpoints from which a restarted agent resumes: one small record per pod, written before it is needed.
 
 A record holds the pod document that the agent acts on and its local state: the address, the network namespace, the
 restart counts. It is written before an address is used and before a container is started, so whatever the agent left

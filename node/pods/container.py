@@ -1,4 +1,4 @@
-"""The life of one container of a pod, over all its instances.
+"""The lifecycle of one container of a pod, across its restarts.
 
     ┌─► wait for the back-off ─► image ─► configuration ─► start ─► postStart ─► probes … exit ─┐
     └──────────────────────────── restart, if the policy says so ◄──────────────────────────────┘
@@ -24,7 +24,7 @@ from node.pods.credentialproviders import ProviderError
 from node.pods.credentials import node_auths, pull_auths
 from node.pods.hooks import run_hook
 from node.pods.host import PodHost
-from node.pods.killing import Killing
+from node.pods.killing import ContainerKiller
 from node.pods.prober import Prober
 from node.pods.spec import container_spec as build_spec
 from node.pods.spec import key_of
@@ -91,7 +91,7 @@ class ContainerWorker:
         self.running = asyncio.Event()  # set when an instance runs (and, of a sidecar, has passed its startup probe)
         self._host = pod.host
         self._prober: Prober | None = None
-        self._killing: Killing | None = None  # of the instance that runs
+        self._killing: ContainerKiller | None = None  # of the instance that runs
         self._stops: set[asyncio.Task[None]] = set()
         self._wanted = spec.image  # the image that was last asked for: its own, or that of a volume
         self._renewed = ""  # the instance that is being stopped to be replaced
@@ -357,7 +357,7 @@ class ContainerWorker:
     # --- while it runs ---
 
     async def _live(self, container: rt.Container) -> rt.Exit:
-        """See an instance through to its end."""
+        """Manage a running instance until it exits."""
         local, spec = self.local, self.spec
         again = local.container_id == container.id and isinstance(local.state, Running)  # adopted
         local.container_id = container.id
@@ -369,11 +369,13 @@ class ContainerWorker:
             local.started = spec.startup_probe is None and not (spec.lifecycle and spec.lifecycle.post_start)
         ending = asyncio.ensure_future(self._host.exits.wait(container.id))
         target = probes.Target(self._host.runtime, spec, container.id, self._probe_address())
-        self._killing = Killing(self._host, target, lambda reason, message: self.event(reason, message, warning=True))
+        self._killing = ContainerKiller(
+            self._host, target, lambda reason, message: self.event(reason, message, warning=True)
+        )
         attending = asyncio.ensure_future(self._attend(container, target, hooked=again))
         try:
             if self.pod.stopping:  # since the agent started and found it
-                await self._host.network.in_line()
+                await self._host.network.wait_until_synced()
                 await self.stop(self.pod.grace)
             return await ending
         finally:
@@ -441,11 +443,11 @@ class ContainerWorker:
 
     def stop_soon(self, grace: float | None, reason: str) -> None:
         """Stop without waiting, for callers that the stop ends or that need not wait; default: the pod's grace."""
-        task = asyncio.create_task(self._stop_for_sure(self._grace() if grace is None else grace, reason))
+        task = asyncio.create_task(self._stop_with_retries(self._grace() if grace is None else grace, reason))
         self._stops.add(task)
         task.add_done_callback(self._stops.discard)
 
-    async def _stop_for_sure(self, grace: float, reason: str) -> None:
+    async def _stop_with_retries(self, grace: float, reason: str) -> None:
         """Stop the present instance; tried again while the runtime does not do it."""
         container_id = self.local.container_id
         while self.local.container_id == container_id and isinstance(self.local.state, Running):

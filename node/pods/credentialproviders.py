@@ -16,7 +16,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 import yaml
 
-from node.pods.credentials import MALFORMED, fitting, listed, matches, place_of
+from node.pods.credentials import MALFORMED, matches, matching_auths, parse_auths, place_of
 from node.runtime.images.reference import parse
 from node.runtime.interface import RegistryAuth
 from steersman._shared.durations import parse_duration
@@ -95,10 +95,10 @@ class CredentialProvider:
             self._cache = {key: entry for key, entry in self._cache.items() if entry[0] > now}
             for key in keys.values():
                 if key in self._cache:
-                    return fitting(image, self._cache[key][1])
+                    return matching_auths(image, self._cache[key][1])
             try:
                 response = await self._run(reference.repository)
-                entries = listed(response.auth or {})
+                entries = parse_auths(response.auth or {})
                 cache_s = (
                     self._default_cache_s
                     if response.cache_duration is None
@@ -110,7 +110,7 @@ class CredentialProvider:
                     f"credential provider {self.name} failed for {reference.repository}: {why}"
                 ) from error
             self._cache[keys[response.cache_key_type]] = now + cache_s, entries
-        return fitting(image, entries)
+        return matching_auths(image, entries)
 
     async def _run(self, repository: str) -> _Response:
         settings = self._settings

@@ -38,7 +38,7 @@ def pull_auths(pod: Pod, image: str, secrets: Mapping[str, Secret]) -> list[rt.R
         secret = secrets.get(f"{pod.namespace}/{named.name}")
         if secret is not None:
             found += _entries(secret)
-    return fitting(image, found)
+    return matching_auths(image, found)
 
 
 def docker_configs(kubelet_dir: Path) -> tuple[Path, ...]:
@@ -60,10 +60,10 @@ def node_auths(image: str, files: Iterable[Path]) -> list[rt.RegistryAuth]:
             continue
         except (OSError, *MALFORMED) as error:
             log.warning("cannot read registry credentials from %s: %s", file, error)
-    return fitting(image, found)
+    return matching_auths(image, found)
 
 
-def fitting(image: str, entries: list[tuple[str, rt.RegistryAuth]]) -> list[rt.RegistryAuth]:
+def matching_auths(image: str, entries: list[tuple[str, rt.RegistryAuth]]) -> list[rt.RegistryAuth]:
     """The credentials whose place matches an image, the most specific first."""
     reference = parse(image)
     entries = sorted(entries, key=lambda entry: entry[0], reverse=True)
@@ -91,17 +91,17 @@ def _entries(secret: Secret) -> list[tuple[str, rt.RegistryAuth]]:
     try:
         if ".dockerconfigjson" in secret.data:
             return _read(base64.b64decode(secret.data[".dockerconfigjson"]))
-        return listed(msgspec.json.decode(base64.b64decode(secret.data.get(".dockercfg", "e30="))))
+        return parse_auths(msgspec.json.decode(base64.b64decode(secret.data.get(".dockercfg", "e30="))))
     except MALFORMED as error:
         log.warning("imagePullSecret %s is not a Docker configuration: %s", secret.key, error)
         return []
 
 
 def _read(configuration: bytes) -> list[tuple[str, rt.RegistryAuth]]:
-    return listed(msgspec.json.decode(configuration).get("auths") or {})
+    return parse_auths(msgspec.json.decode(configuration).get("auths") or {})
 
 
-def listed(entries: Mapping[str, Any]) -> list[tuple[str, rt.RegistryAuth]]:
+def parse_auths(entries: Mapping[str, Any]) -> list[tuple[str, rt.RegistryAuth]]:
     """Docker's `auths` as places and their credentials. An empty entry belongs to a credential helper and is left out."""
     return [(place_of(name), rt.RegistryAuth.from_entry(entry)) for name, entry in entries.items() if entry]
 

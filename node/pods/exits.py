@@ -1,4 +1,4 @@
-"""Waiting for containers to exit: the runtime's one stream of exits, handed to the life cycles by container id."""
+"""Delivers the runtime's single stream of container exits to the workers that wait for them, by container ID."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a pod's life cycle needs of its node: everything that acts or knows the time, in one injected bundle."""
+"""The dependencies of a pod's worker: everything that has side effects or reads the time, in one injected bundle."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Network(Protocol):
 
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None: ...
     async def detach(self, pod_uid: str) -> None: ...
-    async def in_line(self) -> None: ...
+    async def wait_until_synced(self) -> None: ...
 
 
 class Addresses(Protocol):

@@ -1,4 +1,4 @@
-"""Which pod has which of the host's ports.
+"""Tracks which pod uses which host port.
 
 The scheduler gives a port of a node to one pod alone. A pod that names its node itself bypasses the scheduler, so the
 node refuses it where another runs with the port, as a kubelet does.

@@ -1,4 +1,4 @@
-"""How an instance of a container is ended, whatever the cause: a stopping pod, a probe, a failed hook, a changed image.
+"""Stops one container instance gracefully, whatever the cause: pod deletion, a failed probe or hook, or a changed image.
 
     preStop hook ─► the container's stop signal ─► SIGKILL        all within one grace, as the kubelet's killContainer
 
@@ -20,13 +20,13 @@ from steersman.types.core import Lifecycle, LifecycleHandler
 
 log = logging.getLogger(__name__)
 
-LEAST_GRACE_S = 2.0  # for the signal after a preStop hook that took its time, as the kubelet's
+MIN_GRACE_S = 2.0  # for the signal after a preStop hook that took its time, as the kubelet's
 RETRY_S = 1.0  # before a runtime that could not stop a container is asked again
 
 Warn = Callable[[str, str], None]  # an event's reason and message
 
 
-class Killing:
+class ContainerKiller:
     """The end of one instance. `kill` may be called repeatedly, by several callers; the deadline only moves earlier."""
 
     def __init__(self, host: PodHost, target: probes.Target, warn: Warn) -> None:
@@ -66,7 +66,7 @@ class Killing:
             await self._pre_stop(hook)
         self._signalled = True
         left = self._left()
-        await self._stop(left if hook is None or self._forced else max(LEAST_GRACE_S, left))
+        await self._stop(left if hook is None or self._forced else max(MIN_GRACE_S, left))
 
     async def _pre_stop(self, handler: LifecycleHandler) -> None:
         """Run the hook until it or the container ends, or the grace does."""

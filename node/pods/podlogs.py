@@ -1,5 +1,4 @@
-"""The folder of pods' logs, mounted where collectors look: NAMESPACE_POD_UID/CONTAINER/N.log below /var/log/pods, as
-the kubelet has it.
+"""Mounts the pod log directory at /var/log/pods, where log collectors expect NAMESPACE_POD_UID/CONTAINER/N.log.
 
 It is a mount, not a link: a collector that mounts /var/log from the host finds files in it.
 """
@@ -14,11 +13,11 @@ from node.host import mounts as kernel
 
 log = logging.getLogger(__name__)
 
-USUAL: Final = Path("/var/log/pods")
+KUBELET_LOG_DIR: Final = Path("/var/log/pods")
 
 
-def show(folder: Path, place: Path = USUAL) -> None:
-    """Mount the folder at its usual place. Pods run without it, so whatever prevents that is only logged."""
+def bind_mount(folder: Path, place: Path = KUBELET_LOG_DIR) -> None:
+    """Mount the directory at its usual place. Pods run without it, so whatever prevents that is only logged."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         place.mkdir(parents=True, exist_ok=True)

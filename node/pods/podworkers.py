@@ -1,4 +1,4 @@
-"""The workers of a node's pods: one for each, kept in line with the assignments.
+"""Keeps one worker for each pod that is assigned to the node.
 
 Whatever goes wrong with one pod is reported in its events and tried again, and affects no other pod. A worker that
 fails unexpectedly is replaced by another, which adopts the pod as after a restart of the agent: its containers run on
@@ -97,7 +97,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         documents = self._host.assignments.documents
         match action:
             case Start(pod=pod):
-                if not self._waits_for_namesake(pod):
+                if not self._waits_for_same_name(pod):
                     self._begin(PodWorker(self._host, pod, documents[pod.key]))
             case Update(pod=pod):
                 worker = self._workers[pod.uid]
@@ -115,7 +115,7 @@ class PodWorkers(Mapping[str, PodWorker]):
                 )
                 self._reporter.changed(pod.uid, True)
 
-    def _waits_for_namesake(self, pod: Pod) -> bool:
+    def _waits_for_same_name(self, pod: Pod) -> bool:
         """Whether a pod of the same name still stops here, as one that was deleted by force: the two must never run together."""
         waits = any(worker.pod.key == pod.key and not worker.torn_down for worker in self._workers.values())
         if waits and pod.uid not in self._waiting:
@@ -167,7 +167,7 @@ class PodWorkers(Mapping[str, PodWorker]):
         task.add_done_callback(self._tasks.discard)
 
     async def _run(self, worker: PodWorker) -> None:
-        """See a pod through to its end, with another worker whenever one fails."""
+        """Run a pod's worker until the pod is torn down. A worker that fails is replaced."""
         failures = 0
         while True:
             try:

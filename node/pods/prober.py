@@ -1,4 +1,4 @@
-"""The probes of one running instance: when to ask, and what an established verdict changes.
+"""Schedules the probes of one running container, and acts on a result once it reaches its threshold.
 
 The startup probe goes first and alone; once it succeeded (or without one, at once) liveness and readiness begin.
 Readiness begins as not ready, or true at once when there is no such probe; liveness begins as healthy. An agent that was

@@ -1,4 +1,4 @@
-"""Keeps the files of a running pod's volumes up to date, in a task of its own: what fails or hangs here is this pod's alone."""
+"""Keeps the files in a running pod's volumes up to date. A separate task per pod keeps failures from affecting other pods."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Changes a running pod's cpu and memory in place (KEP-1287).
 
-    asked for, in the document ─► allocated, when the node has room ─► applied, to the control groups or by a restart
+    asked for, in the document ─► allocated, when the node has room ─► applied, to the cgroups or by a restart
 
 Each of the three is on disk, so an agent that is restarted on the way goes on from there. The conditions PodResizePending
 and PodResizeInProgress show the progress.

@@ -122,7 +122,7 @@ async def tear_down(context: PodContext) -> None:
     left = [container for container in await host.runtime.containers() if container.key.pod_uid == uid]
     # No worker looks after these: the agent was restarted while the pod was stopping. They still get their grace.
     if any(container.running for container in left):
-        await host.network.in_line()
+        await host.network.wait_until_synced()
     await asyncio.gather(*(host.runtime.stop(c.id, context.grace) for c in left if c.running), return_exceptions=True)
     for container in left:
         await host.runtime.remove(container.id)

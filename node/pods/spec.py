@@ -1,4 +1,4 @@
-"""What one instance of a container is started with: everything that the runtime needs to know of it."""
+"""Builds the ContainerSpec from which the runtime starts one container instance."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the agent knows of a pod that it runs: plain, small, and exactly what its checkpoint holds.
+"""The agent's local state of a pod: plain data, stored as it is in the pod's checkpoint.
 
 The life cycle (`worker`, `container`) writes it, `node.pods.status` turns it into the PodStatus that the API shows,
 `node.pods.checkpoint` keeps it over a restart of the agent. Times are RFC 3339 strings, as they are reported.

@@ -1,7 +1,7 @@
 """A pod's status document as the kubelet writes it, from what the agent knows of the pod. Pure.
 
 The agent owns the whole status except for the conditions that others write (PodScheduled, DisruptionTarget, readiness
-gates): those are carried over from the pod object as the agent last saw it, and the gateway corrects them again
+gates): those are carried over from the pod object as the agent last saw it, and the leader corrects them again
 against the newest one. Sources: k8s.io/kubernetes/pkg/kubelet/kubelet_pods.go (phase) and status/generate.go
 (conditions).
 """

@@ -1,4 +1,4 @@
-"""What a pod may write to its node's disk: limits of `ephemeral-storage`, and of emptyDirs.
+"""Enforces the limits on a pod's disk usage: `ephemeral-storage` and the size limits of emptyDirs.
 
 A pod over a limit is evicted, in the kubelet's order and words (pkg/kubelet/eviction): an emptyDir over its
 `sizeLimit`, the pod over the sum of its containers' limits, a container over its own. A container's usage is its

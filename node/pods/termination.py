@@ -1,4 +1,4 @@
-"""What an instance of a container leaves behind when it ends: its message, and old logs to be forgotten."""
+"""Reads a terminated container's termination message, and deletes its old log files."""
 
 from __future__ import annotations
 

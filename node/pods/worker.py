@@ -1,4 +1,4 @@
-"""The life of one pod on its node: one task, driven by events.
+"""The lifecycle of one pod on its node: one task, driven by events.
 
     sandbox ─► network ─► volumes ─► init containers, one by one ─► all containers ─► … ─► stop ─► clean up
 
@@ -44,7 +44,7 @@ from steersman.types.core import Pod
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-VOLUME_PATIENCE_S = 20.0  # until an event reports that a pod is still waiting for its volume
+VOLUME_WAIT_S = 20.0  # until an event reports that a pod is still waiting for its volume
 TEARDOWN_RETRY_S = 1.0  # between tries to give back what a runtime or kernel that is away still holds
 
 
@@ -136,7 +136,7 @@ class PodWorker:
         self._stop.set()
         self.host.ports.release(self.pod.uid)
         if not self.torn_down:
-            self._stopping_task = self._spawn(self._stop_for_sure())
+            self._stopping_task = self._spawn(self._stop_with_retries())
 
     def end(self, reason: str, message: str, grace: float) -> None:
         """Stop the pod for a reason of the node's own: its phase becomes Failed."""
@@ -272,7 +272,7 @@ class PodWorker:
             except NoAddressError as error:
                 self._failed("FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
             except VolumeWaits as error:
-                if self.host.clock.monotonic() - self._assigned_at > VOLUME_PATIENCE_S:
+                if self.host.clock.monotonic() - self._assigned_at > VOLUME_WAIT_S:
                     self._failed("FailedMount", f"Unable to attach or mount volumes: {error}")
             except VolumeError as error:
                 self._failed("FailedMount", str(error))
@@ -361,7 +361,7 @@ class PodWorker:
 
     # --- stopping ---
 
-    async def _stop_for_sure(self) -> None:
+    async def _stop_with_retries(self) -> None:
         """Stop the containers; tried again until it is done, because `run` waits for their ends."""
         while True:
             try:
@@ -378,7 +378,7 @@ class PodWorker:
         Clients are redirected first: a node that was cut off learns at the same time that a pod is to end and which pod
         replaced it long ago.
         """
-        await self.host.network.in_line()
+        await self.host.network.wait_until_synced()
         init = {spec.name for spec in self.pod.spec.init_containers}
         plain = [worker for name, worker in self._workers.items() if name not in init or not is_sidecar(worker.spec)]
         beside = [

@@ -1,4 +1,4 @@
-"""What a pod may use: QoS class, limits, and how it ranks when the node runs out of memory. Pure.
+"""Computes a pod's QoS class, resource limits and OOM score. Pure.
 
 What the pod's own `spec.resources` says takes precedence over the sum of its containers' (KEP-2837), and a container
 without a limit of its own may use as much as the pod.

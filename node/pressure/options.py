@@ -110,7 +110,7 @@ def pressure_options(command: Callable[..., None]) -> Callable[..., None]:
     return command
 
 
-def take(options: dict[str, Any]) -> PressureSettings:
+def pop_settings(options: dict[str, Any]) -> PressureSettings:
     """Remove these options from a command's keyword arguments, and return them as settings."""
     soft, grace_periods = options.pop("eviction_soft"), options.pop("eviction_soft_grace_period")
     if missing := sorted(soft.keys() - grace_periods.keys()):

@@ -33,7 +33,13 @@ RUNTIME = "io.containerd.runc.v2"
 CALL_S = 30.0  # deadline of one call; starting a container on a busy host can take seconds, more means a hang
 
 # What containerd says then: it had ended; its socket went while another was to take its place (two); it ended over the start.
-SHIM_WENT = ("ttrpc: closed", "dial unix", "remove pre-existing socket", "create new shim socket", "): shutdown")
+SHIM_EXIT_MESSAGES = (
+    "ttrpc: closed",
+    "dial unix",
+    "remove pre-existing socket",
+    "create new shim socket",
+    "): shutdown",
+)
 
 T = TypeVar("T")
 U = TypeVar("U")
@@ -102,9 +108,9 @@ def failure(error: grpc.aio.AioRpcError, reason: str, doing: str) -> RuntimeFail
     return RuntimeFailure(reason, f"{doing}: {words}")
 
 
-def shim_went(error: BaseException) -> bool:
+def is_shim_exit(error: BaseException) -> bool:
     """Whether a start failed because the shim that should have taken it was ending."""
-    return isinstance(error, RuntimeFailure) and any(words in str(error) for words in SHIM_WENT)
+    return isinstance(error, RuntimeFailure) and any(words in str(error) for words in SHIM_EXIT_MESSAGES)
 
 
 class explained(contextlib.AbstractContextManager[None]):  # noqa: N801 - reads as a phrase
@@ -118,7 +124,7 @@ class explained(contextlib.AbstractContextManager[None]):  # noqa: N801 - reads 
             raise failure(error, self._reason, self._doing) from error
 
 
-async def both(first: Coroutine[Any, Any, T], second: Coroutine[Any, Any, U]) -> tuple[T, U]:
+async def run_both(first: Coroutine[Any, Any, T], second: Coroutine[Any, Any, U]) -> tuple[T, U]:
     """Two calls side by side; both have ended when this returns or raises."""
     results = await asyncio.gather(first, second, return_exceptions=True)
     for result in results:

@@ -1,4 +1,4 @@
-"""A runtime in memory, for tests of whatever uses one. It keeps the promises of `interface`; nothing runs, nothing sleeps.
+"""An in-memory runtime for tests. It follows the contract of `interface`, but runs nothing and never sleeps.
 
 What containers do is up to the test:
 

@@ -1,4 +1,4 @@
-"""What the agent asks of a container runtime: a dozen verbs, all idempotent where a crash could repeat them.
+"""The interface of a container runtime. Every operation that a crash could repeat is idempotent.
 
 The life of a container
 -----------------------

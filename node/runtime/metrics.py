@@ -1,4 +1,4 @@
-"""What the runtime part of the agent counts."""
+"""The container runtime's Prometheus metrics."""
 
 from __future__ import annotations
 

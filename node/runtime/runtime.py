@@ -1,4 +1,4 @@
-"""The runtime that runs on containerd's own API: its life, and which part does what.
+"""Implements the runtime interface on containerd's native API, by delegating to the parts in the subpackages.
 
     containers   those that were started, and their ends       starts     starting them      creation   making one in containerd
     sandboxes    what a pod has besides its containers         adoption   what ran on while no agent was there

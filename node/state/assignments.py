@@ -1,4 +1,4 @@
-"""What the control plane sent to this node, and what follows from it. Pure.
+"""The objects that the control plane assigned to this node, and the pod actions that follow from them. Pure.
 
 `Assignments` is the node's copy of the objects that the gateway sends: the pods bound to it, the ConfigMaps,
 Secrets and volume claims that those name, and all Nodes, Namespaces, Services and EndpointSlices. A session begins with
@@ -30,7 +30,7 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-Keep = Callable[[str, str, bytes | None], None]  # kind, key, the document; None: it is gone
+SaveObject = Callable[[str, str, bytes | None], None]  # kind, key, the document; None: it is gone
 KINDS: dict[str, type[KubeObject]] = {
     kind.KIND: kind
     for kind in (
@@ -97,7 +97,7 @@ class Assignments:
         self.revision = 0
         self.synced = False  # whether the state is complete as of some point in this session or an earlier one
         self._arrived: dict[str, set[str]] | None = None
-        self.keep: Keep = lambda _kind, _key, _document: None  # receives everything but pods, for the next agent
+        self.keep: SaveObject = lambda _kind, _key, _document: None  # receives everything but pods, for the next agent
 
     @property
     def pods(self) -> dict[str, Pod]:
@@ -146,7 +146,7 @@ class Assignments:
             message = event.object
             kind = KINDS.get(message.kind)
             if kind is None:
-                continue  # a newer gateway may send kinds that this agent does not know
+                continue  # a newer leader may send kinds that this agent does not know
             key = f"{message.namespace}/{message.name}" if message.namespace else message.name
             held = self.objects[message.kind]
             if event.kind == pb.WatchEvent.DELETED:

@@ -1,4 +1,4 @@
-"""What the control plane last said of ConfigMaps, Secrets, Services and the like: kept for an agent that starts while it is away.
+"""An on-disk cache of ConfigMaps, Secrets, Services and other objects, for an agent that starts without a control plane.
 
 Each object is a file of its own, so that a change costs as much as the object, whatever the cluster's size. They are written by a
 thread, a moment after they changed. Secrets are kept in a memory file system and never on the disk: they outlive the
@@ -29,7 +29,7 @@ from steersman._shared.files import open_atomically
 
 log = logging.getLogger(__name__)
 
-GATHER_S: Final = 0.5  # between a change and its writing: what changes often is written once
+BATCH_WINDOW_S: Final = 0.5  # between a change and its writing: what changes often is written once
 RETRY_S: Final = 10.0  # after a disk refused
 SECRET: Final = "Secret"  # noqa: S105 - a kind
 NO_NAMESPACE: Final = "-"
@@ -50,7 +50,7 @@ class ObjectFiles:
         self._ready = asyncio.Event()
 
     def prepare(self) -> None:
-        """Make the folders, that of Secrets in memory; without one no Secret is kept. Raises OSError."""
+        """Make the directories, that of Secrets in memory; without one no Secret is kept. Raises OSError."""
         for folder in (self._objects, self._secrets):
             folder.mkdir(exist_ok=True)
             folder.chmod(0o700)
@@ -89,7 +89,7 @@ class ObjectFiles:
         """Write what changes, until cancelled."""
         while True:
             await self._ready.wait()
-            await self._sleep(GATHER_S)
+            await self._sleep(BATCH_WINDOW_S)
             self._ready.clear()
             changes, self._waiting = self._waiting, {}
             try:
@@ -103,7 +103,7 @@ class ObjectFiles:
                 self._ready.set()
 
     def _write(self, changes: dict[Key, bytes | None], whole: bool) -> None:
-        """Raises OSError."""
+        """Write changed objects to disk. Raises OSError."""
         for (kind, key), document in changes.items():
             if kind == SECRET and not self._secrets.is_mount():
                 continue

@@ -27,7 +27,7 @@ REFRESH_SHARE: Final = 0.8  # of a token's life; the rest is for a control plane
 REFRESH_AT_LATEST_S: Final = 24 * 3600.0
 RETRY_S: Final = 10.0  # after a refresh that failed
 
-Ask = Callable[[node_pb2.AccountTokenRequest], Awaitable[node_pb2.AccountTokenResponse]]  # raises TokenError
+RequestToken = Callable[[node_pb2.AccountTokenRequest], Awaitable[node_pb2.AccountTokenResponse]]  # raises TokenError
 TokenSpec = tuple[str, int]  # audience, seconds
 
 
@@ -36,7 +36,7 @@ class TokenError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
+class _CachedToken:
     token: str
     due: float  # when to fetch the next: seconds since the epoch
     ends: float
@@ -81,11 +81,11 @@ class ServiceAccountTokens:
         pods_root: where the pods' directories are.
     """
 
-    def __init__(self, ask: Ask, pods_root: Path, clock: Clock) -> None:
+    def __init__(self, ask: RequestToken, pods_root: Path, clock: Clock) -> None:
         self._ask = ask
         self._root = pods_root
         self._clock = clock
-        self._held: dict[str, dict[TokenSpec, _Held]] = {}
+        self._held: dict[str, dict[TokenSpec, _CachedToken]] = {}
 
     def of(self, uid: str) -> dict[TokenSpec, str]:
         """The tokens of a pod."""
@@ -125,7 +125,7 @@ class ServiceAccountTokens:
         """The pod is gone."""
         self._held.pop(uid, None)
 
-    async def _fetch(self, pod: Pod, wanted: TokenSpec) -> _Held:
+    async def _fetch(self, pod: Pod, wanted: TokenSpec) -> _CachedToken:
         audience, seconds = wanted
         response = await self._ask(
             node_pb2.AccountTokenRequest(
@@ -138,7 +138,7 @@ class ServiceAccountTokens:
         )
         return _token(response.token, self._now(), float(response.life_seconds))
 
-    def _left_by_another(self, pod: Pod, where: str) -> _Held | None:
+    def _left_by_another(self, pod: Pod, where: str) -> _CachedToken | None:
         with suppress(OSError, UnicodeDecodeError):
             token = (self._root / pod.uid / "volumes" / where).read_text("ascii")
             made, ends = times(token)
@@ -151,5 +151,5 @@ class ServiceAccountTokens:
         return self._clock.monotonic()
 
 
-def _token(token: str, made: float, life: float) -> _Held:
-    return _Held(token, made + min(life * REFRESH_SHARE, REFRESH_AT_LATEST_S), made + life)
+def _token(token: str, made: float, life: float) -> _CachedToken:
+    return _CachedToken(token, made + min(life * REFRESH_SHARE, REFRESH_AT_LATEST_S), made + life)

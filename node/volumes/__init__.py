@@ -1,1 +1,1 @@
-"""A pod's volumes: a file for each source, and `volumes`, which joins them."""
+"""Pods' volumes: one module for each volume source, and `volumes`, which combines them."""

@@ -20,7 +20,7 @@ DATA, DATA_NEW = "..data", "..data_tmp"
 
 def write_payload(directory: Path, files: Payload, version: str, group: int | None = None) -> bool:
     """Make a directory show exactly `files`, atomically; `version` names the new data. False: it did already."""
-    if _shown(directory) == {path: (file.content, _mode(file, group)) for path, file in files.items()}:
+    if _current_files(directory) == {path: (file.content, _mode(file, group)) for path, file in files.items()}:
         return False
     data = directory / f"..{version}"
     shutil.rmtree(data, ignore_errors=True)
@@ -56,7 +56,7 @@ def _mode(file: File, group: int | None) -> int:
     return file.mode | 0o440 if group is not None else file.mode
 
 
-def _shown(directory: Path) -> dict[str, tuple[bytes, int]] | None:
+def _current_files(directory: Path) -> dict[str, tuple[bytes, int]] | None:
     data = directory / DATA
     if not data.is_symlink():
         return None

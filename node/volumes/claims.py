@@ -1,4 +1,4 @@
-"""Volumes that plug-ins serve: those of claims, and sources outside of the node that a pod names itself."""
+"""Finds the plug-in for a claim's PersistentVolume, or for an inline nfs or csi volume."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes.hostpath import HostPathPlugin
 from node.volumes.local import LocalPlugin
 from node.volumes.nfs import NfsPlugin
-from node.volumes.plugin import Use, VolumePlugin
+from node.volumes.plugin import VolumePlugin, VolumeUse
 from steersman._shared.intree import DRIVERS
 from steersman.references import claim_name
 from steersman.types.core import Pod, Volume
@@ -19,12 +19,22 @@ from steersman.types.core import Pod, Volume
 Plugins = Mapping[str, VolumePlugin]  # by source
 
 INLINE: Final = ("csi", "nfs")  # sources that a pod may name itself, each a field of `Volume`
-OTHERS: Final = ("csi", "fc", "flexVolume", "flocker", "glusterfs", "iscsi", "quobyte", "scaleIO", "storageos")
+UNSUPPORTED_SOURCES: Final = (
+    "csi",
+    "fc",
+    "flexVolume",
+    "flocker",
+    "glusterfs",
+    "iscsi",
+    "quobyte",
+    "scaleIO",
+    "storageos",
+)
 HOSTNAME: Final = "kubernetes.io/hostname"  # a node's label: its name
 
 
 def sources(notes: Path, mounts: Path) -> tuple[VolumePlugin, ...]:
-    """The plug-ins that need nothing but this host. For the folders see `LocalPlugin`."""
+    """The plug-ins that need nothing but this host. For the directories see `LocalPlugin`."""
     return LocalPlugin(notes, mounts / "local"), HostPathPlugin(), NfsPlugin(mounts / "nfs")
 
 
@@ -37,7 +47,7 @@ def _inline(volume: Volume) -> str:
     return next((source for source in INLINE if getattr(volume, source) is not None), "")
 
 
-def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tuple[VolumePlugin, Use]:
+def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tuple[VolumePlugin, VolumeUse]:
     """The plug-in that serves a volume, and what the pod wants of it.
 
     Raises:
@@ -47,7 +57,7 @@ def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tu
         if source not in plugins:
             raise ConfigError(f"{source} is not supported by this agent")
         spec = getattr(volume, source)
-        return plugins[source], Use(pod, volume.name, spec, None, bool(spec.get("readOnly")), around)
+        return plugins[source], VolumeUse(pod, volume.name, spec, None, bool(spec.get("readOnly")), around)
     found = volume_of(pod, volume, around)
     if around.node and (places := _places(found)) is not None and around.node not in places:
         raise ConfigError(f'persistentvolume "{found.name}" is on {" and ".join(sorted(places))}, not on {around.node}')
@@ -55,7 +65,7 @@ def find(pod: Pod, volume: Volume, around: Surroundings, plugins: Plugins) -> tu
     if not source:
         raise ConfigError(_unserved(found, plugins))
     read_only = bool((volume.persistent_volume_claim or {}).get("readOnly"))
-    return plugins[source], Use(pod, volume.name, found.spec[source], found, read_only, around)
+    return plugins[source], VolumeUse(pod, volume.name, found.spec[source], found, read_only, around)
 
 
 def volume_of(pod: Pod, volume: Volume, around: Surroundings) -> PersistentVolume:
@@ -92,6 +102,6 @@ def _unserved(volume: PersistentVolume, plugins: Plugins) -> str:
     for name, driver in DRIVERS.items():
         if name in volume.spec:
             return f"{name} was removed from Kubernetes: create the volume with the CSI driver {driver}"
-    known = next((name for name in OTHERS if name in volume.spec), "its volume source")
+    known = next((name for name in UNSUPPORTED_SOURCES if name in volume.spec), "its volume source")
     served = " and ".join(sorted(plugins))
     return f'persistentvolume "{volume.name}": {known} is not supported by this agent (supported: {served})'

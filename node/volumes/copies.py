@@ -1,4 +1,4 @@
-"""Volumes that begin as copies of others on this host (a claim's `dataSource`).
+"""Clones volumes on this host (a claim's `dataSource`).
 
 A copy holds what the original held at one point in time: the file system of an image is frozen while it is copied, so
 its pods' writes wait until then. On disks that share blocks between files (XFS, Btrfs) that is no time at all. What has
@@ -62,7 +62,7 @@ def _frozen(place: Path, notes: Path) -> Iterator[None]:
 
 
 def thaw(notes: Path) -> None:
-    """Thaw the file systems that an earlier agent froze. `notes` is the folder of notes."""
+    """Thaw the file systems that an earlier agent froze. `notes` is the directory of notes."""
     for note in notes.glob(f"{FROZEN}*"):
         with suppress(OSError):  # it was not frozen yet, or no longer
             _control(Path(note.read_text()), FITHAW)

@@ -35,7 +35,7 @@ AUTOCLEAR, DIRECT_IO = 4, 16  # such flags
 LOOP_INFO: Final = struct.Struct("=QQ216x")  # loop_info64: device and inode of the image, …
 CLEAN, RECOVER = 1, 4  # of ext4's superblock: it was unmounted, and without errors; its journal has to be replayed
 CAP_SYS_RESOURCE: Final = 24
-LOST: Final = "lost+found"  # databases treat a non-empty directory as in use
+LOST_AND_FOUND: Final = "lost+found"  # databases treat a non-empty directory as in use
 EXT4_MAGIC: Final = 0xEF53
 SPARSE_INODES: Final = 8192  # in a block group of images that earlier versions formatted: one inode for four blocks
 MINIMUM_ROOM: Final = 16 * MEBIBYTE  # on the disk below a sparse image: with less, it counts as full
@@ -178,7 +178,7 @@ def mount(image: Path, place: Path, size: int, *, discard: bool = True) -> None:
         with _new_device(image) as device:
             kernel.mount(device, place, "ext4", data=options)
     # e2fsck recreates lost+found with one block. Only that of mkfs is larger.
-    _finish(place, new=(place / LOST).is_dir() and (place / LOST).stat().st_size > BLOCK)
+    _finish(place, new=(place / LOST_AND_FOUND).is_dir() and (place / LOST_AND_FOUND).stat().st_size > BLOCK)
 
 
 def _unmount(place: Path) -> None:
@@ -206,13 +206,13 @@ def _release_failed(image: Path, place: Path) -> None:
 
 def _finish(place: Path, *, new: bool) -> None:
     """Remove an empty lost+found. If the volume may be `new` and is as mkfs left it, open it to everybody first."""
-    if not (place / LOST).is_dir():
+    if not (place / LOST_AND_FOUND).is_dir():
         return
     root = place.stat()
-    if new and (root.st_uid, root.st_mode & 0o7777) == (0, 0o755) and list(place.iterdir()) == [place / LOST]:
+    if new and (root.st_uid, root.st_mode & 0o7777) == (0, 0o755) and list(place.iterdir()) == [place / LOST_AND_FOUND]:
         place.chmod(0o777)
     with suppress(OSError):  # it holds files that e2fsck has rescued
-        (place / LOST).rmdir()
+        (place / LOST_AND_FOUND).rmdir()
 
 
 def _check_and_grow(image: Path, size: int) -> None:

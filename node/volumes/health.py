@@ -49,7 +49,7 @@ def observe(volume: PersistentVolume, notes: Path) -> VolumeState | None:
     path, image = provisioned.path_of(volume), provisioned.image_of(volume)
     if shared.is_shared(volume) and not path.parent.is_mount():
         return None  # this node's mount says nothing about the data
-    with provisioned.turn(volume):
+    with provisioned.volume_lock(volume):
         if provisioned.is_missing(volume, notes):
             layout = provisioned.expected_layout(volume, notes)
             return VolumeState(
@@ -111,7 +111,7 @@ class VolumeMonitor:
         self._settled: dict[str, str] = {}  # by uid: the resource version that showed the volume's state
         self._repair_errors: dict[str, str] = {}  # by uid
 
-    def look(self) -> None:
+    def wake(self) -> None:
         """The node's volumes or pods changed: a volume may have been created just now."""
         self._changed.set()
 

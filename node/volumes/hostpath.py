@@ -1,4 +1,4 @@
-"""hostPath: what is on the host already."""
+"""hostPath volumes: files and directories of the host."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from node.podspec.environment import ConfigError
 from node.volumes import provisioned, shared
 from node.volumes.interface import make_directory
-from node.volumes.plugin import Use, VolumePlugin, VolumeUsage
+from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman._shared.localvolumes import is_local
 from steersman.types.core import HostPathVolumeSource
 
@@ -43,14 +43,14 @@ class HostPathPlugin(VolumePlugin):
 
     source = "hostPath"
 
-    def set_up(self, use: Use) -> Path:
+    def set_up(self, use: VolumeUse) -> Path:
         if use.volume is not None and is_local(use.volume):
             return shared.prepare(use.volume, Path(use.source["path"]))
         source = HostPathVolumeSource.from_dict(dict(use.source))
         check(source)
         return Path(source.path)
 
-    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
+    def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         if use.volume is not None and is_local(use.volume):
             return provisioned.measure(use.volume, place)
         return super().measure(use, place)

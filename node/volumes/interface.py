@@ -1,4 +1,4 @@
-"""What all sources of volumes share: how they fail, whom files belong to, how directories are made."""
+"""Helpers that all volume sources share: errors, file ownership and directory creation."""
 
 from __future__ import annotations
 

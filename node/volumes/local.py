@@ -10,7 +10,7 @@ from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.volumes import provisioned
 from node.volumes.ownership import give_to_pod
-from node.volumes.plugin import Use, VolumePlugin, VolumeUsage, of_file_system
+from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse, of_file_system
 from node.volumes.podmounts import PodMounts
 from steersman._shared.localvolumes import is_local
 
@@ -25,7 +25,7 @@ class _Writers:
 
 
 class LocalPlugin(VolumePlugin):
-    """`notes` is the folder of notes of what is made here, `mounts` the one of mounts for single pods."""
+    """`notes` is the directory of notes of what is made here, `mounts` the one of mounts for single pods."""
 
     source = "local"
 
@@ -35,7 +35,7 @@ class LocalPlugin(VolumePlugin):
         self._writers: dict[str, _Writers] = {}  # by volume
         self._writers_lock = threading.Lock()
 
-    def set_up(self, use: Use) -> Path:
+    def set_up(self, use: VolumeUse) -> Path:
         assert use.volume is not None
         path = provisioned.prepare(use.volume, self._notes) if is_local(use.volume) else Path(use.source["path"])
         if not path.exists():
@@ -56,7 +56,7 @@ class LocalPlugin(VolumePlugin):
             self._apply_fs_group(use.volume.name, use, path)
         return path
 
-    def _apply_fs_group(self, volume: str, use: Use, path: Path) -> None:
+    def _apply_fs_group(self, volume: str, use: VolumeUse, path: Path) -> None:
         """Apply fsGroup for a volume's first pod only, as the kubelet does: a running pod may rely on its files' modes."""
         with self._writers_lock:
             writers = self._writers.setdefault(volume, _Writers())
@@ -66,7 +66,7 @@ class LocalPlugin(VolumePlugin):
                 give_to_pod(path, use.pod)
             writers.owned = True
 
-    def needs_remount(self, use: Use, place: Path) -> bool:
+    def needs_remount(self, use: VolumeUse, place: Path) -> bool:
         return (
             use.volume is not None
             and is_local(use.volume)
@@ -80,11 +80,11 @@ class LocalPlugin(VolumePlugin):
             self._writers = {volume: writers for volume, writers in self._writers.items() if writers.pods}
         self._mounts.release(pod_uid)
 
-    def refresh(self, use: Use) -> None:
+    def refresh(self, use: VolumeUse) -> None:
         if use.volume is not None and is_local(use.volume):
             provisioned.grow(use.volume)
 
-    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
+    def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         if use.is_block or use.volume is None:
             return None
         return provisioned.measure(use.volume, place) if is_local(use.volume) else of_file_system(place)

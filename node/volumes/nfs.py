@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from node.podspec.environment import ConfigError
-from node.volumes.plugin import Use, VolumePlugin
+from node.volumes.plugin import VolumePlugin, VolumeUse
 from node.volumes.podmounts import PodMounts
 
 HELPER: Final = "mount.nfs"
@@ -23,7 +23,7 @@ class NfsPlugin(VolumePlugin):
     def __init__(self, folder: Path) -> None:
         self._mounts = PodMounts(folder)
 
-    def set_up(self, use: Use) -> Path:
+    def set_up(self, use: VolumeUse) -> Path:
         if shutil.which(HELPER) is None:
             raise ConfigError(f"{HELPER} is not installed on this node: install the package nfs-common")
         server = use.source["server"]

@@ -1,5 +1,5 @@
-"""What a source of PersistentVolumes is to the agent. To add one, write its `VolumePlugin` in a file of its own and
-name it in `claims.sources`.
+"""The interface of a PersistentVolume plug-in. To add one, write a `VolumePlugin` in its own file and list it in
+`claims.sources`.
 
     set_up ─► (refresh, measure)* ─► tear_down
 
@@ -27,7 +27,7 @@ class NotReadyYetError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Use:
+class VolumeUse:
     """A pod's use of a volume.
 
     Attributes:
@@ -77,22 +77,22 @@ class VolumePlugin(ABC):
     source: ClassVar[str]
 
     @abstractmethod
-    def set_up(self, use: Use) -> Path:
+    def set_up(self, use: VolumeUse) -> Path:
         """Attach, stage and mount a volume for a pod; return its path: a directory, or the device if it is a
         block volume.
         """
 
-    def refresh(self, use: Use) -> None:  # noqa: B027 - most have nothing to do
+    def refresh(self, use: VolumeUse) -> None:  # noqa: B027 - most have nothing to do
         """Something that a running pod names changed: let its volume have the size that the PersistentVolume has by now."""
 
-    def needs_remount(self, use: Use, place: Path) -> bool:  # noqa: ARG002 - most never do
+    def needs_remount(self, use: VolumeUse, place: Path) -> bool:  # noqa: ARG002 - most never do
         """Whether `set_up` must run again before a container starts; `place` is what it returned."""
         return False
 
     def tear_down(self, pod_uid: str) -> None:  # noqa: B027 - likewise
         """Take away what was made for a pod, whichever agent made it. The data stays."""
 
-    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
+    def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         """How full a volume is; `place` is what `set_up` returned. None: it can't be measured."""
         return None if use.is_block else of_file_system(place)
 

@@ -1,4 +1,4 @@
-"""Mounts that are made for one pod each, below a folder of their own: FOLDER/POD'S UID/VOLUME.
+"""Per-pod mounts, at DIRECTORY/POD_UID/VOLUME.
 
 The file system behind them may be the same: the kernel knows. So tearing down a pod need not check who else uses it.
 """
@@ -11,7 +11,7 @@ from pathlib import Path
 from node.host import mounts as kernel
 from node.host.commands import run
 from node.volumes.interface import make_directory
-from node.volumes.plugin import Use
+from node.volumes.plugin import VolumeUse
 
 
 class PodMounts:
@@ -20,7 +20,7 @@ class PodMounts:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
 
-    def mount(self, use: Use, kind: str, source: str, options: Sequence[str] = ()) -> Path:
+    def mount(self, use: VolumeUse, kind: str, source: str, options: Sequence[str] = ()) -> Path:
         """Attach a file system for a pod. `kind` is its type, or "bind" for a directory of this host. Raises OSError."""
         place = self._folder / use.pod.uid / use.name
         make_directory(self._folder, Path(self._folder.anchor))

@@ -1,4 +1,4 @@
-"""What is made on this host for claims of the class `local`: a directory for each, or a device, held to the size of its volume.
+"""Provisions volumes of the StorageClass `local` on this host: a directory or a block device, with a size limit.
 
     PARENT/pvc-…        where its pods find it
     PARENT/pvc-….img    the sparse image that is mounted there, or that is the device of a block volume
@@ -57,12 +57,12 @@ log = logging.getLogger(__name__)
 RETRY_S: Final = 10.0  # after a directory could not be deleted
 RESERVED_UP_TO: Final = 1 << 30  # bytes: larger images are sparse, because claims often ask for far more than they use
 # By directory name: several of its pods may begin at once.
-_turns: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
+_volume_locks: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)
 
 
-def turn(volume: PersistentVolume) -> threading.Lock:
+def volume_lock(volume: PersistentVolume) -> threading.Lock:
     """The lock that is held while a volume's files are changed or examined."""
-    return _turns[path_of(volume).name]
+    return _volume_locks[path_of(volume).name]
 
 
 def description_of(path: Path) -> Path:
@@ -116,13 +116,13 @@ def is_missing(volume: PersistentVolume, notes: Path) -> bool:
 
 
 def prepare(volume: PersistentVolume, notes: Path) -> Path:
-    """Where a volume lies, a directory or a device; made if it is not there yet. `notes` is the folder of notes.
+    """Where a volume lies, a directory or a device; made if it is not there yet. `notes` is the directory of notes.
 
     Raises:
         ConfigError: its data is not where it was, or it can't be provided on this host.
         OSError
     """
-    with turn(volume):
+    with volume_lock(volume):
         path, image = path_of(volume), image_of(volume)
         if is_missing(volume, notes):
             raise ConfigError(missing_message(volume, path))
@@ -183,7 +183,7 @@ def _note(volume: PersistentVolume, notes: Path) -> None:
 def copy(volume: PersistentVolume, notes: Path) -> None:
     """Make a volume that begins as a copy of another one, if it is not there yet. Raises ConfigError, OSError."""
     original, path = Path(volume.metadata.annotations[COPY_OF]), path_of(volume)
-    with _turns[original.name], turn(volume):
+    with _volume_locks[original.name], volume_lock(volume):
         if expected_layout(volume, notes):
             return  # if the copy was lost, today's contents of the original are no substitute
         if not path.exists() and not image_of(volume).exists():
@@ -242,7 +242,7 @@ def _make_directory(volume: PersistentVolume) -> None:
 
 def grow(volume: PersistentVolume) -> None:
     """Let a volume that is in use have the size that it is to have by now. Raises OSError."""
-    with turn(volume):
+    with volume_lock(volume):
         _grow(volume)
 
 
@@ -279,7 +279,7 @@ def to_copy(volume: PersistentVolume) -> bool:
 
 def delete(volume: PersistentVolume, notes: Path) -> None:
     """Delete the data, if the volume's policy says so, and forget it. Raises ConfigError, OSError."""
-    with turn(volume):  # somebody may be copying it
+    with volume_lock(volume):  # somebody may be copying it
         _delete(volume, notes)
 
 
@@ -334,7 +334,7 @@ class ProvisionedVolumes:
     def _is_there(self, volume: PersistentVolume) -> bool:
         return volume.uid not in self._gone and (not to_copy(volume) or volume.uid in self._copied)
 
-    def look(self) -> None:
+    def wake(self) -> None:
         """Volumes changed. Report new ones at once, even during deletions, or they might go before their data."""
         self._changed()
         self._requested.set()

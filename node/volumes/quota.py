@@ -1,4 +1,4 @@
-"""Project quotas: the kernel holds all that lies below a directory to a size (ext4 and xfs, mounted with `prjquota`).
+"""Project quotas: the kernel limits the size of a directory tree (ext4 and xfs, mounted with `prjquota`).
 
 A project is a number that a directory gives to whatever is made in it; its limit is the file system's. `statvfs` of
 such a directory returns the limit and what is left of it. See quotactl(2) and ioctl_xfs_fsgetxattr(2).

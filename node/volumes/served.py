@@ -1,4 +1,4 @@
-"""The volumes of running pods that plug-ins serve: which exist, where, and which threads may still work on them.
+"""Tracks the plug-in volumes of running pods: which exist, where they are mounted, and which threads still use them.
 
 A pod that stops does not wait for what was begun for it; the thread goes on. So a pod's end waits for such a thread,
 and what comes later still is refused: nothing is mounted for a pod that is gone.
@@ -14,22 +14,22 @@ from pathlib import Path
 
 from node.podspec.environment import ConfigError, Surroundings
 from node.volumes import claims
-from node.volumes.plugin import Use, VolumePlugin, VolumeUsage
+from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod, Volume
 
 
 @dataclass(frozen=True, slots=True)
-class Served:
+class MountedVolume:
     """A volume that is set up."""
 
     plugin: VolumePlugin
-    use: Use
+    use: VolumeUse
     place: Path
 
 
 @dataclass(slots=True)
 class _Pod:
-    volumes: dict[str, Served] = field(default_factory=dict)  # by name
+    volumes: dict[str, MountedVolume] = field(default_factory=dict)  # by name
     working: threading.Lock = field(default_factory=threading.Lock)
     gone: bool = False
 
@@ -42,21 +42,21 @@ class ServedVolumes:
         self._pods: defaultdict[str, _Pod] = defaultdict(_Pod)
         self._alone: dict[str, str] = {}  # by volume that one pod may have to itself: that pod's uid
 
-    def find(self, pod_uid: str, name: str) -> Served | None:
+    def find(self, pod_uid: str, name: str) -> MountedVolume | None:
         """A volume that is set up."""
         return self._pods[pod_uid].volumes.get(name) if pod_uid in self._pods else None
 
     def set_up(self, pod: Pod, volume: Volume, around: Surroundings) -> None:
-        """Raises ConfigError, OSError."""
+        """Set up one volume of a pod through its plug-in. Raises ConfigError, OSError."""
         held = self._pods[pod.uid]
         plugin, use = claims.find(pod, volume, around, self._plugins)
         with held.working:
             if held.gone:
                 raise ConfigError(f"pod {pod.key} no longer exists")
             self._refuse_second(use)
-            held.volumes[volume.name] = Served(plugin, use, plugin.set_up(use))
+            held.volumes[volume.name] = MountedVolume(plugin, use, plugin.set_up(use))
 
-    def _refuse_second(self, use: Use) -> None:
+    def _refuse_second(self, use: VolumeUse) -> None:
         """Keep a volume of the mode ReadWriteOncePod to one pod, also where no scheduler was asked. Raises ConfigError."""
         volume = use.volume
         if volume is None or "ReadWriteOncePod" not in volume.spec.get("accessModes", ()):
@@ -74,7 +74,7 @@ class ServedVolumes:
         with held.working:
             if not held.gone:
                 before.plugin.refresh(use)
-                held.volumes[volume.name] = Served(before.plugin, use, before.place)
+                held.volumes[volume.name] = MountedVolume(before.plugin, use, before.place)
 
     def remount_if_needed(self, pod_uid: str, name: str) -> None:
         """Set up a volume again if its mount has failed since. Raises ConfigError, OSError."""

@@ -1,4 +1,4 @@
-"""The class `shared`: each claim has a directory in one that all nodes have mounted, so its pods may run anywhere.
+"""The StorageClass `shared`: each claim is a subdirectory of a mount that all nodes share, so its pods can run on any node.
 
 The cluster's administrator mounts it (`steer lab up --shared-storage`, the Ansible role `storage`). Nothing holds the
 directories to their sizes.
@@ -19,7 +19,10 @@ def is_shared(volume: PersistentVolume) -> bool:
 
 
 def check(path: Path) -> None:
-    """Raises ConfigError where the nodes' common directory is not mounted: nobody else would see what is written there."""
+    """Check that the shared storage is mounted.
+
+    Raises ConfigError where the nodes' common directory is not mounted: nobody else would see what is written there.
+    """
     if not path.parent.is_mount():
         raise ConfigError(f'the shared storage is not mounted at "{path.parent}"')
 

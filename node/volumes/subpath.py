@@ -1,4 +1,4 @@
-"""Parts of volumes (subPath): found without following links, and held by a mount where a pod could swap them.
+"""Resolves subPaths without following symbolic links, and pins each with a bind mount where a pod could replace it.
 
 The subPath that a container sees is held by a mount of its own: another container of the pod could put a link to the
 host's files in its place just before it is mounted.
@@ -16,7 +16,7 @@ from pathlib import Path
 from node.host import mounts as kernel
 
 
-def held(top: Path, parts: Iterable[str], place: Path) -> Path:
+def bind_mount(top: Path, parts: Iterable[str], place: Path) -> Path:
     """Mount what lies below a directory at a place of its own, instead of what an earlier attempt had there. Raises OSError."""
     kernel.unmount(place)
     if place.is_dir():

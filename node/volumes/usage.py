@@ -1,4 +1,4 @@
-"""How much of a disk a directory takes."""
+"""Measures the disk usage of a directory tree."""
 
 from __future__ import annotations
 

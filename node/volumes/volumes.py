@@ -1,4 +1,4 @@
-"""The volumes of all pods: made before their containers, kept up to date while they run, gone after them.
+"""Sets up pods' volumes before their containers start, keeps them up to date, and tears them down afterwards.
 
 Except for hostPath and what plug-ins serve (`served`), every volume is below the pod's own directory, so that cleaning
 up after a crash is unmounting and deleting that directory. Secrets lie in a memory file system and leave no trace on
@@ -27,14 +27,14 @@ from node.volumes.atomicwriter import DATA, write_payload
 from node.volumes.interface import VolumeError, VolumeWaits, group_of, make_directory
 from node.volumes.payload import payload
 from node.volumes.plugin import NotReadyYetError, VolumePlugin, VolumeUsage
-from node.volumes.served import Served, ServedVolumes
-from node.volumes.subpath import held, opened
+from node.volumes.served import MountedVolume, ServedVolumes
+from node.volumes.subpath import bind_mount, opened
 from steersman import quantity
 from steersman.types.core import Container, Pod, Volume
 
 VOLUMES, PARTS = "volumes", "parts"  # in a pod's directory: its volumes, and mounts of parts of them
 CLAIM_PARTS = "claimparts"  # beside the pods' directories: mounts of parts of their claims
-MADE = "claimvolumes"  # there, too: notes of the volumes that were made here (`provisioned`)
+PROVISIONED_RECORDS = "claimvolumes"  # there, too: notes of the volumes that were made here (`provisioned`)
 POD_MOUNTS = "podmounts"  # there, too: what plug-ins mount for single pods
 
 
@@ -44,7 +44,7 @@ class Volumes:
     def __init__(self, pods_root: Path, plugins: Iterable[VolumePlugin] = ()) -> None:
         self._root = pods_root
         self._parts = pods_root.parent / CLAIM_PARTS
-        self.made = pods_root.parent / MADE
+        self.made = pods_root.parent / PROVISIONED_RECORDS
         self._served = ServedVolumes((*claims.sources(self.made, pods_root.parent / POD_MOUNTS), *plugins))
         self._turns: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)  # by pod: who writes its files
 
@@ -54,7 +54,7 @@ class Volumes:
             return self._find(pod, volume).place
         return Path(volume.host_path.path) if volume.host_path else self._root / pod.uid / VOLUMES / volume.name
 
-    def _find(self, pod: Pod, volume: Volume) -> Served:
+    def _find(self, pod: Pod, volume: Volume) -> MountedVolume:
         found = self._served.find(pod.uid, volume.name)
         if found is None:
             raise VolumeError(volume.name, f'volume "{volume.name}" is not set up yet')
@@ -196,9 +196,9 @@ class Volumes:
             raise VolumeError(volume.name, f"subPath {wanted!r} is not in image {volume.image.reference!r}")
         try:
             if claims.is_served(volume):
-                return held(top, path.relative_to(top).parts, self._parts / pod.uid / name)
+                return bind_mount(top, path.relative_to(top).parts, self._parts / pod.uid / name)
             if volume.empty_dir is not None:
-                return held(top, path.relative_to(top).parts, self._root / pod.uid / PARTS / name)
+                return bind_mount(top, path.relative_to(top).parts, self._root / pod.uid / PARTS / name)
             if not path.exists():
                 os.close(opened(top, path.relative_to(top).parts))
         except OSError as error:

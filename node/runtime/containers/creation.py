@@ -1,4 +1,4 @@
-"""Making a container in containerd: a snapshot for its files, its record, its task, and the start of that.
+"""Creates a container in containerd: its snapshot, its record and its task, and then starts the task.
 
 The first two go side by side. The snapshot needs no lease: it is labelled as a root of garbage collection and removed by hand.
 
@@ -24,7 +24,7 @@ import grpc
 import grpc.aio
 import msgspec
 
-from node.runtime.client import CALL_S, Containerd, both, explained, wrap
+from node.runtime.client import CALL_S, Containerd, explained, run_both, wrap
 from node.runtime.containerd import containers_pb2, snapshots_pb2, tasks_pb2, types_pb2
 from node.runtime.containers import records, rootfs
 from node.runtime.containers.records import LABEL
@@ -93,7 +93,7 @@ class ContainerCreator:
                 raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{doing}: {error}") from error
         with explained(CREATE_CONTAINER_ERROR, doing):
             if spec.image.chain_id in self._passwd:
-                layers, _ = await both(
+                layers, _ = await run_both(
                     self._prepare(container_id, spec), self._create_record(container_id, spec, pid_namespace_of)
                 )
             else:

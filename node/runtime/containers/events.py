@@ -1,4 +1,4 @@
-"""containerd's events: which containers end, for as long as the runtime lives.
+"""Subscribes to containerd's events to learn of container exits, and resubscribes after failures.
 
 containerd sends them only to current subscribers. So each (re)connection first proves that its
 subscription works (it publishes a probe and waits to see it), and then has the whole state read: every exit is either

@@ -1,4 +1,4 @@
-"""Mounts images' files, read-only, on the host: what pods mount as volumes of kind `image`.
+"""Mounts images read-only on the host, for pods' volumes of type `image`.
 
 Each has a snapshot of its own, though nobody writes to it: it keeps containerd from deleting the layers below while they are in
 use, also when the image's name moves on. A file in this runtime's directory says which there are, before they are made.

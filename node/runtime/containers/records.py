@@ -1,4 +1,4 @@
-"""What is kept of a container, so that the next agent knows it again: labels on containerd's record, and small files.
+"""The container metadata that the next agent adopts: labels on containerd's record, and small files.
 
 The labels say whose container it is and never change; the files beside its pipes say when it started and how it ended.
 """

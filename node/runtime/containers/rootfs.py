@@ -1,4 +1,4 @@
-"""What is taken from an image's files before anything runs in it: its users, and the content of its volumes.
+"""Reads from an image's file system before a container starts: its users, and the content of its volumes.
 
 The files may be in any layer and may be symbolic links, absolute ones too, so the root file system is mounted and
 entered: by a thread with a mount namespace and a root directory of its own, which vanish with it. Nothing of it can be

@@ -1,4 +1,4 @@
-"""What a pod has before its first container and until after its last: namespaces, a cgroup, and volumes that are images.
+"""Creates and removes pod sandboxes: the namespaces, the cgroup and the image volumes that outlive a pod's containers.
 
 <state>/sandboxes/<pod uid>/      see `namespaces`
 <state>/imagevolumes/<pod uid>/   see `imagevolumes`

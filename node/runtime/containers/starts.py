@@ -1,4 +1,4 @@
-"""Starting containers: each once, not too many at a time, and again when a shim ended under a start.
+"""Starts containers: each only once, with limited concurrency, and with a retry if the shim exits during the start.
 
 `creation` makes the container in containerd. A start runs to its end even when its caller is cancelled: half a
 container is never left behind.
@@ -14,7 +14,7 @@ from pathlib import Path
 
 from node.runtime import metrics
 from node.runtime.background import BackgroundTasks
-from node.runtime.client import shim_went
+from node.runtime.client import is_shim_exit
 from node.runtime.containers import pause, records, signals
 from node.runtime.containers.creation import ContainerCreator
 from node.runtime.containers.tracking import Containers, Entry
@@ -124,7 +124,7 @@ class ContainerStarter:
             except BaseException as error:
                 await asyncio.shield(self._containers.discard(container_id))
                 del under_way[container_id]
-                if not shim_went(error) or self._clock.monotonic() > deadline:
+                if not is_shim_exit(error) or self._clock.monotonic() > deadline:
                     raise
                 log.info(
                     "the containerd shim exited while a container was starting, retrying %s",

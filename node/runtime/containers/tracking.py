@@ -1,4 +1,4 @@
-"""The containers that were started, and their ends.
+"""Tracks started containers until they exit and are removed.
 
 Each exit is recorded in a file beside the container's pipes before its task is deleted, so that the agent, at any later
 time, can say how the container ended.

@@ -154,7 +154,7 @@ class Images:
         return self._known.get(str(reference.parse(name)))
 
     async def is_outdated(self, name: str) -> bool:
-        """See Runtime.is_outdated."""
+        """Whether an image should be pulled again. See Runtime.is_outdated."""
         ref = reference.parse(name)
         known = self._known.get(str(ref))
         if self._cluster is None or known is None or ref.digest:
@@ -183,7 +183,7 @@ class Images:
     # --- pulling --------------------------------------------------------------------------------------------------
 
     async def pull(self, name: str, auths: Sequence[RegistryAuth], *, cluster_only: bool = False) -> Image:
-        """See Runtime.pull."""
+        """Pull an image. See Runtime.pull."""
         request = _Request(reference.parse(name), tuple(auths), cluster_only)
         task = self._pulling.get(request)
         if task is None:

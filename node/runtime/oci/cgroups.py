@@ -1,4 +1,4 @@
-"""Control groups: where containers are put, what they may use, what they used. Versions 1 and 2.
+"""Creates the cgroups of pods and containers, sets their limits and reads their usage, for cgroup v1 and v2.
 
     /<parent>/pod<uid>/<container id>
 

@@ -1,4 +1,4 @@
-"""Which program runs a pod's containers: the handler that its RuntimeClass names.
+"""Resolves a RuntimeClass's handler to the OCI runtime that runs the pod's containers.
 
 A handler needs no configuration. It is a shim of containerd's (`runsc` is containerd-shim-runsc-v1), or a program that takes
 runc's place under runc's shim (`crun`, `youki`), found by its name.

@@ -1,4 +1,4 @@
-"""Which system calls a container may make: its `seccompProfile`.
+"""Loads the seccomp profile that a container's `seccompProfile` names.
 
 `Unconfined` is no filter. `Localhost` is a file that the node's administrator wrote, in the OCI's form, below a directory of
 the node. `RuntimeDefault` is containerd's own profile, which depends on the container's capabilities. containerd has it in

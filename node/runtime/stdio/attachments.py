@@ -21,7 +21,7 @@ from node.runtime.interface import Stream
 from node.runtime.stdio.inputs import Stdin
 from node.runtime.stdio.logs import Tap
 
-ONCE = "stdin-once"  # a file beside the FIFO that says so, for agents to come
+STDIN_ONCE_FILE = "stdin-once"  # a file beside the FIFO that says so, for agents to come
 
 
 def make_input(home: Path, *, once: bool) -> None:
@@ -29,7 +29,7 @@ def make_input(home: Path, *, once: bool) -> None:
     with contextlib.suppress(FileExistsError):
         os.mkfifo(home / "stdin", 0o600)
     if once:
-        (home / ONCE).touch()
+        (home / STDIN_ONCE_FILE).touch()
 
 
 class Attached:
@@ -37,7 +37,7 @@ class Attached:
 
     def __init__(self, client: Containerd, container_id: str, home: Path, tap: Tap, *, stdin: bool) -> None:
         self._tap = tap
-        self._once = (home / ONCE).exists()
+        self._once = (home / STDIN_ONCE_FILE).exists()
         self.tty = not (home / "stderr").exists()
         self._input = Stdin(client, container_id)
         if stdin and (home / "stdin").exists():

@@ -1,4 +1,4 @@
-"""What goes into a process in a container: bytes, their end, and the size of its terminal.
+"""The standard input of a process in a container: data, end of file, and terminal size.
 
 The shim copies a FIFO to the process's standard input; the agent writes into it, for a command that was added (`execs`) and
 for clients that attached to the container (`attachments`).
@@ -28,7 +28,7 @@ class Stdin:
         self.reader: asyncio.Future[Any] | None = None  # done when the process has ended: then there will never be room
 
     def open(self, fifo: Path) -> None:
-        """Raises OSError."""
+        """Open the input's FIFO for writing. Raises OSError."""
         # Open for both: so that opening does not wait for the shim, and writing is not an error before it has come.
         self._fd = os.open(fifo, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
 

@@ -84,7 +84,7 @@ def last_parts(path: Path, count: int, end: int) -> list[LogLine]:
 
 
 async def read(path: Path, options: LogOptions, writer: LogWriter) -> AsyncIterator[LogLine]:
-    """See Runtime.logs. Raises NotFound: there is no such file and nobody writes it."""
+    """Read a container's log. See Runtime.logs. Raises NotFound: there is no such file and nobody writes it."""
     since = timestamp(options.since) if options.since is not None else ""
 
     def wanted(line: LogLine) -> bool:

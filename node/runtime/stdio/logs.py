@@ -1,4 +1,4 @@
-"""Containers' output: from pipes to log files, and never lost in between.
+"""Copies containers' output from their pipes to log files, without losing any.
 
 The way of a line
 -----------------

@@ -1,5 +1,4 @@
-"""Reads containers' output while no agent runs: one that writes more than its pipe holds would stop until there is an
-agent again.
+"""Drains containers' output while no agent runs. Otherwise a container would block once its pipe is full.
 
 Each agent starts such a process beside itself. It waits for the agent's end, which closes its standard input, and costs
 a few megabytes meanwhile. Most agents are back within `PAUSE_S`, and it just ends. Otherwise it takes the lock that an
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 PAUSE_S: Final = 3.0  # after the agent's end; a container's pipe holds 1 MiB
-LOOK_S: Final = 1.0  # between checks of whether it is still needed
+POLL_S: Final = 1.0  # between checks of whether it is still needed
 HOLDER_BYTES: Final = 20  # of the lock's file
 AGENT: Final = 0  # in the place of a process id there
 LOG: Final = "log"  # beside a container's pipes: a link to its log file
@@ -106,7 +105,7 @@ def _read(data_dir: Path) -> None:
         with suppress(OSError):  # it ended long ago, or nobody wants its output
             log_path = str((home / LOG).readlink())
             writer.open(home.name, log_path, {s: home / s for s in streams if (home / s).is_fifo()})
-    while _is_wanted(data_dir / "lock") and signal.sigtimedwait([signal.SIGTERM], LOOK_S) is None:
+    while _is_wanted(data_dir / "lock") and signal.sigtimedwait([signal.SIGTERM], POLL_S) is None:
         pass
     writer.stop()
 

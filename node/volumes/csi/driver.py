@@ -52,12 +52,14 @@ class DriverError(ConfigError):
 
 @dataclass(frozen=True, slots=True)
 class Driver:
-    """Attributes:
-    endpoint: its socket.
-    node_id: what it calls this node; the volume attachments are made for that.
-    topology: where this node is, in its words.
-    max_volumes: how many volumes it can attach here; 0: it does not say.
-    patience_s: how long a call may take.
+    """A registered CSI driver.
+
+    Attributes:
+        endpoint: its socket.
+        node_id: what it calls this node; the volume attachments are made for that.
+        topology: where this node is, in its words.
+        max_volumes: how many volumes it can attach here; 0: it does not say.
+        patience_s: how long a call may take.
     """
 
     name: str
@@ -85,7 +87,7 @@ def call(endpoint: Path, stub: Any, method: str, request: Any, timeout: float) -
             raise DriverError(error.code(), error.details() or "") from None
 
 
-def introduced(name: str, endpoint: Path) -> Driver:
+def query_driver(name: str, endpoint: Path) -> Driver:
     """Ask a driver for its identity and capabilities, in the specified order. Raises DriverError, ConfigError."""
     identity, node = csi_pb2_grpc.IdentityStub, csi_pb2_grpc.NodeStub
     info = call(endpoint, identity, "GetPluginInfo", csi.GetPluginInfoRequest(), STATS_S)
@@ -109,7 +111,7 @@ def introduced(name: str, endpoint: Path) -> Driver:
     )
 
 
-def recounted(driver: Driver) -> Driver:
+def with_current_limit(driver: Driver) -> Driver:
     """The driver, with how many volumes it can attach here by now. Raises DriverError."""
     place = driver.call("NodeGetInfo", csi.NodeGetInfoRequest(), STATS_S)
     return replace(driver, max_volumes=max(0, place.max_volumes_per_node))
@@ -128,7 +130,7 @@ class Drivers:
             self._by_socket[socket] = driver
 
     def remove(self, socket: str) -> bool:
-        """Returns whether there was one."""
+        """Unregister a driver. Returns whether there was one."""
         with self._lock:
             return self._by_socket.pop(socket, None) is not None
 
@@ -148,7 +150,7 @@ class Drivers:
         return [newest[name] for name in sorted(newest)]
 
     def get(self, name: str) -> Driver:
-        """Raises ConfigError: it is not registered."""
+        """The driver with this name. Raises ConfigError: it is not registered."""
         with suppress(StopIteration):
             return next(driver for driver in self.all() if driver.name == name)
         raise ConfigError(f"driver name {name} not found in the list of registered CSI drivers")

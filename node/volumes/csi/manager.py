@@ -1,4 +1,4 @@
-"""The CSI drivers on this node: which are registered, which volumes are in use, and what is reported of both.
+"""Manages the CSI drivers on this node, and reports the drivers and the volumes in use to the control plane.
 
 A volume that the control plane attaches is used only when the node's status has named it as in use: from then on nobody
 detaches it.
@@ -22,7 +22,7 @@ from node.host import mounts
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state import tokens
-from node.volumes.csi.driver import DriverError, Drivers, recounted
+from node.volumes.csi.driver import DriverError, Drivers, with_current_limit
 from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
@@ -35,7 +35,7 @@ from steersman.v1 import node_pb2
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-ASK_S: Final = 15.0  # for what the control plane answers within milliseconds
+CONTROL_PLANE_TIMEOUT_S: Final = 15.0  # for what the control plane answers within milliseconds
 RECOUNT_S: Final = 10.0  # the shortest period that a driver may ask for
 REPUBLISH_S: Final = 60.0  # between calls for volumes whose drivers require republishing, as in the kubelet
 
@@ -105,7 +105,7 @@ class CSIManager:
                     continue
                 waited[driver.name] = 0
                 try:
-                    if self._drivers.update(await self._in_thread(recounted, driver)):
+                    if self._drivers.update(await self._in_thread(with_current_limit, driver)):
                         self.report()
                 except DriverError as error:
                     log.warning("cannot get the volume attach limit of CSI driver %s: %s", driver.name, error)
@@ -154,7 +154,7 @@ class CSIManager:
             if name in self._acknowledged:
                 return
             self._soon(self._report_status)
-            if not self._status_changed.wait_for(lambda: name in self._acknowledged, ASK_S):
+            if not self._status_changed.wait_for(lambda: name in self._acknowledged, CONTROL_PLANE_TIMEOUT_S):
                 raise NotReadyYetError("waiting for the control plane to record the volume in the node's volumesInUse")
 
     def _grown(self, claim: PersistentVolumeClaim, size: str) -> None:
@@ -182,11 +182,11 @@ class CSIManager:
         async def answer() -> T:
             return await work
 
-        return asyncio.run_coroutine_threadsafe(answer(), self._loop).result(ASK_S)
+        return asyncio.run_coroutine_threadsafe(answer(), self._loop).result(CONTROL_PLANE_TIMEOUT_S)
 
 
 def prepare(kubelet: Path) -> None:
-    """Make the folders that drivers' pods mount, such that what is mounted in one of them appears here, and the other
+    """Make the directories that drivers' pods mount, such that what is mounted in one of them appears here, and the other
     way round. Raises OSError.
     """
     kubelet = kubelet.resolve()

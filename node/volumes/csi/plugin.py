@@ -4,7 +4,7 @@
     ─► NodeExpand ─► … ─► NodeUnpublish ─► NodeUnstage
 
 Each is noted before it is taken (`records`). One that was refused for good leaves nothing behind; one that was not
-answered is taken again, or undone when its pod ends. The agent makes the folder to stage in and the parent of the
+answered is taken again, or undone when its pod ends. The agent makes the directory to stage in and the parent of the
 target, the driver the target. While a driver does not answer, the pods that use the same volume wait, and nobody else.
 """
 
@@ -24,9 +24,9 @@ from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import request
 from node.volumes.csi.driver import STATS_S, Capability, Driver, DriverError, Drivers
 from node.volumes.csi.records import Records, Target, VolumeRecord
-from node.volumes.csi.request import Wanted
+from node.volumes.csi.request import PublishRequest
 from node.volumes.ownership import give_to_pod
-from node.volumes.plugin import NotReadyYetError, Use, VolumePlugin, VolumeUsage
+from node.volumes.plugin import NotReadyYetError, VolumePlugin, VolumeUsage, VolumeUse
 from steersman import quantity
 from steersman.types.core import Pod
 from steersman.types.storage import CSIDriver, PersistentVolumeClaim
@@ -53,7 +53,7 @@ class AgentAccess:
 
 
 class CSIPlugin(VolumePlugin):
-    """`kubelet`: the folder that drivers know as /var/lib/kubelet."""
+    """`kubelet`: the directory that drivers know as /var/lib/kubelet."""
 
     source = "csi"
 
@@ -65,7 +65,7 @@ class CSIPlugin(VolumePlugin):
 
     # --- set up ---
 
-    def set_up(self, use: Use) -> Path:
+    def set_up(self, use: VolumeUse) -> Path:
         wanted = request.wanted(use, self._kubelet)
         with self._records.turn(wanted.driver, wanted.handle):
             record = self._records.of(wanted.driver, wanted.handle)
@@ -76,7 +76,7 @@ class CSIPlugin(VolumePlugin):
                 self._records.save(record)
         return wanted.target
 
-    def _mount(self, wanted: Wanted, record: VolumeRecord) -> None:
+    def _mount(self, wanted: PublishRequest, record: VolumeRecord) -> None:
         csi_driver = wanted.use.around.csi_drivers.get(wanted.driver)
         driver = self._drivers.get(wanted.driver)
         if why := request.refusal(wanted, csi_driver):
@@ -103,7 +103,7 @@ class CSIPlugin(VolumePlugin):
             give_to_pod(wanted.target, wanted.use.pod)
         self._expand(wanted, record, driver)
 
-    def _stage(self, wanted: Wanted, record: VolumeRecord, driver: Driver, attachment: dict[str, str]) -> None:
+    def _stage(self, wanted: PublishRequest, record: VolumeRecord, driver: Driver, attachment: dict[str, str]) -> None:
         call = csi.NodeStageVolumeRequest(
             volume_id=wanted.handle,
             publish_context=attachment,
@@ -133,7 +133,7 @@ class CSIPlugin(VolumePlugin):
 
     def _publish(
         self,
-        wanted: Wanted,
+        wanted: PublishRequest,
         record: VolumeRecord,
         driver: Driver,
         csi_driver: CSIDriver | None,
@@ -186,7 +186,7 @@ class CSIPlugin(VolumePlugin):
 
     # --- while the pod runs ---
 
-    def refresh(self, use: Use) -> None:
+    def refresh(self, use: VolumeUse) -> None:
         """Let a volume grow; a driver that wants it (requiresRepublish) is asked for it again, since its content may
         have changed.
         """
@@ -201,7 +201,7 @@ class CSIPlugin(VolumePlugin):
                 self._publish(wanted, record, self._drivers.get(wanted.driver), csi_driver, attachment)
             self._expand(wanted, record, None)
 
-    def _expand(self, wanted: Wanted, record: VolumeRecord, driver: Driver | None) -> None:
+    def _expand(self, wanted: PublishRequest, record: VolumeRecord, driver: Driver | None) -> None:
         """Expand a resized volume on this node too, and report it."""
         volume = wanted.use.volume
         if volume is None:
@@ -226,7 +226,7 @@ class CSIPlugin(VolumePlugin):
             driver.call("NodeExpandVolume", call)
         self._around.grown(claim, size)
 
-    def measure(self, use: Use, place: Path) -> VolumeUsage | None:
+    def measure(self, use: VolumeUse, place: Path) -> VolumeUsage | None:
         wanted = request.wanted(use, self._kubelet)
         driver = self._drivers.get(wanted.driver)
         if not driver.can(Capability.GET_VOLUME_STATS):
@@ -273,7 +273,7 @@ class CSIPlugin(VolumePlugin):
 
 
 def remove_empty(place: Path, top: Path) -> None:
-    """Remove a folder that a volume was in, and those below `top` that are empty without it. What is mounted or holds
+    """Remove a directory that a volume was in, and those below `top` that are empty without it. What is mounted or holds
     anything stays.
     """
     try:

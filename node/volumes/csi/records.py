@@ -1,4 +1,4 @@
-"""What drivers were asked for on this node: one small file for each volume, written before the call that it is about.
+"""Records of CSI calls on this node: one small file per volume, written before the call that it describes.
 
 So whatever an agent left half done is known to the next one: it asks again for what may not have completed, and has the
 driver undo what nobody needs. After a boot nothing is mounted any more, though drivers may still hold something, so steps
@@ -35,7 +35,7 @@ class Target(Struct):
 
 
 class VolumeRecord(Struct):
-    """`staging` is the folder that it is staged in; `targets` are by the pods' uids."""
+    """`staging` is the directory that it is staged in; `targets` are by the pods' uids."""
 
     driver: str
     handle: str

@@ -19,11 +19,11 @@ from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.volumes.csi import registration_pb2 as registration
 from node.volumes.csi import registration_pb2_grpc
-from node.volumes.csi.driver import Driver, DriverError, Drivers, call, introduced
+from node.volumes.csi.driver import Driver, DriverError, Drivers, call, query_driver
 
 log = logging.getLogger(__name__)
 
-LOOK_S: Final = 1.0  # between scans for sockets; a scan lists one small directory
+SCAN_PERIOD_S: Final = 1.0  # between scans for sockets; a scan lists one small directory
 FIRST_ROUND_S: Final = (
     10.0  # how long existing drivers have to register before the list is reported to the control plane
 )
@@ -31,7 +31,7 @@ RETRY_S, LONGEST_RETRY_S = 1.0, 60.0
 ANSWER_S: Final = 10.0
 KIND: Final = "CSIPlugin"
 
-Seen = tuple[int, int]  # inode and time of change: another socket of the same name has others
+SocketIdentity = tuple[int, int]  # inode and time of change: another socket of the same name has others
 
 
 class Registration:
@@ -45,26 +45,26 @@ class Registration:
         self._changed = changed
         self._in_thread = in_thread
         self._sleep = sleep
-        self._known: dict[str, tuple[Seen, asyncio.Task[None]]] = {}
+        self._known: dict[str, tuple[SocketIdentity, asyncio.Task[None]]] = {}
         self.complete = False  # whether those that were there at the start have had their time
 
     async def run(self) -> None:
         """Look for sockets until cancelled."""
         self._known = {}
         try:
-            await self._look()
+            await self._scan()
             if tasks := [task for _, task in self._known.values()]:
                 await asyncio.wait(tasks, timeout=FIRST_ROUND_S)
             self.complete = True
             self._changed()
             while True:
-                await self._sleep(LOOK_S)
-                await self._look()
+                await self._sleep(SCAN_PERIOD_S)
+                await self._scan()
         finally:
             for _, task in self._known.values():
                 task.cancel()
 
-    async def _look(self) -> None:
+    async def _scan(self) -> None:
         present = await self._in_thread(sockets, self._directory)
         for socket, (seen, task) in list(self._known.items()):
             if present.get(socket) != seen:
@@ -97,7 +97,7 @@ class Registration:
             self._changed()
 
 
-def sockets(directory: Path) -> dict[str, Seen]:
+def sockets(directory: Path) -> dict[str, SocketIdentity]:
     """The sockets below a directory."""
     found = {}
     for path in directory.rglob("*"):
@@ -129,4 +129,4 @@ def _driver(socket: Path, info: registration.PluginInfo) -> Driver:
     if not any(version.removeprefix("v").startswith("1.") for version in info.supported_versions):
         versions = ", ".join(info.supported_versions) or "none"
         raise ConfigError(f'CSI driver "{info.name}" does not support CSI version 1 (it supports {versions})')
-    return introduced(info.name, Path(info.endpoint or socket))
+    return query_driver(info.name, Path(info.endpoint or socket))

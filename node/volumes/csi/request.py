@@ -1,4 +1,4 @@
-"""What a pod's use of a volume comes to in CSI's terms: identifiers, places, capabilities, contexts, secrets. Pure.
+"""Translates a pod's volume into the arguments of CSI calls: IDs, paths, capabilities, contexts and secrets. Pure.
 
 Source: Kubernetes' CSI volume plug-in; drivers count on its paths and keys.
 """
@@ -16,7 +16,7 @@ from node.podspec.environment import ConfigError, Surroundings
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi.driver import Capability, Driver
 from node.volumes.interface import group_of
-from node.volumes.plugin import Use
+from node.volumes.plugin import VolumeUse
 from steersman._shared.csivolumes import attachment_name
 from steersman.types.storage import CSIDriver
 
@@ -37,14 +37,14 @@ _FINER_MODES: Final = {  # of drivers that distinguish one writer from several o
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class PublishRequest:
     """A volume, and where a pod is to get it.
 
     Attributes:
-        name: as its folders are called: the PersistentVolume's, or the pod's own name for it.
+        name: as its directories are called: the PersistentVolume's, or the pod's own name for it.
     """
 
-    use: Use
+    use: VolumeUse
     driver: str
     handle: str
     name: str
@@ -57,8 +57,8 @@ class Wanted:
         return self.use.volume is None
 
 
-def wanted(use: Use, kubelet: Path) -> Wanted:
-    """`kubelet` is the folder that drivers know as /var/lib/kubelet. Raises ConfigError."""
+def wanted(use: VolumeUse, kubelet: Path) -> PublishRequest:
+    """`kubelet` is the directory that drivers know as /var/lib/kubelet. Raises ConfigError."""
     driver, uid = str(use.source.get("driver", "")), use.pod.uid
     if use.volume is None:
         handle = "csi-" + hashlib.sha256(f"{uid}{use.name}".encode()).hexdigest()
@@ -74,10 +74,10 @@ def wanted(use: Use, kubelet: Path) -> Wanted:
     else:
         target = kubelet / "pods" / uid / "volumes" / PLUGIN.replace("/", "~") / name / "mount"
         staging = plugin / driver / hashlib.sha256(handle.encode()).hexdigest() / "globalmount"
-    return Wanted(use, driver, handle, name, target, staging)
+    return PublishRequest(use, driver, handle, name, target, staging)
 
 
-def capability(of: Wanted, driver: Driver) -> csi.VolumeCapability:
+def capability(of: PublishRequest, driver: Driver) -> csi.VolumeCapability:
     """How the volume is used."""
     volume = of.use.volume
     modes = _FINER_MODES if driver.can(Capability.SINGLE_NODE_MULTI_WRITER) else _MODES
@@ -94,7 +94,7 @@ def capability(of: Wanted, driver: Driver) -> csi.VolumeCapability:
     return found
 
 
-def context(of: Wanted, csi_driver: CSIDriver | None) -> dict[str, str]:
+def context(of: PublishRequest, csi_driver: CSIDriver | None) -> dict[str, str]:
     """What the volume was made with, and the pod, if the driver wants to know it (podInfoOnMount)."""
     found = {str(key): str(value) for key, value in (of.use.source.get("volumeAttributes") or {}).items()}
     if csi_driver is not None and csi_driver.spec.pod_info_on_mount:
@@ -109,7 +109,7 @@ def context(of: Wanted, csi_driver: CSIDriver | None) -> dict[str, str]:
     return found
 
 
-def secrets(of: Wanted, field: str) -> dict[str, str]:
+def secrets(of: PublishRequest, field: str) -> dict[str, str]:
     """The Secret that a field of the source names, as nodeStageSecretRef. Raises ConfigError: it is not there."""
     reference: Mapping[str, Any] = of.use.source.get(field) or {}
     name = reference.get("name")
@@ -122,7 +122,7 @@ def secrets(of: Wanted, field: str) -> dict[str, str]:
     return {key: base64.b64decode(value).decode("utf-8", "replace") for key, value in held.data.items()}
 
 
-def refusal(of: Wanted, csi_driver: CSIDriver | None) -> str:
+def refusal(of: PublishRequest, csi_driver: CSIDriver | None) -> str:
     """Why a driver does not support this lifecycle mode; "" if it does. Without a CSIDriver it supports only claims."""
     mode = "Ephemeral" if of.is_ephemeral else "Persistent"
     if csi_driver is None:
@@ -139,12 +139,12 @@ def refusal(of: Wanted, csi_driver: CSIDriver | None) -> str:
     )
 
 
-def is_attached(of: Wanted, csi_driver: CSIDriver | None) -> bool:
+def is_attached(of: PublishRequest, csi_driver: CSIDriver | None) -> bool:
     """Whether the control plane attaches the volume to its node before it is used."""
     return not of.is_ephemeral and (csi_driver is None or csi_driver.spec.attach_required)
 
 
-def publish_context(of: Wanted, node: str, around: Surroundings) -> tuple[bool, dict[str, str]]:
+def publish_context(of: PublishRequest, node: str, around: Surroundings) -> tuple[bool, dict[str, str]]:
     """Whether a volume is attached to its node, and what its driver said when it was."""
     found = around.attachments.get(attachment_name(of.driver, of.handle, node))
     if found is None or found.deleting or not found.status.attached:
@@ -152,7 +152,7 @@ def publish_context(of: Wanted, node: str, around: Surroundings) -> tuple[bool, 
     return True, dict(found.status.attachment_metadata)
 
 
-def gives_group(of: Wanted, csi_driver: CSIDriver | None, driver: Driver) -> bool:
+def gives_group(of: PublishRequest, csi_driver: CSIDriver | None, driver: Driver) -> bool:
     """Whether the agent lets the pod's group have the files (fsGroupPolicy), because the driver doesn't."""
     if of.use.is_block or of.use.read_only or group_of(of.use.pod) is None or driver.can(Capability.VOLUME_MOUNT_GROUP):
         return False

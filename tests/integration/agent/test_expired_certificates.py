@@ -57,7 +57,7 @@ async def test_a_node_that_was_off_runs_pods_again_without_a_token(plane: Any, s
 async def test_a_running_agent_renews_once_the_control_plane_is_back(
     plane: Any, stopped: Any, until: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("node.controlplane.enrolment.START_PATIENCE_S", 0.0)
+    monkeypatch.setattr("node.controlplane.enrolment.START_DEADLINE_S", 0.0)
     IdentityFile(stopped.data).save(expired(plane, stopped.identity))
     await plane.resign()
     await stopped.start(token="")

@@ -18,7 +18,7 @@ from node.host import mounts
 from node.host.isolation import in_thread
 from node.podspec.environment import ConfigError, Surroundings
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes.csi.driver import Capability, Drivers, introduced, recounted
+from node.volumes.csi.driver import Capability, Drivers, query_driver, with_current_limit
 from node.volumes.csi.plugin import AgentAccess, CSIPlugin
 from node.volumes.csi.records import Records
 from node.volumes.csi.registration import Registration
@@ -50,7 +50,7 @@ class Node:
 
     def restart(self, patience_s: float = PATIENCE_S, boot: str = "one") -> None:
         """Another agent takes over what this one wrote down."""
-        self.drivers.add("socket", replace(introduced(NAME, self.root / "csi.sock"), patience_s=patience_s))
+        self.drivers.add("socket", replace(query_driver(NAME, self.root / "csi.sock"), patience_s=patience_s))
         self.records = Records(self.root / "records", boot)
         around = AgentAccess(
             "node-1", lambda _pod, who, _s: (f"for {who}", "2026"), grown=lambda _c, size: self.grown.append(size)
@@ -348,7 +348,7 @@ async def test_drivers_come_go_and_restart_as_their_sockets_do(tmp_path: Path, r
         assert (found.node_id, found.max_volumes, found.topology) == ("here", 3, {"example.com/zone": "a"})
         assert await in_thread(driver.registered.wait, PATIENCE_S)
         driver.max_volumes = 5
-        assert drivers.update(await in_thread(recounted, found))
+        assert drivers.update(await in_thread(with_current_limit, found))
         assert drivers.get(NAME).max_volumes == 5
         await in_thread(driver.stop)
         (registry / f"{NAME}-reg.sock").unlink(missing_ok=True)

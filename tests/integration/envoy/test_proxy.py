@@ -199,7 +199,7 @@ async def test_grpc_passes(node: Node, session: aiohttp.ClientSession) -> None:
 
 
 async def test_the_firewall_is_opened_only_for_ports_that_envoy_has(node: Node, monkeypatch) -> None:
-    monkeypatch.setattr("node.envoy.serving.AGAIN_S", 0.2)
+    monkeypatch.setattr("node.envoy.serving.REJECTED_RETRY_S", 0.2)
     http, https = (OpenPort("TCP", node.ports[number]) for number in (80, 443))
     node.certificate("cert", self_signed(dt.datetime.now(dt.UTC)))
     node.service("web", await node.backend(echo))

@@ -15,7 +15,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.volumes import provisioned
 from node.volumes.nfs import NfsPlugin
-from node.volumes.plugin import Use
+from node.volumes.plugin import VolumeUse
 from tests.integration.volumes.test_sizes import MIB, Disk
 
 MKFS = {"ext4": ("-O", "quota,project"), "xfs": ()}
@@ -81,13 +81,13 @@ def test_pods_share_a_directory_of_an_nfs_server(tmp_path: Path) -> None:
     plugin, pod = NfsPlugin(tmp_path / "mounts"), Disk(tmp_path).user
     source = {"server": "127.0.0.1", "path": "/"}
 
-    (plugin.set_up(Use(pod, "data", source)) / "row").write_text("kept")
-    reader = plugin.set_up(Use(pod, "shown", {**source, "readOnly": True}))
+    (plugin.set_up(VolumeUse(pod, "data", source)) / "row").write_text("kept")
+    reader = plugin.set_up(VolumeUse(pod, "shown", {**source, "readOnly": True}))
     assert (reader / "row").read_text() == "kept"
     with pytest.raises(OSError, match="Read-only"):
         (reader / "other").touch()
     with pytest.raises(OSError, match="No such file"):
-        plugin.set_up(Use(pod, "wrong", {**source, "path": "/nowhere"}))
+        plugin.set_up(VolumeUse(pod, "wrong", {**source, "path": "/nowhere"}))
 
     plugin.tear_down(pod.uid)
     assert not mounts.mounts_below(tmp_path)

@@ -15,7 +15,7 @@ from node.host.commands import run
 from node.podspec.environment import ConfigError, Surroundings
 from node.volumes import diskimage, health, inventory, provisioned, shared
 from node.volumes.local import LocalPlugin
-from node.volumes.plugin import Use
+from node.volumes.plugin import VolumeUse
 from steersman._shared import localvolumes as local
 from steersman.types import Pod
 from tests.integration.volumes.test_sizes import MIB, Disk, disk, fill, free  # noqa: F401 - disk is a fixture
@@ -25,7 +25,7 @@ from tests.patience import wait_until
 NAME = "pvc-5e1c7c46-2f8c-4d5b-9a6d-2f1f4f7a1b11"
 
 
-def state_of(disk: Disk, use: Use) -> health.VolumeState | None:
+def state_of(disk: Disk, use: VolumeUse) -> health.VolumeState | None:
     return health.observe(use.volume, disk.notes)
 
 
@@ -183,7 +183,7 @@ def test_a_volume_that_a_full_disk_turned_read_only_is_repaired_when_nobody_hold
 
 
 def test_fs_group_is_not_applied_under_a_running_pod(disk: Disk) -> None:
-    def user(uid: str, *, resumed: bool = False) -> Use:
+    def user(uid: str, *, resumed: bool = False) -> VolumeUse:
         pod = Pod.from_dict({"metadata": {"uid": uid}, "spec": {"securityContext": {"fsGroup": 999}}})
         return dataclasses.replace(disk.use("16Mi"), pod=pod, around=Surroundings(resumed=resumed))
 

@@ -18,7 +18,7 @@ from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import copies, diskimage, provisioned
 from node.volumes.local import LocalPlugin
-from node.volumes.plugin import Use
+from node.volumes.plugin import VolumeUse
 from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
 from steersman.types import Pod
 from tests.patience import wait_until
@@ -37,12 +37,12 @@ class Disk:
             {"metadata": {"name": "db", "namespace": "default", "uid": "u"}, "spec": {"containers": []}}
         )
 
-    def use(self, size: str, *, made: bool = True, path: str = "", **spec: Any) -> Use:
+    def use(self, size: str, *, made: bool = True, path: str = "", **spec: Any) -> VolumeUse:
         where = {"path": path or str(self.folder / "volumes" / "pvc-1")}
         fields = {"local": where, "capacity": {"storage": size}, "persistentVolumeReclaimPolicy": "Delete", **spec}
         annotations = {PROVISIONED_BY: PROVISIONER} if made else {}
         volume = PersistentVolume.from_dict({"metadata": {"name": "pvc-1", "annotations": annotations}, "spec": fields})
-        return Use(self.user, "data", where, volume)
+        return VolumeUse(self.user, "data", where, volume)
 
     def copy_of(self, original: Path, name: str, size: str) -> PersistentVolume:
         annotations = {PROVISIONED_BY: PROVISIONER, COPY_OF: str(original)}

@@ -112,7 +112,7 @@ class FakeNetwork:
     async def detach(self, pod_uid: str) -> None:
         self.attached.pop(pod_uid, None)
 
-    async def in_line(self) -> None:
+    async def wait_until_synced(self) -> None:
         await self.leads.wait()
 
 

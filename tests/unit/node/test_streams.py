@@ -4,14 +4,14 @@ import asyncio
 
 import grpc.aio
 
-from node.streams import QUEUED, Frame, _Peer
+from node.streams import MAX_QUEUED_FRAMES, Frame, _Peer
 
 
 class Call:
     """A client that still sends input, and takes the last output when the test says so."""
 
     def __init__(self) -> None:
-        self.input = 3 * QUEUED
+        self.input = 3 * MAX_QUEUED_FRAMES
         self.all_sent, self.taken = asyncio.Event(), asyncio.Event()
 
     async def read(self):

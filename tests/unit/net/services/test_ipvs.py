@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from net.services.ipvs import Endpoints, Held, VirtualServer, commands, next_state, parse, servers_of, split_rules
+from net.services.ipvs import Endpoints, IpvsState, VirtualServer, commands, next_state, parse, servers_of, split_rules
 from tests.unit.net.services.test_rules import make_service, make_slice, rules
 
 WEB = VirtualServer(6, "10.96.0.7", 80)
@@ -32,7 +32,7 @@ def changes(held, wanted, server=WEB):
 
 def test_commands_are_of_what_differs():
     assert changes(None, Endpoints(("a:1",), 0)) == ["-A -s rr", "-a -r a:1 -m -w 1"]
-    held = Held({"a:1": 1, "b:1": 0}, 0)
+    held = IpvsState({"a:1": 1, "b:1": 0}, 0)
     assert changes(held, Endpoints(("a:1",), 0)) == []
     assert changes(held, Endpoints(("b:1",), 60)) == ["-E -s rr -p 60", "-e -r b:1 -m -w 1", "-e -r a:1 -m -w 0"]
     assert changes(held, None) == ["-e -r a:1 -m -w 0"], "who is connected stays so"
@@ -53,6 +53,6 @@ TCP  192.0.2.1:443 wlc
   -> 192.0.2.7:443                Route   1      0          0
 """
     held = parse(listing, "10.96.0.0/16")
-    assert held.pop(VirtualServer(17, "10.96.0.10", 53)) == Held({"10.244.1.8:53": 0}, 10800)
+    assert held.pop(VirtualServer(17, "10.96.0.10", 53)) == IpvsState({"10.244.1.8:53": 0}, 10800)
     assert changes(held.pop(WEB), Endpoints(("10.244.1.7:8080",), 0)) == ["-d -r 10.244.1.5:8080"]
     assert not held, "the last one is somebody else's"

@@ -55,7 +55,7 @@ class Node:
 
     async def collected(self) -> int:
         """How many images are left after a look."""
-        await self.collector.look()
+        await self.collector.collect()
         return len(self.runtime._present)
 
 
@@ -66,7 +66,7 @@ async def test_images_go_from_one_share_of_the_disk_down_to_a_lower() -> None:
         await node.runtime.pull(f"i{number}")
     pod = {"metadata": {"name": "a", "namespace": "b"}, "spec": {"containers": [{"name": "c", "image": "i0"}]}}
     node.assignments.pods["b/a"] = Pod.from_dict(pod)
-    await node.collector.look()
+    await node.collector.collect()
     node.clock.advance(MIN_AGE_S)
     node.other = 65
     assert await node.collected() == 5, "85 % is not full yet"
@@ -81,7 +81,7 @@ async def test_nothing_goes_before_all_pods_of_the_node_are_known() -> None:
     node = Node()
     node.runtime.add_image("a")
     await node.runtime.pull("a")
-    await node.collector.look()
+    await node.collector.collect()
     node.clock.advance(MIN_AGE_S)
     node.other, node.assignments.synced = 95, False
     assert await node.collected() == 1

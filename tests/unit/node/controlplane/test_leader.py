@@ -6,7 +6,7 @@ from typing import Any
 
 import grpc
 
-from node.controlplane.leader import LOOK_S, MAX_PAUSE_S, NEXT_S, Search
+from node.controlplane.leader import MAX_PAUSE_S, NEXT_S, POLL_S, Search
 from steersman.clock import ManualClock, SeededEntropy
 
 READY = grpc.ChannelConnectivity.READY
@@ -56,7 +56,7 @@ async def test_a_host_that_is_off_costs_a_moment():
     network = Network(a=(1e9, READY), b=(0.0, READY), c=(0.0, READY))
     began = network.clock.monotonic()
     assert await network.next() == "b"
-    assert network.clock.monotonic() - began <= NEXT_S + LOOK_S
+    assert network.clock.monotonic() - began <= NEXT_S + POLL_S
     network.search.refused("b", "")
     assert await network.next() == "c"
     network.search.refused("c", "a")  # says b's successor, from before the host went off

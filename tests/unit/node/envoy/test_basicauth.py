@@ -4,7 +4,7 @@ from base64 import b64encode
 
 import pytest
 
-from node.envoy.basicauth import credentials, kept
+from node.envoy.basicauth import credentials, stored_password
 from node.envoy.passwords import matches
 from steersman.types import Secret
 
@@ -24,8 +24,8 @@ def test_passwords_as_they_are_kept(written):
 
 def test_users_of_a_secret():
     file = Secret(data={"auth": b64encode(b"ann:x\nbob:y\n").decode()})
-    assert [kept(file, user, by_user=False) for user in ("ann", "bob", "eve")] == ["x", "y", ""]
-    assert kept(Secret(data={"ann": b64encode(b"z").decode()}), "ann", by_user=True) == "z"
+    assert [stored_password(file, user, by_user=False) for user in ("ann", "bob", "eve")] == ["x", "y", ""]
+    assert stored_password(Secret(data={"ann": b64encode(b"z").decode()}), "ann", by_user=True) == "z"
 
 
 def test_credentials():

@@ -44,10 +44,10 @@ async def test_a_caller_waits_until_earlier_changes_are_applied(tmp_path: Path) 
     network.sync.side_effect = sync
     here = networking(tmp_path, network, time)
     await here.set_ranges(FACTS)
-    await here.in_line()  # no change has arrived yet
+    await here.wait_until_synced()  # no change has arrived yet
     running = asyncio.create_task(here.run())
     here.outdated()
-    waiting = asyncio.create_task(here.in_line())
+    waiting = asyncio.create_task(here.wait_until_synced())
     await settle()
     assert not waiting.done()
     done.set()
@@ -63,7 +63,7 @@ async def test_nobody_waits_for_a_network_that_cannot_follow(tmp_path: Path) -> 
     await here.set_ranges(FACTS)
     running = asyncio.create_task(here.run())
     here.outdated()
-    waiting = asyncio.create_task(here.in_line())
+    waiting = asyncio.create_task(here.wait_until_synced())
     await settle()
     assert waiting.done()
     running.cancel()

@@ -10,7 +10,7 @@ import pytest
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes import nfs, podmounts
-from node.volumes.plugin import Use
+from node.volumes.plugin import VolumeUse
 from steersman.types import Pod
 
 
@@ -38,11 +38,11 @@ def test_the_client_is_given_server_path_and_options(
     monkeypatch.setattr(podmounts, "run", lambda *command: calls.append(command))
     monkeypatch.setattr("shutil.which", lambda _: "/sbin/mount.nfs")
     volume = PersistentVolume.from_dict({"metadata": {"name": "pv"}, "spec": {"nfs": source, "mountOptions": options}})
-    place = nfs.NfsPlugin(tmp_path).set_up(Use(Pod.from_dict(pod()), "files", source, volume))
+    place = nfs.NfsPlugin(tmp_path).set_up(VolumeUse(Pod.from_dict(pod()), "files", source, volume))
     assert calls == [("mount", "-t", "nfs", *called, str(place))]
 
 
 def test_a_host_without_client_says_what_to_install(pod: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("shutil.which", lambda _: None)
     with pytest.raises(ConfigError, match="install the package nfs-common"):
-        nfs.NfsPlugin(tmp_path).set_up(Use(Pod.from_dict(pod()), "files", {"server": "s", "path": "/"}))
+        nfs.NfsPlugin(tmp_path).set_up(VolumeUse(Pod.from_dict(pod()), "files", {"server": "s", "path": "/"}))

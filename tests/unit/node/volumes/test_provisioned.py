@@ -75,7 +75,7 @@ async def test_a_copy_is_reported_when_it_is_whole_and_one_that_fails_says_why(t
     made = provisioned.ProvisionedVolumes(volumes, notes, changed.set, asyncio.to_thread, asyncio.sleep, report)
     assert made.names() == [name_on_node("pvc-1")]
     copying = asyncio.create_task(made.copy())
-    made.look()
+    made.wake()
     name, why = await failed.get()
     assert name == "pvc-3"
     assert "no longer exists" in why
@@ -99,9 +99,9 @@ async def test_a_new_volume_is_reported_while_another_one_is_deleted(
         volumes, tmp_path, lambda: reported.append(made.names()), hangs, asyncio.sleep, print
     )
     running = asyncio.create_task(made.run())
-    made.look()
+    made.wake()
     await deleting.wait()
     volumes["pvc-2"] = made_for_a_claim(tmp_path / "pvc-2")
-    made.look()
+    made.wake()
     assert reported[-1] == [name_on_node("pvc-1"), name_on_node("pvc-2")]
     running.cancel()

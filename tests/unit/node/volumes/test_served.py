@@ -13,7 +13,7 @@ from node.podspec.environment import Surroundings
 from node.runtime.interface import Device
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.interface import VolumeError
-from node.volumes.plugin import Use, VolumePlugin
+from node.volumes.plugin import VolumePlugin, VolumeUse
 from node.volumes.volumes import Volumes
 from steersman.types import Pod
 from steersman.types.storage import PersistentVolumeClaim
@@ -29,7 +29,7 @@ class Slow(VolumePlugin):
         self.called, self.answer = threading.Event(), threading.Event()
         self.mounted: set[str] = set()
 
-    def set_up(self, use: Use) -> Path:
+    def set_up(self, use: VolumeUse) -> Path:
         self.called.set()
         assert self.answer.wait(PATIENCE_S)
         self.mounted.add(use.pod.uid)
