@@ -168,17 +168,17 @@ class Reporter:
         node, self._node_status = self._node_status, None
         report = node_pb2.StatusReport(node_status_json=node or b"")
         for uid in dirty:
-            seen = observe(uid)
-            if seen is None or self._acknowledged.get(uid) == (seen.status, seen.terminated):
+            observation = observe(uid)
+            if observation is None or self._acknowledged.get(uid) == (observation.status, observation.terminated):
                 continue
-            self._flight[uid] = (seen.status, seen.terminated)
+            self._flight[uid] = (observation.status, observation.terminated)
             report.pods.add(
-                namespace=seen.namespace,
-                name=seen.name,
-                uid=seen.uid,
-                status_json=seen.status,
-                terminated=seen.terminated,
-                observed_revision=seen.observed_revision,
+                namespace=observation.namespace,
+                name=observation.name,
+                uid=observation.uid,
+                status_json=observation.status,
+                terminated=observation.terminated,
+                observed_revision=observation.observed_revision,
             )
         if self._drivers is not None:
             report.csi_drivers.CopyFrom(self._drivers)

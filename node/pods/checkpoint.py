@@ -72,17 +72,17 @@ class Checkpoint:
 
     def load(self) -> dict[str, PodRecord]:
         """All readable records by uid."""
-        found: dict[str, PodRecord] = {}
+        records: dict[str, PodRecord] = {}
         decoder = msgspec.json.Decoder(PodRecord)
         for uid in self.directories():
             path = self._root / uid / "record.json"
             try:
-                found[uid] = decoder.decode(path.read_bytes())
+                records[uid] = decoder.decode(path.read_bytes())
             except FileNotFoundError:
                 continue
             except (OSError, msgspec.MsgspecError) as error:
                 log.warning("ignoring the unreadable checkpoint of pod %s: %s", uid, error)
-        return found
+        return records
 
     def keep(self, document: bytes, local: PodLocal) -> str:
         """Write a pod's record; return why that failed, if it did. `retry` then writes the pod's latest state."""

@@ -190,8 +190,8 @@ class PodWorkers(Mapping[str, PodWorker]):
     def _forget_if_gone(self, worker: PodWorker) -> None:
         """Forget a pod that nothing is left of, here or in the API."""
         uid, assignments = worker.pod.uid, self._host.assignments
-        held = assignments.pods.get(worker.pod.key)
-        if not worker.torn_down or not assignments.synced or (held is not None and held.uid == uid):
+        assigned = assignments.pods.get(worker.pod.key)
+        if not worker.torn_down or not assignments.synced or (assigned is not None and assigned.uid == uid):
             return
         if self._workers.pop(uid, None) is not None:
             self._reporter.forget(uid)

@@ -65,12 +65,14 @@ async def set_up(context: SandboxedPod) -> None:
             )
         )
         local.netns = context.sandbox.netns
-        made = clock()
-        phase.labels("sandbox").observe(made - began)
+        sandbox_ready_at = clock()
+        phase.labels("sandbox").observe(sandbox_ready_at - began)
         if own_network:
-            ports = [port for one in (*pod.spec.init_containers, *pod.spec.containers) for port in one.ports]
+            ports = [
+                port for container in (*pod.spec.init_containers, *pod.spec.containers) for port in container.ports
+            ]
             await host.network.attach(pod.uid, context.sandbox.netns, local.ip, ports)
-            phase.labels("network").observe(clock() - made)
+            phase.labels("network").observe(clock() - sandbox_ready_at)
     attached = clock()
     await set_up_volumes(context, resumed=local.sandbox_ready)
     _write_etc_files(context)
@@ -90,10 +92,10 @@ async def set_up_volumes(context: PodContext, *, resumed: bool = False) -> None:
 def _runtime_handler(context: PodContext) -> str:
     """The handler of the pod's RuntimeClass."""
     name = context.pod.spec.runtime_class_name
-    found = context.host.assignments.objects["RuntimeClass"].get(name)
-    if name and found is None:
+    runtime_class = context.host.assignments.objects["RuntimeClass"].get(name)
+    if name and runtime_class is None:
         raise rt.RuntimeFailure(rt.CREATE_SANDBOX_ERROR, f'RuntimeClass "{name}" not found')
-    return found.handler if found is not None else ""
+    return runtime_class.handler if runtime_class is not None else ""
 
 
 def _write_etc_files(context: SandboxedPod) -> None:

@@ -68,7 +68,7 @@ def _own_files(host: PodHost, container: Container, key: rt.ContainerKey) -> lis
     directory = host.checkpoint.directory(key.pod_uid)
     taken = {mount.mount_path.rstrip("/") for mount in container.volume_mounts}
     files = [("hosts", "/etc/hosts"), ("resolv.conf", "/etc/resolv.conf"), ("hostname", "/etc/hostname")]
-    found = [
+    mounts = [
         rt.Mount(str(directory / name), where)
         for name, where in files
         if where not in taken and (directory / name).exists()
@@ -78,8 +78,8 @@ def _own_files(host: PodHost, container: Container, key: rt.ContainerKey) -> lis
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch(mode=0o666)
         path.chmod(0o666)  # the container's user writes it
-        found.append(rt.Mount(str(path), container.termination_message_path))
-    return found
+        mounts.append(rt.Mount(str(path), container.termination_message_path))
+    return mounts
 
 
 def security(pod: Pod, container: Container) -> rt.Security:

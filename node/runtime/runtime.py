@@ -1,10 +1,11 @@
 """Implements the runtime interface on containerd's native API, by delegating to the parts in the subpackages.
 
-    containers   those that were started, and their ends       starts     starting them      creation   making one in containerd
-    sandboxes    what a pod has besides its containers         adoption   what ran on while no agent was there
-    pull         images                                        garbage    what dead agents left
+    images       pulls images and stores them in containerd
+    containers   creates, starts, tracks, adopts and removes containers and pod sandboxes
+    oci          the OCI spec, namespaces and cgroups
+    stdio        logs and attaching
 
-All of them keep what they know below one directory, `state`.
+All of them keep their files below one directory, `state`.
 """
 
 from __future__ import annotations
@@ -185,8 +186,8 @@ class ContainerdRuntime:
         await self._containers.remove(container_id)
 
     async def containers(self) -> list[Container]:
-        found = [entry.container for entry in self._containers.entries.values()]
-        return [container for container in found if container.key.container != pause.NAME]
+        containers = [entry.container for entry in self._containers.entries.values()]
+        return [container for container in containers if container.key.container != pause.NAME]
 
     def events(self) -> AsyncIterator[RuntimeEvent]:
         return self._containers.events()

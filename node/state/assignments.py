@@ -148,7 +148,7 @@ class Assignments:
             if kind is None:
                 continue  # a newer leader may send kinds that this agent does not know
             key = f"{message.namespace}/{message.name}" if message.namespace else message.name
-            held = self.objects[message.kind]
+            stored = self.objects[message.kind]
             if event.kind == pb.WatchEvent.DELETED:
                 self._drop(message.kind, key)
                 if self._arrived is not None:
@@ -156,7 +156,7 @@ class Assignments:
             else:
                 if self._arrived is not None:
                     self._arrived[message.kind].add(key)
-                old = held.get(key)
+                old = stored.get(key)
                 if (
                     old is not None
                     and old.metadata.resource_version == str(message.revision)
@@ -164,7 +164,7 @@ class Assignments:
                 ):
                     continue
                 try:
-                    held[key] = kind.decode(message.json)
+                    stored[key] = kind.decode(message.json)
                 except (msgspec.MsgspecError, ValueError) as error:  # the others count all the same
                     log.error("cannot decode %s %s, keeping the previous version: %s", message.kind, key, error)  # noqa: TRY400
                     continue
@@ -257,14 +257,14 @@ def plan(assigned: Mapping[str, Pod], running: Collection[str], *, synced: bool)
         synced: whether `assigned` is complete; before that, nothing is killed for being absent.
     """
     actions: list[Action] = []
-    wanted: dict[str, Pod] = {pod.uid: pod for pod in assigned.values()}
+    assigned_by_uid: dict[str, Pod] = {pod.uid: pod for pod in assigned.values()}
     if synced:
         actions += [
             Kill(uid, "it is no longer assigned to this node: it was deleted, or replaced by a pod with the same name")
             for uid in running
-            if uid not in wanted
+            if uid not in assigned_by_uid
         ]
-    for uid, pod in wanted.items():
+    for uid, pod in assigned_by_uid.items():
         if uid in running:
             actions.append(Update(pod))
         elif pod.deleting:

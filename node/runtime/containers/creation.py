@@ -153,8 +153,8 @@ class ContainerCreator:
     def _image_volumes(self, container_id: str, spec: ContainerSpec) -> dict[str, Path]:
         """Where the container's own volumes lie, by the directories that its image names and the pod mounts nothing on."""
         taken = {_absolute(mount.destination) for mount in spec.mounts}
-        wanted = sorted({_absolute(volume) for volume in spec.image.volumes} - {*taken, "/"})
-        return {volume: self.homes / container_id / VOLUMES / str(number) for number, volume in enumerate(wanted)}
+        volume_paths = sorted({_absolute(volume) for volume in spec.image.volumes} - {*taken, "/"})
+        return {volume: self.homes / container_id / VOLUMES / str(number) for number, volume in enumerate(volume_paths)}
 
     async def _prepare(self, container_id: str, spec: ContainerSpec) -> Sequence[types_pb2.Mount]:
         if spec.rootfs:
@@ -185,7 +185,10 @@ class ContainerCreator:
             granted = oci.capabilities(security, self.limits)
             seccomp = await self._profiles.get(security.seccomp, security.seccomp_file, granted)
         try:
-            named, allowed = [named_device(one) for one in spec.devices], [access_to(one) for one in spec.devices]
+            named, allowed = (
+                [named_device(device) for device in spec.devices],
+                [access_to(device) for device in spec.devices],
+            )
         except OSError as error:
             raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"container {spec.key.container}: {error}") from error
         document = oci.build(

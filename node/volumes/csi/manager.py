@@ -119,10 +119,10 @@ class CSIManager:
 
     def in_use(self) -> list[str]:
         """For the node's `status.volumesInUse`."""
-        found = self._records.in_use()
+        names = self._records.in_use()
         with self._status_changed:
-            self._acknowledged.intersection_update(found)
-        return found
+            self._acknowledged.intersection_update(names)
+        return names
 
     # --- reports to the control plane ---
 
@@ -133,13 +133,13 @@ class CSIManager:
     def report(self) -> None:
         """Report the drivers, when it is known which there are."""
         if self._registration.complete:
-            found = [
+            drivers = [
                 node_pb2.CSIDriver(
-                    name=one.name, node_id=one.node_id, topology=one.topology, max_volumes=one.max_volumes
+                    name=driver.name, node_id=driver.node_id, topology=driver.topology, max_volumes=driver.max_volumes
                 )
-                for one in self._drivers.all()
+                for driver in self._drivers.all()
             ]
-            self._reporter.drivers_changed(node_pb2.CSIDrivers(drivers=found))
+            self._reporter.drivers_changed(node_pb2.CSIDrivers(drivers=drivers))
 
     def status_stored(self, status_json: bytes) -> None:
         """The control plane has this status of the node."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 from typing import Any
 
@@ -61,12 +60,11 @@ async def test_joining_with_a_wrong_token_or_ca_is_refused_in_words(
     assert refused.value.final
 
 
-async def test_a_living_nodes_name_cannot_be_taken(plane: Any, host: Any, tmp_path: Any, until: Any) -> None:
+async def test_a_living_nodes_name_cannot_be_taken(plane: Any, host: Any, until: Any) -> None:
     await until(lambda: node_ready(plane))
-    enrolment = Enrolment(IdentityFile(tmp_path), plane.clock, plane.entropy)
-    with pytest.raises(TimeoutError):
-        async with asyncio.timeout(0.5):
-            await enrolment.enrol("node-1", [plane.address], plane.token, plane.authority.hash)
+    with pytest.raises(JoinError, match='node "node-1" is already connected') as rejected:
+        await credentials.join(plane.address, node_name="node-1", token=plane.token, ca_hash=plane.authority.hash)
+    assert not rejected.value.final, "the agent retries, because the name is free once the other node is gone"
 
 
 async def test_a_bound_pod_runs_and_its_status_comes_back(plane: Any, host: Any, until: Any) -> None:

@@ -192,7 +192,7 @@ async def test_the_self_test_names_the_path_that_a_specific_rule_blocks(world):
         run(host.netns, "iptables-nft", "-A", *rule.split(), "-j", "DROP")
         problem = await host.network.self_test()
         assert problem.reason == reason
-        assert "iptables-nft -S" in problem.fix or "MTU" in problem.fix
+        assert ("MTU" if reason == "TunnelDropsLargePackets" else "iptables-nft -S") in problem.fix
         run(host.netns, "iptables-nft", "-F")
     assert await is_healthy(host)
     assert await host.network.repair() == 0, "the probes are no drift"

@@ -184,6 +184,8 @@ def test_a_file_system_that_a_killed_agent_froze_goes_on(disk: Disk) -> None:
             os._exit(0)
     os.waitpid(agent, 0)
     copies.thaw(disk.notes)
+    with pytest.raises(OSError, match="Invalid argument"):  # the kernel's answer for a file system that is not frozen
+        copies._control(place, copies.FITHAW)
     (place / "row").write_text("written")
 
 

@@ -78,7 +78,7 @@ def test_weights_and_a_reference_that_leads_nowhere():
 
 
 def test_only_what_no_backend_has_seen_is_tried_again():
-    assert "5xx" not in made()[0].route.retry_policy.retry_on
+    assert made()[0].route.retry_policy.retry_on == "connect-failure,refused-stream,reset-before-request"
     policy = made(retries=Retries(attempts=2, codes=(503,)))[0].route.retry_policy
     assert (policy.num_retries.value, list(policy.retriable_status_codes)) == (2, [503])
 

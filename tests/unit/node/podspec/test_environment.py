@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import base64
 import re
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -113,7 +114,17 @@ def test_what_is_missing_is_named(pod: Any, entry: dict[str, Any], words: str) -
 
 
 def test_without_service_links_only_the_api_is_announced(pod: Any) -> None:
-    assert not any(name.startswith("REDIS") for name in resolve(pod(enableServiceLinks=False)))
+    api = Service.from_dict(
+        {
+            "metadata": {"name": "kubernetes", "namespace": "default"},
+            "spec": {"clusterIP": "10.96.0.1", "ports": [{"port": 443}]},
+        }
+    )
+    surroundings = replace(around(), services={**around().services, api.key: api})
+    unlinked = Pod.from_dict(pod(enableServiceLinks=False))
+    variables = environment(unlinked, unlinked.spec.containers[0], surroundings)
+    assert variables["KUBERNETES_SERVICE_HOST"] == "10.96.0.1"
+    assert not any(name.startswith("REDIS") for name in variables)
 
 
 def test_command_and_args_see_the_variables(pod: Any) -> None:
