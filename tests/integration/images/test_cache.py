@@ -18,7 +18,7 @@ from tests.patience import wait_until
 SIZE = 1000
 STUCK_NODE = """
 import sys, pathlib
-from node.runtime import imagecache
+from node.runtime.images import imagecache
 imagecache.RESERVE_BYTES = 0
 def download(offset):
     yield b"a" * 400

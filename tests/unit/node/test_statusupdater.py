@@ -9,6 +9,7 @@ from node.runtime.interface import ConnectionChanged
 from tests.unit.node.sabotage import Node, Trap
 
 
+@pytest.mark.usefixtures("fake_mounts")
 async def test_a_runtime_outage_makes_the_node_not_ready_after_the_grace_period(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
