@@ -58,7 +58,7 @@ class OidcConfig:
         if not self.issuer_url.startswith("https://"):
             raise ConfigError(f"--oidc-issuer-url {self.issuer_url!r} must begin with https://")
         if not self.client_id:
-            raise ConfigError("--oidc-issuer-url needs --oidc-client-id")
+            raise ConfigError("--oidc-issuer-url requires --oidc-client-id")
         for name in self.signing_algorithms:
             if name not in OIDC_ALGORITHMS:
                 raise ConfigError(f"--oidc-signing-alg {name!r} is not one of {', '.join(OIDC_ALGORITHMS)}")
@@ -152,10 +152,13 @@ class MemberConfig:
         for address in self.join:
             check_address("--join", address)
         if self.join and self.initial_cluster:
-            raise ConfigError("--join and --initial-cluster exclude each other: a cluster is begun, or joined")
+            raise ConfigError(
+                "--join and --initial-cluster are mutually exclusive: use --initial-cluster for a new cluster, and "
+                "--join for an existing cluster"
+            )
         if self.initial_cluster and self.name not in self.initial_cluster:
             raise ConfigError(
-                f"--initial-cluster has {', '.join(self.initial_cluster)}, but not this member: --name {self.name}"
+                f"--initial-cluster lists {', '.join(self.initial_cluster)}, but not this member (--name {self.name})"
             )
         for name, address in self.initial_cluster.items():
             check_address(f"--initial-cluster {name}", address)
@@ -174,7 +177,10 @@ class MemberConfig:
         except ValueError:
             raise ConfigError(f"--dns-ip {self.dns_ip!r} is not an IPv4 address") from None
         if dns not in services or dns in (services[0], services[1], services[-1]):
-            raise ConfigError(f"--dns-ip {dns} must be in --service-cidr {services}, and not its first address")
+            raise ConfigError(
+                f"--dns-ip {dns} must be in --service-cidr {services}, and must not be its network, first or last "
+                "address"
+            )
         try:
             pool = parse_pool(self.load_balancer_addresses)
         except ValueError as error:
@@ -182,12 +188,13 @@ class MemberConfig:
         for flag, network in (("--cluster-cidr", pods), ("--service-cidr", services)):
             if pool.overlaps(network):
                 raise ConfigError(
-                    f"--load-balancer-addresses overlaps {flag} {network}: choose addresses of the hosts' network"
+                    f"--load-balancer-addresses overlaps {flag} {network}: choose unused addresses in the nodes' "
+                    "network"
                 )
         if self.node_lease_s < 4:
-            raise ConfigError(f"--node-lease {self.node_lease_s:g}s is too short: four heartbeats take 4 s")
+            raise ConfigError(f"--node-lease {self.node_lease_s:g}s is too short: the minimum is 4s (four heartbeats)")
         if self.autoscaler_sync_s < 1:
-            raise ConfigError(f"--autoscaler-sync-period {self.autoscaler_sync_s:g}s is too short: at least 1s")
+            raise ConfigError(f"--autoscaler-sync-period {self.autoscaler_sync_s:g}s is too short: the minimum is 1s")
         if self.autoscaler_metrics is not None:
             try:
                 read_configuration(self.autoscaler_metrics)
@@ -196,23 +203,27 @@ class MemberConfig:
         for resource in self.encrypt:
             if not _RESOURCE.fullmatch(resource):
                 raise ConfigError(
-                    f"--encrypt {resource!r}: name resources as secrets, configmaps or widgets.example.com"
+                    f"--encrypt {resource!r} is not a resource name: use names such as secrets, configmaps or "
+                    "widgets.example.com"
                 )
         if self.history_age_s < MIN_HISTORY_S:
             raise ConfigError(
-                f"--history-age {self.history_age_s:g}s is too short: watchers need {MIN_HISTORY_S:g}s to come back"
+                f"--history-age {self.history_age_s:g}s is too short: the minimum is {MIN_HISTORY_S:g}s, so that "
+                "watches can resume"
             )
         if self.history_bytes < MIN_HISTORY_BYTES:
-            raise ConfigError(f"--history-size {self.history_bytes} is too small: at least {MIN_HISTORY_BYTES >> 20}Mi")
+            raise ConfigError(
+                f"--history-size {self.history_bytes} is too small: the minimum is {MIN_HISTORY_BYTES >> 20}Mi"
+            )
         if self.image_storage < 0:
-            raise ConfigError("--image-storage must not be negative; 0: the registry takes no images")
+            raise ConfigError("--image-storage must not be negative (0 disables pushing to the image registry)")
         for issuer in self.service_account_issuers:
             if ":" in issuer and not issuer.startswith("https://"):
                 raise ConfigError(f"--service-account-issuer {issuer!r} must be a URL that begins with https://")
         if self.oidc is not None:
             self.oidc.check()
         if self.audit_policy_file is not None and not self.audit_log_path:
-            raise ConfigError("--audit-policy-file needs --audit-log-path: a file, or - for standard output")
+            raise ConfigError("--audit-policy-file requires --audit-log-path: a file, or - for standard output")
         for flag, number in (
             ("--audit-log-maxsize", self.audit_log_maxsize),
             ("--audit-log-maxbackup", self.audit_log_maxbackup),
@@ -232,18 +243,20 @@ class MemberConfig:
         try:
             address = etcd_address.parse(self.store)
         except ValueError as error:
-            raise ConfigError(f"--store {self.store}: {error}; or leave it {EMBEDDED}") from None
+            raise ConfigError(f"--store {self.store}: {error}; the default is --store {EMBEDDED}") from None
         if self.store_ca is None or self.store_cert is None or self.store_key is None:
-            raise ConfigError("--store etcd://… needs --store-ca, --store-cert and --store-key: mutual TLS")
+            raise ConfigError("--store etcd://… requires --store-ca, --store-cert and --store-key for mutual TLS")
         return address, EtcdTls(self.store_ca, self.store_cert, self.store_key)
 
     def _check_store(self) -> None:
         if self.store != EMBEDDED:
             self.etcd()
             if self.join:
-                raise ConfigError("--join is for the embedded store: with --store etcd://… a member just starts")
+                raise ConfigError(
+                    "--join applies only to the embedded store: with --store etcd://…, start the member without --join"
+                )
         elif self.store_ca or self.store_cert or self.store_key:
-            raise ConfigError("--store-ca, --store-cert and --store-key are for --store etcd://…")
+            raise ConfigError("--store-ca, --store-cert and --store-key require --store etcd://…")
 
 
 def parse_cluster(text: str) -> dict[str, str]:
@@ -254,7 +267,7 @@ def parse_cluster(text: str) -> dict[str, str]:
         if not found or not name:
             raise ConfigError(f"--initial-cluster: {part!r} is not NAME=HOST:PORT")
         if name in members:
-            raise ConfigError(f"--initial-cluster names {name} twice")
+            raise ConfigError(f"--initial-cluster lists {name} twice")
         members[name] = address
     return members
 
@@ -293,8 +306,8 @@ def check_name(what: str, name: str) -> None:
     """Raises ConfigError unless this is a valid member name."""
     if not _NAME.fullmatch(name):
         raise ConfigError(
-            f"{what} {name!r}: a member's name has 1 to 52 lower-case letters, digits and '-', "
-            "beginning and ending with a letter or digit"
+            f"{what} {name!r}: a member name must consist of 1 to 52 lowercase letters, digits and '-', and must "
+            "start and end with a letter or digit"
         )
 
 
@@ -309,4 +322,4 @@ def _network(flag: str, text: str) -> ipaddress.IPv4Network:
     try:
         return ipaddress.IPv4Network(text)
     except ValueError as error:
-        raise ConfigError(f"{flag} {text!r} is not an IPv4 range as 10.244.0.0/16: {error}") from None
+        raise ConfigError(f"{flag} {text!r} is not an IPv4 CIDR such as 10.244.0.0/16: {error}") from None

@@ -153,9 +153,9 @@ def _field(text: str, name: str, low: int, high: int, names: dict[str, int]) -> 
         if step == 0:
             raise ValueError(f"{name}: a step must be at least 1: {part!r}")
         if first < low or last > high:
-            raise ValueError(f"{name}: {part!r} is outside of {low}-{high}")
+            raise ValueError(f"{name}: {part!r} is outside the range {low}-{high}")
         if first > last:
-            raise ValueError(f"{name}: the beginning of {part!r} is after its end")
+            raise ValueError(f"{name}: the start of the range {part!r} is after its end")
         found.update(range(first, last + 1, step))
     return frozenset(found)
 
@@ -164,7 +164,7 @@ def _number(text: str, names: dict[str, int], name: str) -> int:
     if text.lower() in names:
         return names[text.lower()]
     if not text.isascii() or not text.isdecimal() or len(text) > 9:
-        raise ValueError(f"{name}: failed to parse {text!r}: it is no number")
+        raise ValueError(f"{name}: failed to parse {text!r}: not a number")
     return int(text)
 
 

@@ -37,8 +37,8 @@ COALESCE_S = 0.05  # wait this long after the first of a burst, so that it becom
 BATCH_MAX = 200  # writes per call: about 100 ms of the API's time
 MESSAGE_MAX = 1_024  # bytes the API allows
 
-DROPPED = Counter("steersman_events_dropped_total", "Events that were not written", ["component", "why"])
-RECORDED = Counter("steersman_events_recorded_total", "Events noted for writing", ["component", "reason"])
+DROPPED = Counter("steersman_events_dropped_total", "Events that were dropped", ["component", "why"])
+RECORDED = Counter("steersman_events_recorded_total", "Events queued for writing", ["component", "reason"])
 
 
 class Recorder(Protocol):
@@ -176,7 +176,7 @@ class EventRecorder:
                 results = await self._client.batch(writes)
             except ApiError as error:
                 DROPPED.labels(self.component, "unwritten").inc(len(writes))
-                log.debug("events were not written: %s", error)
+                log.debug("cannot write events: %s", error)
                 continue
             for one, (key, _), result in zip(series, taken, results, strict=True):
                 if result.error is None:
@@ -219,7 +219,7 @@ class EventRecorder:
             try:
                 await self.flush()
             except Exception:
-                log.exception("events were not written")
+                log.exception("failed to write events")
 
 
 @dataclass(slots=True)

@@ -11,5 +11,5 @@ async def body_of(answer: aiohttp.ClientResponse, limit: int) -> bytes:
     async for piece in answer.content.iter_any():
         body += piece
         if len(body) > limit:
-            raise OSError(f"the answer is longer than {limit >> 20} MiB")
+            raise OSError(f"the response is larger than {limit >> 20} MiB")
     return bytes(body)

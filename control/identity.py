@@ -163,7 +163,7 @@ def forwarded_caller(peer: Caller, metadata: Sequence[tuple[str, Any]]) -> Calle
     if not user:
         return peer
     if not peer.is_member:
-        raise PermissionError(f'user "{peer.user}" cannot speak for others: only members forward requests')
+        raise PermissionError(f'user "{peer.user}" cannot forward requests: only control plane members can')
     groups = frozenset(_unescape(value) for key, value in metadata if key == GROUP_KEY)
     implied = {AUTHENTICATED} if user != ANONYMOUS else set()
     return Caller(

@@ -55,133 +55,245 @@ MALLOC = ((M_ARENA_MAX, 2), (M_TRIM_THRESHOLD, 64 << 20), (M_MMAP_THRESHOLD, 32 
 @click.group(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120})
 @click.version_option(f"{VERSION} (Kubernetes API {KUBERNETES_VERSION})", prog_name="steer-control")
 def main() -> None:
-    """A member of Steersman's control plane."""
+    """Run a member of the Steersman control plane, manage its certificates, and restore its data.
+
+    \b
+    Examples:
+      # Start a control plane with one member
+      steer-control pki init --dir ca
+      steer-control pki member --dir pki --ca-dir ca --name control-1 --address 10.0.0.11
+      steer-control run --name control-1 --data-dir data --pki-dir pki --raft-listen 10.0.0.11:7444
+    """
     faulthandler.enable()  # gRPC and others are C: should they crash, the log says what Python was doing
 
 
 @main.command()
-@click.option("--name", required=True, help="This member's name, as in --initial-cluster.")
+@click.option("--name", required=True, help="Name of this member. It must match its entry in --initial-cluster.")
 @click.option(
-    "--data-dir", required=True, type=click.Path(path_type=Path), help="Where the log and snapshots are kept."
+    "--data-dir",
+    required=True,
+    type=click.Path(path_type=Path),
+    help="Directory for the Raft log, snapshots and images.",
 )
-@click.option("--pki-dir", required=True, type=click.Path(path_type=Path), help="What `pki member` made.")
-@click.option("--raft-listen", default="", metavar="HOST:PORT", help="For the other members.  [required, but for etcd]")
-@click.option("--grpc-listen", default="0.0.0.0:7443", show_default=True, metavar="HOST:PORT")
-@click.option("--rest-listen", default="0.0.0.0:6443", show_default=True, metavar="HOST:PORT")
-@click.option("--bootstrap-listen", default="", metavar="HOST:PORT", help="Where hosts join. [default: gRPC port + 2]")
-@click.option("--initial-cluster", default="", metavar="NAME=HOST:PORT,…", help="Raft addresses of the first members.")
+@click.option(
+    "--pki-dir",
+    required=True,
+    type=click.Path(path_type=Path),
+    help="Directory with this member's certificates and keys, created by `steer-control pki member`.",
+)
+@click.option(
+    "--raft-listen",
+    default="",
+    metavar="HOST:PORT",
+    help="Address to listen on for Raft traffic from other members.  [required with the embedded store]",
+)
+@click.option(
+    "--grpc-listen",
+    default="0.0.0.0:7443",
+    show_default=True,
+    metavar="HOST:PORT",
+    help="Address to listen on for gRPC, used by steer, the SDK and node agents.",
+)
+@click.option(
+    "--rest-listen",
+    default="0.0.0.0:6443",
+    show_default=True,
+    metavar="HOST:PORT",
+    help="Address to listen on for the Kubernetes REST API, the image registry and the dashboard.",
+)
+@click.option(
+    "--bootstrap-listen",
+    default="",
+    metavar="HOST:PORT",
+    help="Address to listen on for joining nodes.  [default: gRPC port + 2]",
+)
+@click.option(
+    "--initial-cluster",
+    default="",
+    metavar="NAME=HOST:PORT,…",
+    help="Names and Raft addresses of all members of a new cluster.",
+)
 @click.option(
     "--join",
     default="",
     metavar="HOST:PORT,…",
-    help="gRPC addresses of members of a cluster to join, for a member that was added by `steer cluster add`.",
+    help="gRPC addresses of members of an existing cluster to join. Run `steer cluster add` first.",
 )
-@click.option("--advertise-grpc", default="", metavar="HOST:PORT", help="Where this member's gRPC port is reached.")
-@click.option("--cluster-cidr", default="10.244.0.0/16", show_default=True, help="Addresses of pods.")
-@click.option("--service-cidr", default="10.96.0.0/16", show_default=True, help="Addresses of Services.")
-@click.option("--dns-ip", default="10.96.0.10", show_default=True, help="The address of DNS, in --service-cidr.")
-@click.option("--cluster-domain", default="cluster.local", show_default=True)
-@click.option("--node-cidr-mask", default=24, show_default=True, help="Size of each node's pod range.")
+@click.option(
+    "--advertise-grpc",
+    default="",
+    metavar="HOST:PORT",
+    help="gRPC address advertised to members, nodes and clients.  [default: the host of --raft-listen, with the gRPC "
+    "port]",
+)
+@click.option("--cluster-cidr", default="10.244.0.0/16", show_default=True, help="CIDR range for pod IPs.")
+@click.option("--service-cidr", default="10.96.0.0/16", show_default=True, help="CIDR range for Service cluster IPs.")
+@click.option(
+    "--dns-ip",
+    default="10.96.0.10",
+    show_default=True,
+    help="Cluster IP of the DNS service. It must be in --service-cidr.",
+)
+@click.option("--cluster-domain", default="cluster.local", show_default=True, help="DNS domain of the cluster.")
+@click.option("--node-cidr-mask", default=24, show_default=True, help="Prefix length of each node's pod CIDR.")
 @click.option(
     "--load-balancer-addresses",
     default="",
     metavar="FIRST-LAST,…",
-    help="What Services of type LoadBalancer get; ranges or CIDRs of the nodes' network.",
+    help="Address pool for LoadBalancer Services: ranges or CIDRs in the nodes' network.",
 )
-@click.option("--node-lease", default="8s", show_default=True, help="A node silent for so long counts as lost.")
+@click.option(
+    "--node-lease",
+    default="8s",
+    show_default=True,
+    help="Time without a heartbeat after which a node is considered unreachable.",
+)
 @click.option(
     "--default-unreachable-toleration",
     default=5,
     show_default=True,
-    help="Seconds that pods stay bound to a lost node, unless they say otherwise.",
+    help="Seconds before pods are evicted from an unreachable node, unless they have their own toleration.",
 )
 @click.option(
     "--default-not-ready-toleration",
     default=300,
     show_default=True,
-    help="Seconds that pods stay bound to a node that says it is not ready, unless they say otherwise.",
+    help="Seconds before pods are evicted from a NotReady node, unless they have their own toleration.",
 )
 @click.option(
     "--initial-join-token-file",
     type=click.Path(path_type=Path),
-    help="A join token that is accepted from the first moment.",
+    help="File with a join token that is valid as soon as the cluster starts.",
 )
 @click.option(
     "--encrypt",
     default=",".join(DEFAULT_RESOURCES),
     show_default=True,
     metavar="RESOURCE[.GROUP],…",
-    help="What is encrypted on the disk and between members; none: nothing.",
+    help='Resources to encrypt at rest and between members, or "none".',
 )
 @click.option(
     "--store",
     default=EMBEDDED,
     show_default=True,
     metavar="embedded|etcd://HOST:PORT,…",
-    help="Where the state is kept; etcd://… may end in ?prefix=/NAME.",
+    help="Storage backend. An etcd URL may end in ?prefix=/NAME.",
 )
-@click.option("--store-ca", type=click.Path(path_type=Path), help="The CA of etcd's certificates.")
-@click.option("--store-cert", type=click.Path(path_type=Path), help="The certificate that etcd knows this member by.")
-@click.option("--store-key", type=click.Path(path_type=Path), help="Its key.")
-@click.option("--history-age", default="1h", show_default=True, help="How far back the past can be read.")
-@click.option("--history-size", default="64Mi", show_default=True, help="Memory that the past may take.")
+@click.option("--store-ca", type=click.Path(path_type=Path), help="CA certificate file for verifying etcd.")
+@click.option("--store-cert", type=click.Path(path_type=Path), help="Client certificate file for etcd.")
+@click.option("--store-key", type=click.Path(path_type=Path), help="Private key file for --store-cert.")
+@click.option("--history-age", default="1h", show_default=True, help="How long to retain the history of changes.")
+@click.option("--history-size", default="64Mi", show_default=True, help="Maximum memory for the history of changes.")
 @click.option(
-    "--image-storage", default="20Gi", show_default=True, help="Disk that the cluster's own images may take; 0: none."
+    "--image-storage",
+    default="20Gi",
+    show_default=True,
+    help="Maximum disk space for the built-in image registry. 0 disables pushing.",
 )
 @click.option(
     "--service-account-issuer",
     multiple=True,
     metavar="URL",
-    help="Of service-account tokens; repeatable: the first makes them, all count.  [default: by --cluster-domain]",
+    help="Issuer of service account tokens. Repeatable: new tokens use the first, and all are accepted.  "
+    "[default: https://kubernetes.default.svc.CLUSTER-DOMAIN]",
 )
 @click.option(
-    "--api-audience", multiple=True, help="What tokens for the API are for; repeatable.  [default: the first issuer]"
+    "--api-audience",
+    multiple=True,
+    help="Token audience that the API accepts. Repeatable.  [default: the first issuer]",
 )
 @click.option(
-    "--token-auth-file", type=click.Path(path_type=Path), help='Bearer tokens: lines of token,user,uid,"group,group".'
+    "--token-auth-file",
+    type=click.Path(path_type=Path),
+    help='CSV file of static bearer tokens, with lines of token,user,uid,"group1,group2".',
 )
-@click.option("--oidc-issuer-url", default="", metavar="URL", help="Whose OpenID Connect ID tokens count.")
-@click.option("--oidc-client-id", default="", help="What those tokens must be for.")
-@click.option("--oidc-username-claim", default="sub", show_default=True)
-@click.option("--oidc-username-prefix", default="", help="- for none.  [default: the issuer's URL and #]")
-@click.option("--oidc-groups-claim", default="")
-@click.option("--oidc-groups-prefix", default="")
-@click.option("--oidc-ca-file", type=click.Path(path_type=Path), help="The CA of the issuer's certificate.")
-@click.option("--oidc-signing-alg", multiple=True, default=("RS256",), show_default=True)
-@click.option("--oidc-required-claim", multiple=True, metavar="CLAIM=VALUE")
+@click.option(
+    "--oidc-issuer-url", default="", metavar="URL", help="URL of the OpenID Connect issuer. Enables OIDC login."
+)
+@click.option("--oidc-client-id", default="", help="Client ID that OIDC tokens must be issued for.")
+@click.option("--oidc-username-claim", default="sub", show_default=True, help="OIDC claim to use as the username.")
+@click.option(
+    "--oidc-username-prefix",
+    default="",
+    help="Prefix for OIDC usernames, or - for no prefix.  [default: the issuer URL followed by #]",
+)
+@click.option("--oidc-groups-claim", default="", help="OIDC claim that lists the user's groups.")
+@click.option("--oidc-groups-prefix", default="", help="Prefix for OIDC group names.")
+@click.option(
+    "--oidc-ca-file",
+    type=click.Path(path_type=Path),
+    help="CA certificate file for verifying the OIDC issuer.  [default: the host's trusted CAs]",
+)
+@click.option(
+    "--oidc-signing-alg",
+    multiple=True,
+    default=("RS256",),
+    show_default=True,
+    help="Accepted signing algorithm of OIDC tokens. Repeatable.",
+)
+@click.option(
+    "--oidc-required-claim",
+    multiple=True,
+    metavar="CLAIM=VALUE",
+    help="Claim that OIDC tokens must have, with this value. Repeatable.",
+)
 @click.option(
     "--audit-policy-file",
     type=click.Path(path_type=Path),
-    help="An audit.k8s.io/v1 Policy.  [default: metadata of every request, where a log is kept]",
+    help="File with an audit.k8s.io/v1 Policy.  [default: log the metadata of every request]",
 )
-@click.option("--audit-log-path", default="", help="The audit log; - for standard output.  [default: none is kept]")
-@click.option("--audit-log-maxsize", default=100, show_default=True, help="MiB at which the file is rotated.")
-@click.option("--audit-log-maxbackup", default=0, show_default=True, help="Rotated files that are kept; 0: all.")
-@click.option("--audit-log-maxage", default=0, show_default=True, help="Days that they are kept; 0: always.")
+@click.option("--audit-log-path", default="", help="Audit log file, or - for standard output.  [default: no audit log]")
+@click.option(
+    "--audit-log-maxsize", default=100, show_default=True, help="Size in MiB at which the audit log is rotated."
+)
+@click.option(
+    "--audit-log-maxbackup",
+    default=0,
+    show_default=True,
+    help="Maximum number of rotated audit logs to retain. 0 retains all.",
+)
+@click.option(
+    "--audit-log-maxage",
+    default=0,
+    show_default=True,
+    help="Maximum number of days to retain rotated audit logs. 0 means no limit.",
+)
 @click.option(
     "--admission-control-config-file",
     type=click.Path(path_type=Path),
-    help="An AdmissionConfiguration: PodSecurity's defaults and exemptions.",
+    help="File with an AdmissionConfiguration that sets PodSecurity defaults and exemptions.",
 )
 @click.option(
     "--autoscaler-sync-period",
     default="15s",
     show_default=True,
-    help="How often HorizontalPodAutoscalers are looked at.",
+    help="Interval between evaluations of each HorizontalPodAutoscaler.",
 )
 @click.option(
     "--autoscaler-metrics",
     type=click.Path(path_type=Path),
-    help="A Prometheus, and the queries of custom and external metrics (see docs/operating/monitoring.md).",
+    help="File with the Prometheus URL and the queries for custom and external metrics (see "
+    "docs/operating/monitoring.md).",
 )
 @click.option(
     "--log-level",
     default="INFO",
     show_default=True,
     type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"], case_sensitive=False),
+    help="Minimum severity of log messages.",
 )
 def run(log_level: str, initial_cluster: str, join: str, node_lease: str, history_age: str, **flags: Any) -> None:
-    """Run a member until it receives SIGTERM or SIGINT."""
+    """Run a control plane member until it receives SIGTERM or SIGINT.
+
+    \b
+    Examples:
+      # Start one of the three members of a new cluster
+      steer-control run --name control-1 --data-dir data --pki-dir pki --raft-listen 10.0.0.11:7444 \\
+        --initial-cluster control-1=10.0.0.11:7444,control-2=10.0.0.12:7444,control-3=10.0.0.13:7444
+      # Join an existing cluster, after `steer cluster add control-4 10.0.0.14:7444`
+      steer-control run --name control-4 --data-dir data --pki-dir pki --raft-listen 10.0.0.14:7444 \\
+        --join 10.0.0.11:7443
+    """
     logs.setup(log_level.upper())
     try:
         config = MemberConfig(
@@ -285,7 +397,7 @@ async def _run(config: MemberConfig) -> int:
         if isinstance(error, OSError) and not isinstance(error, ListenError):
             where = error.filename or config.data_dir
             problem = (
-                f"cannot start from what is in {where}: {error.strerror or error}; start it again when the disk works"
+                f"cannot start: {where}: {error.strerror or error}. Fix the disk problem, then start the member again"
             )
         else:
             problem = str(error)
@@ -311,39 +423,80 @@ main.add_command(offline.recover)
 
 @main.group()
 def pki() -> None:
-    """Make the cluster's certificates."""
+    """Create and manage the cluster's certificates and keys.
+
+    \b
+    Examples:
+      # Create a CA and an administrator's certificate
+      steer-control pki init --dir ca
+      steer-control pki user --dir users --ca-dir ca --name admin --group system:masters
+    """
 
 
 @pki.command("init")
-@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path))
+@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory to write the CA to.")
 def pki_init(folder: Path) -> None:
-    """Make the cluster's CA, ca.crt and ca.key, and its first encryption key."""
+    """Create the cluster CA (ca.crt and ca.key) and the first encryption key.
+
+    \b
+    Examples:
+      steer-control pki init --dir ca
+    """
     authority = _attempt(lambda: files.create_ca(folder, SystemClock()))
-    click.echo(f"CA in {folder}: {authority.hash}")
+    click.echo(f"created the CA in {folder}: {authority.hash}")
 
 
 @pki.command("member")
-@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path))
-@click.option("--ca-dir", required=True, type=click.Path(path_type=Path))
-@click.option("--name", required=True)
 @click.option(
-    "--address", "addresses", multiple=True, help="A host name or IP that the member is reached by; repeatable."
+    "--dir",
+    "folder",
+    required=True,
+    type=click.Path(path_type=Path),
+    help="Directory to write the certificate and key to.",
+)
+@click.option("--ca-dir", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key.")
+@click.option("--name", required=True, help="Name of the member.")
+@click.option(
+    "--address",
+    "addresses",
+    multiple=True,
+    help="Host name or IP address of the member, added to the certificate. Repeatable.",
 )
 def pki_member(folder: Path, ca_dir: Path, name: str, addresses: tuple[str, ...]) -> None:
-    """Make a member's certificate: member.crt and member.key, with copies of the CA's and of the encryption keys."""
+    """Create a member's certificate (member.crt and member.key).
+
+    The CA and the encryption keys are copied into the same directory. Pass it to `steer-control run` as --pki-dir.
+
+    \b
+    Examples:
+      steer-control pki member --dir pki --ca-dir ca --name control-1 --address 10.0.0.11
+    """
     _attempt(lambda: files.create_member(folder, ca_dir, name, addresses, SystemClock()))
-    click.echo(f"certificate of member {name} in {folder}")
+    click.echo(f"created the certificate of member {name} in {folder}")
 
 
 @pki.command("user")
-@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path))
-@click.option("--ca-dir", required=True, type=click.Path(path_type=Path))
-@click.option("--name", required=True)
-@click.option("--group", "groups", multiple=True, help="Repeatable; system:masters may do everything.")
+@click.option(
+    "--dir",
+    "folder",
+    required=True,
+    type=click.Path(path_type=Path),
+    help="Directory to write the certificate and key to.",
+)
+@click.option("--ca-dir", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key.")
+@click.option("--name", required=True, help="Name of the user.")
+@click.option(
+    "--group", "groups", multiple=True, help="Group of the user. Repeatable. The group system:masters has full access."
+)
 def pki_user(folder: Path, ca_dir: Path, name: str, groups: tuple[str, ...]) -> None:
-    """Make a user's certificate: NAME.crt and NAME.key."""
+    """Create a user's certificate (NAME.crt and NAME.key).
+
+    \b
+    Examples:
+      steer-control pki user --dir users --ca-dir ca --name alice --group developers
+    """
     _attempt(lambda: files.create_user(folder, ca_dir, name, groups, SystemClock()))
-    click.echo(f"certificate of {name} in {folder}")
+    click.echo(f"created the certificate of user {name} in {folder}")
 
 
 @pki.command("renew")
@@ -351,11 +504,18 @@ def pki_user(folder: Path, ca_dir: Path, name: str, groups: tuple[str, ...]) -> 
 @click.option(
     "--ca-dir",
     type=click.Path(path_type=Path),
-    help="The directory with ca.crt and ca.key, such as a member's --pki-dir.  [default: the certificate's directory]",
+    help="Directory with ca.crt and ca.key, such as a member's --pki-dir.  [default: the certificate's directory]",
 )
 @click.option("-o", "--output", type=click.Choice(["text", "json"]), default="text", help="Output format.")
 def pki_renew(certificate: Path, ca_dir: Path | None, output: str) -> None:
-    """Renew a user's certificate for a year, even if it has expired. Its name, groups and key stay the same."""
+    """Renew a user's certificate for a year, even if it has expired.
+
+    The name, groups and key stay the same.
+
+    \b
+    Examples:
+      steer-control pki renew users/alice.crt --ca-dir ca
+    """
     if ca_dir is None and not files.PkiFolder(certificate.parent).ca_key.exists():
         _fail(f"{certificate.parent} has no ca.key: run this on a control host, with --ca-dir set to its --pki-dir", 1)
     renewed = _attempt(lambda: files.renew_user(certificate, ca_dir or certificate.parent, SystemClock()))
@@ -368,20 +528,27 @@ def pki_renew(certificate: Path, ca_dir: Path | None, output: str) -> None:
 
 
 @pki.command("encryption-key")
-@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path))
-@click.option("--rotate", is_flag=True, help="Put a new key first; the old ones stay readable.")
-@click.option("--drop", default="", metavar="ID", help="Remove an old key that nothing needs any more.")
+@click.option(
+    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with the CA and the key file."
+)
+@click.option("--rotate", is_flag=True, help="Add a new active key. The old keys can still decrypt.")
+@click.option("--drop", default="", metavar="ID", help="Remove an old key that is no longer in use.")
 @click.option(
     "--copy-to",
     multiple=True,
     type=click.Path(path_type=Path, exists=True, file_okay=False),
-    help="A member's --pki-dir that gets the same file; repeatable.",
+    help="Also copy the key file to this member's --pki-dir. Repeatable.",
 )
 def pki_encryption_key(folder: Path, rotate: bool, drop: str, copy_to: tuple[Path, ...]) -> None:
-    """Make, rotate or drop the keys that secrets are encrypted with; say which there are.
+    """Create, rotate, drop or list the keys that encrypt Secrets.
 
-    Every member needs the same encryption-keys.json in its --pki-dir, and reads it again within seconds when it
-    changes. After a rotation, `steer cluster rotate-encryption` rewrites what is on the members' disks.
+    Every member needs the same encryption-keys.json in its --pki-dir, and reloads it within seconds when it
+    changes. After a rotation, run `steer cluster rotate-encryption` to re-encrypt the stored data.
+
+    \b
+    Examples:
+      # Add a new active key, and copy the key file to a member
+      steer-control pki encryption-key --dir ca --rotate --copy-to pki
     """
     keys = _attempt(lambda: files.change_keys(folder, copy_to, rotate=rotate, drop=drop))
     for number, key in enumerate(keys):
@@ -389,28 +556,41 @@ def pki_encryption_key(folder: Path, rotate: bool, drop: str, copy_to: tuple[Pat
 
 
 @pki.command("service-account-key")
-@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path))
-@click.option("--rotate", is_flag=True, help="Put a new key first; tokens by the old ones go on counting.")
+@click.option(
+    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with the CA and the key file."
+)
+@click.option("--rotate", is_flag=True, help="Add a new signing key. Tokens signed by the old keys stay valid.")
 @click.option(
     "--copy-to",
     multiple=True,
     type=click.Path(path_type=Path, exists=True, file_okay=False),
-    help="A member's --pki-dir that gets the same file; repeatable.",
+    help="Also copy the key file to this member's --pki-dir. Repeatable.",
 )
 def pki_service_account_key(folder: Path, rotate: bool, copy_to: tuple[Path, ...]) -> None:
-    """Rotate the key that service-account tokens are signed with; say which there are.
+    """Rotate or list the keys that sign service account tokens.
 
-    Without a file of keys, every member derives the same key from the CA's. Members read the file again when it
-    changes.
+    Without a key file, every member derives the same key from the CA key. Members reload the file when it changes.
+
+    \b
+    Examples:
+      # Add a new signing key, and copy the key file to a member
+      steer-control pki service-account-key --dir ca --rotate --copy-to pki
     """
     for number, key in enumerate(_attempt(lambda: files.change_account_keys(folder, copy_to, rotate=rotate))):
         click.echo(f"{key} {'signs' if not number else 'verifies'}")
 
 
 @pki.command("hash")
-@click.option("--dir", "folder", required=True, type=click.Path(path_type=Path))
+@click.option(
+    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key."
+)
 def pki_hash(folder: Path) -> None:
-    """Print the CA's hash, which joining nodes pin (--ca-hash)."""
+    """Print the CA's hash, for `steer-node run --ca-hash`.
+
+    \b
+    Examples:
+      steer-control pki hash --dir ca
+    """
     click.echo(_attempt(lambda: files.PkiFolder(folder).authority(SystemClock()).hash))
 
 

@@ -15,10 +15,13 @@ LATENCY_BUCKETS = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0
 
 REQUESTS = Counter("steersman_api_requests", "Requests by interface, verb and outcome", ["interface", "verb", "code"])
 LATENCY = Histogram(
-    "steersman_api_request_duration_seconds", "Time to answer", ["interface", "verb"], buckets=LATENCY_BUCKETS
+    "steersman_api_request_duration_seconds",
+    "Request latency in seconds",
+    ["interface", "verb"],
+    buckets=LATENCY_BUCKETS,
 )
-STREAMS = Gauge("steersman_api_streams", "Streams that are open", ["verb"])
-FORWARDED = Counter("steersman_api_forwarded", "Calls carried to the leader by outcome", ["verb", "code"])
+STREAMS = Gauge("steersman_api_streams", "Open streams", ["verb"])
+FORWARDED = Counter("steersman_api_forwarded", "Requests forwarded to the leader, by outcome", ["verb", "code"])
 
 
 _observers: dict[tuple[str, str, str], tuple[Counter, Histogram]] = {}  # looking labels up takes longer than counting

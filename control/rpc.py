@@ -122,7 +122,7 @@ def _cut(text: str, limit: int) -> str:
 def internal_error(verb: str, failure: Exception) -> ApiError:
     """The error that clients get for an internal failure, which is logged here."""
     log.error("%s failed", verb, exc_info=failure)
-    return ApiError("InternalError", f"internal error in {verb}: this member's log has the details")
+    return ApiError("InternalError", f"internal error in {verb}: see this member's log for details")
 
 
 async def unary(verb: str, context: Any, clock: Clock, answer: Callable[[], Awaitable[Any]]) -> Any:
@@ -161,7 +161,7 @@ async def stream(verb: str, context: Any, leader: Callable[[], str] = str) -> As
         raise
     except (grpc.aio.BaseError, asyncio.InvalidStateError) as error:
         code = "Cancelled"
-        log.debug("the peer of %s went away: %s", verb, error)
+        log.debug("the client of %s disconnected: %s", verb, error)
     except Exception as failure:
         code, problem = "InternalError", internal_error(verb, failure)
     finally:

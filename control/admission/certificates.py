@@ -50,5 +50,5 @@ def _almighty(encoded: str) -> str:
         if group in wanted.organisations:
             return f'use of {CLIENT} signer with group "{group}" is not allowed'
     if any(name.startswith(MEMBER_PREFIX) for name in wanted.common_names):
-        return f"the name of a member ({MEMBER_PREFIX}…) is not given on request"
+        return f"the common name {MEMBER_PREFIX}… is reserved for control plane members"
     return ""

@@ -28,8 +28,8 @@ def from_store(error: StoreError) -> ApiError:
         case NoLeaderError(uncertain=True):
             return ApiError(
                 "Timeout",
-                f"the leader was lost while the write was under way ({error}): it may or may not be applied; "
-                "read the object again before repeating it",
+                f"the leader was lost during the write ({error}): it may or may not have been applied. Read the "
+                "object again before retrying",
             )
         case NoLeaderError():
             return no_leader(error.leader, str(error))
@@ -65,11 +65,11 @@ def since(error: CompactedError) -> str:
 def expired_before(moment: str, oldest: int, when: dt.datetime | None) -> ApiError:
     """The error for a point in time whose state is no longer kept."""
     time = f" of {rfc3339(when)}" if when is not None else ""
-    return expired(f"the state at {moment} is not kept any more: revisions {oldest}{time} and newer are available")
+    return expired(f"the state at {moment} is no longer retained: revisions {oldest}{time} and newer are available")
 
 
 def no_leader(leader: str = "", why: str = "") -> ApiError:
     """Nothing was done, and trying again soon helps."""
     if leader:
-        return unavailable(f"this member does not lead: {leader} does; try again")
+        return unavailable(f"this member is not the leader (current leader: {leader}); try again")
     return unavailable(f"the control plane has no leader at the moment{f' ({why})' if why else ''}; try again")

@@ -160,7 +160,9 @@ class Handlers:
         resource = self.context.resource(listing.type)
         self.context.require(caller, "deletecollection", resource, listing.namespace)
         if "deletecollection" not in resource.verbs:
-            raise ApiError("MethodNotAllowed", f"{resource.qualified} can't be deleted together")
+            raise ApiError(
+                "MethodNotAllowed", f"{resource.qualified} do not support deletecollection: delete them by name"
+            )
         response, found = await self.reads.listed(listing, caller, "deletecollection")
         for start in range(0, len(found), CHUNK):
             deletions = []
@@ -187,7 +189,7 @@ class Handlers:
     async def batch(self, request: pb.BatchRequest, caller: Caller) -> pb.BatchResponse:
         """Carry out many independent writes; each has its own outcome."""
         if len(request.writes) > BATCH_LIMIT:
-            raise bad_request(f"a batch has at most {BATCH_LIMIT} writes, not {len(request.writes)}")
+            raise bad_request(f"a batch may contain at most {BATCH_LIMIT} writes, not {len(request.writes)}")
         found: dict[int, Outcome] = {}
         writes: list[Write] = []
         numbers: list[int] = []
@@ -253,7 +255,7 @@ class Handlers:
                 return Deletion(self.context, self._allocator, write.delete, caller)
             case "apply":
                 return self._apply(write.apply, caller)
-        raise bad_request("an empty write in a batch")
+        raise bad_request("the batch contains an empty write")
 
     def _apply(self, request: pb.ApplyRequest, caller: Caller) -> Write:
         apply = ServerSideApply if request.server_side else Apply
@@ -306,7 +308,7 @@ class Handlers:
         grace = options.get("gracePeriodSeconds")
         if grace is not None:
             if type(grace) is not int or not 0 <= grace <= MAX_INT64:
-                raise bad_request("deleteOptions.gracePeriodSeconds must be a whole number of seconds, 0 or more")
+                raise bad_request("deleteOptions.gracePeriodSeconds must be a non-negative integer")
             deletion.grace_period_seconds = grace
         deletion.preconditions.uid = str(wanted.get("uid") or "")
         resource_version = str(wanted.get("resourceVersion") or "0")

@@ -53,11 +53,11 @@ class Leadership:
                 wanted = self.term if self.is_self else 0
                 if wanted != term:
                     if leading is not None:
-                        log.info("member %s no longer leads", self.name)
+                        log.info("member %s is no longer the leader", self.name)
                         await cancel_and_wait(leading)
                         leading = None
                     if wanted:
-                        log.info("member %s leads term %d", self.name, wanted)
+                        log.info("member %s is the leader in term %d", self.name, wanted)
                         leading = asyncio.ensure_future(work())
                     term = wanted
                 await changed.wait()

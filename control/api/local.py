@@ -62,7 +62,7 @@ class LocalTransport:
             async with asyncio.timeout(timeout):
                 return await function(request, self._caller)
         except TimeoutError:
-            raise ApiError("Timeout", f"{method} was not answered within {timeout:g} s") from None
+            raise ApiError("Timeout", f"{method} timed out after {timeout:g} s") from None
 
     def stream(self, service: str, method: str, request: Message) -> AsyncIterator[Any]:
         """Follow objects."""
@@ -79,4 +79,4 @@ class LocalTransport:
 
 
 def _not_here(service: str, method: str) -> NoReturn:
-    raise ApiError("MethodNotAllowed", f"{service}.{method} is not served inside a member")
+    raise ApiError("MethodNotAllowed", f"{service}.{method} is not available to in-process clients")

@@ -102,7 +102,7 @@ class Definitions:
         if name == INT_OR_STRING:
             self._found[name] = self._int_or_string()
         elif name == QUANTITY:
-            self._found[name] = {"description": "A fixed-point number, as 100m or 2Gi.", **self._quantity()}
+            self._found[name] = {"description": "A fixed-point number, such as 100m or 2Gi.", **self._quantity()}
         else:
             self._found[name] = self._clean(self._published.raw(name))
             for key, place in self._found[name].get("properties", {}).items() if self._v3 else ():
@@ -111,7 +111,7 @@ class Definitions:
 
     def _int_or_string(self) -> Document:
         converted: Document = {
-            "description": "A whole number, or a text as a name or a percentage.",
+            "description": "An integer, or a string such as a name or a percentage.",
             "format": "int-or-string",
         }
         return converted | ({"oneOf": [{"type": "integer"}, {"type": "string"}]} if self._v3 else {"type": "string"})

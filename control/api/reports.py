@@ -101,4 +101,4 @@ def shown_as(salt: bytes, objects: frozenset[str]) -> Callable[[str, bytes], byt
 
 def _mark(salt: bytes, secret: Any) -> str:
     mark = hmac.digest(salt, str(secret).encode(), "sha256").hex()[:12]
-    return base64.b64encode(f"taken out {mark}".encode()).decode()
+    return base64.b64encode(f"redacted {mark}".encode()).decode()

@@ -42,7 +42,7 @@ class SchedulingHandlers:
         context.require(caller, "list", pods)
         context.require(caller, "list", nodes)
         if not request.scheduler_name:
-            raise bad_request("name the scheduler whose pods are asked for, as they do in spec.schedulerName")
+            raise bad_request("specify the scheduler's name, as used in the pods' spec.schedulerName")
         offers = self._present()
         response = scheduling_pb2.OffersResponse()
         for one in await offers.waiting(request.scheduler_name, min(max(request.wait_seconds, 0), WAIT_MAX_S)):
@@ -57,7 +57,7 @@ class SchedulingHandlers:
         """Book, then bind."""
         placements = request.placements
         if len(placements) > BATCH_LIMIT:
-            raise bad_request(f"at most {BATCH_LIMIT} pods are bound at once, not {len(placements)}")
+            raise bad_request(f"at most {BATCH_LIMIT} pods can be bound in one request, not {len(placements)}")
         pods = self._context.registry.find(kind="Pod")
         for one in placements:
             self._context.require(caller, "create", pods, one.namespace, one.name, "binding")

@@ -81,7 +81,9 @@ class Simulations:
             raise ApiError("Unauthorized", "Unauthorized")
         if self._running >= AT_ONCE:
             raise ApiError(
-                "TooManyRequests", f"this member runs {AT_ONCE} simulations already: try again", retry_after=5
+                "TooManyRequests",
+                f"this member is already running {AT_ONCE} simulations: try again later",
+                retry_after=5,
             )
         self._running += 1
         process: _Process | None = None
@@ -94,7 +96,7 @@ class Simulations:
                     answer = await self._bounded(process, process.ask, request.SerializeToString())
                     await send(pb.SimulationResponse.FromString(answer))
         except TimeoutError:
-            raise ApiError("Timeout", f"the simulation was ended: it lasted longer than {LIFETIME_S:g} s") from None
+            raise ApiError("Timeout", f"the simulation was stopped: it ran longer than {LIFETIME_S:g} s") from None
         finally:
             self._running -= 1
             if process is not None:
@@ -139,9 +141,9 @@ class Simulations:
                 return await self._in_thread(ask, *arguments)
         except TimeoutError:
             process.kill()
-            raise ApiError("Timeout", f"the simulation was ended: an answer took longer than {ANSWER_S:g} s") from None
+            raise ApiError("Timeout", f"the simulation was stopped: it did not respond within {ANSWER_S:g} s") from None
         except (OSError, EOFError):
-            raise ApiError("InternalError", f"the simulation ended: {process.end()}") from None
+            raise ApiError("InternalError", f"the simulation exited: {process.end()}") from None
 
     async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
@@ -176,10 +178,10 @@ class _Process:
         with suppress(subprocess.TimeoutExpired):
             code = self._process.wait(5)
             if code == OUT_OF_MEMORY:
-                return "it needed more memory than it may have"
+                return "it exceeded its memory limit"
             if code < 0:
-                return f"signal {-code}, as for one that computes longer than {PROCESSOR_S} s"
-        return "this member's log has the details"
+                return f"signal {-code}, possibly for exceeding the CPU time limit of {PROCESSOR_S} s"
+        return "see this member's log for details"
 
     def kill(self) -> None:
         self._process.kill()

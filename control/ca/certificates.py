@@ -60,7 +60,7 @@ class CertificateAuthority:
         self._certificate = load_certificate(certificate_pem, "the CA's certificate")
         key = _load_key(key_pem, "the CA's key")
         if public_bytes(key.public_key()) != public_bytes(self._certificate.public_key()):
-            raise CertificateError("the CA's key does not belong to the CA's certificate")
+            raise CertificateError("the CA key does not match the CA certificate")
         self._key = key
         self.hash = ca_hash(certificate_pem)
 
@@ -101,7 +101,7 @@ class CertificateAuthority:
     def issue_user(self, name: str, groups: Sequence[str]) -> CertificatePair:
         """A user's certificate. Raises CertificateError for a name that is the control plane's own."""
         if name.startswith((MEMBER_PREFIX, NODE_PREFIX)):
-            raise CertificateError(f"{name!r} is not a user's name: members and nodes have their own commands")
+            raise CertificateError(f"{name!r} is reserved for members and nodes: choose another user name")
         key = ec.generate_private_key(ec.SECP256R1())
         return CertificatePair(self._sign(key.public_key(), name, groups, USER_LIFE), _key_pem(key))
 
@@ -131,7 +131,9 @@ class CertificateAuthority:
         if old.subject == old.issuer or not names or not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
             raise CertificateError(f"{what} is not a user's certificate")
         if names[0].startswith((MEMBER_PREFIX, NODE_PREFIX)):
-            raise CertificateError(f"{what} is not a user's certificate: members and nodes renew their own")
+            raise CertificateError(
+                f"{what} is not a user certificate: members and nodes renew their certificates automatically"
+            )
         return self._sign(key, names[0], groups, USER_LIFE)
 
     def sign_mesh(self, csr_pem: bytes, identity: str) -> bytes:
@@ -190,8 +192,8 @@ class CertificateAuthority:
         now = self._clock.now()
         if now >= self._certificate.not_valid_after_utc:
             raise CertificateError(
-                f"the cluster's CA expired on {self._certificate.not_valid_after_utc:%Y-%m-%d}, and it is {now:%Y-%m-%d} "
-                "here: correct this host's clock, or make a new CA with `steer-control pki init`"
+                f"the cluster CA expired on {self._certificate.not_valid_after_utc:%Y-%m-%d}, and the time on this "
+                f"host is {now:%Y-%m-%d}: correct the clock, or create a new CA with `steer-control pki init`"
             )
         return (
             x509.CertificateBuilder()
@@ -217,7 +219,9 @@ class CertificateAuthority:
         server_names: Sequence[str] = (),
     ) -> bytes:
         if not common_name or len(common_name) > NAME_LIMIT:
-            raise CertificateError(f"a certificate's name has 1 to {NAME_LIMIT} characters: {common_name!r}")
+            raise CertificateError(
+                f"a certificate's common name must have 1 to {NAME_LIMIT} characters: {common_name!r}"
+            )
         usages = [ExtendedKeyUsageOID.CLIENT_AUTH]
         if server_names:
             usages.append(ExtendedKeyUsageOID.SERVER_AUTH)
@@ -295,7 +299,7 @@ def requested_subject(csr_pem: bytes) -> RequestedSubject:
     except x509.ExtensionNotFound:
         pass
     except ValueError as error:
-        raise CertificateError(f"the certificate request's names cannot be read: {error}") from None
+        raise CertificateError(f"cannot read the names in the certificate request: {error}") from None
     else:
         names = (*found.get_values_for_type(x509.DNSName), *map(str, found.get_values_for_type(x509.IPAddress)))
         others = (
@@ -316,7 +320,7 @@ def load_certificate(pem: bytes, what: str) -> x509.Certificate:
     try:
         return x509.load_pem_x509_certificate(pem)
     except ValueError as error:
-        raise CertificateError(f"{what} is not a certificate in PEM form: {error}") from None
+        raise CertificateError(f"{what} is not a PEM-encoded certificate: {error}") from None
 
 
 def is_past_half(certificate_pem: bytes, clock: Clock) -> bool:
@@ -351,11 +355,11 @@ def requested_key(csr_pem: bytes) -> ec.EllipticCurvePublicKey | rsa.RSAPublicKe
         valid = request.is_signature_valid
         key = request.public_key()
     except (ValueError, UnsupportedAlgorithm, InvalidSignature) as error:
-        raise CertificateError(f"the certificate request is not PKCS#10 in PEM form: {error}") from None
+        raise CertificateError(f"the certificate request is not PEM-encoded PKCS#10: {error}") from None
     if not valid:
         raise CertificateError("the certificate request is not signed by its own key")
     if isinstance(key, rsa.RSAPublicKey) and key.key_size < RSA_MIN_BITS:
-        raise CertificateError(f"the key has {key.key_size} bits: RSA keys need {RSA_MIN_BITS}")
+        raise CertificateError(f"the key has {key.key_size} bits: RSA keys need at least {RSA_MIN_BITS} bits")
     if not isinstance(key, ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
         raise CertificateError("the key must be EC or RSA")
     return key
@@ -390,7 +394,7 @@ def _load_key(pem: bytes, what: str) -> ec.EllipticCurvePrivateKey | rsa.RSAPriv
     try:
         key = serialization.load_pem_private_key(pem, password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise CertificateError(f"{what} is not a private key in PEM form: {error}") from None
+        raise CertificateError(f"{what} is not a PEM-encoded private key: {error}") from None
     if not isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
         raise CertificateError(f"{what} must be an EC or RSA key")
     return key

@@ -50,12 +50,12 @@ def decode(content: bytes, name: str) -> list[EncryptionKey]:
         entries = msgspec.json.decode(content, type=_File).keys
         keys = [EncryptionKey(base64.b64decode(entry.key, validate=True)) for entry in entries]
     except (msgspec.MsgspecError, binascii.Error) as error:
-        raise CertificateError(f"{name} is not a file of encryption keys: {error}") from None
+        raise CertificateError(f"{name} is not a valid encryption key file: {error}") from None
     for entry, key in zip(entries, keys, strict=True):
         if len(key.secret) != KEY_BYTES or key.id != entry.id:
             raise CertificateError(f"{name}: the key with id {entry.id} is damaged: copy the file from another member")
     if not keys:
-        raise CertificateError(f"{name} holds no key: copy the file from another member")
+        raise CertificateError(f"{name} contains no keys: copy the file from another member")
     return keys
 
 
@@ -67,7 +67,7 @@ def rotated(keys: Sequence[EncryptionKey]) -> list[EncryptionKey]:
 def without(keys: Sequence[EncryptionKey], identity: str) -> list[EncryptionKey]:
     """The keys without the given one. Raises CertificateError when it is not there, or is the one that encrypts."""
     if identity not in (key.id for key in keys):
-        raise CertificateError(f"there is no key {identity}: there are {', '.join(key.id for key in keys)}")
+        raise CertificateError(f"encryption key {identity} not found: the keys are {', '.join(key.id for key in keys)}")
     if keys[0].id == identity:
-        raise CertificateError(f"{identity} is the key that encrypts: rotate first, then drop the old key")
+        raise CertificateError(f"{identity} is the active encryption key: rotate first, then drop the old key")
     return [key for key in keys if key.id != identity]

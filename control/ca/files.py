@@ -61,7 +61,7 @@ class PkiFolder:
             return path.read_bytes()
         except OSError as error:
             raise CertificateError(
-                f"cannot read {path}: {error.strerror}; `steer-control pki` makes these files"
+                f"cannot read {path}: {error.strerror}; create these files with `steer-control pki`"
             ) from None
 
     def authority(self, clock: Clock) -> CertificateAuthority:
@@ -99,7 +99,7 @@ def create_member(folder: Path, ca_folder: Path, name: str, addresses: Sequence[
 def create_user(folder: Path, ca_folder: Path, name: str, groups: Sequence[str], clock: Clock) -> CertificatePair:
     """Issue a user's certificate and write it. Raises CertificateError."""
     if not name or "/" in name or name.startswith("."):
-        raise CertificateError(f"{name!r} cannot be a user's name: it names the files too")
+        raise CertificateError(f"{name!r} is not a valid user name: it must also be usable as a file name")
     pair = PkiFolder(ca_folder).authority(clock).issue_user(name, groups)
     write_new({folder / f"{name}.crt": pair.certificate, folder / f"{name}.key": pair.key})
     return pair
@@ -130,7 +130,7 @@ def write_new(contents: dict[Path, bytes]) -> None:
     """Write files that must not exist yet, all or none, readable only by the owner. Raises CertificateError."""
     present = [str(path) for path in contents if path.exists()]
     if present:
-        raise CertificateError(f"{', '.join(present)}: already there, and never overwritten: choose another folder")
+        raise CertificateError(f"refusing to overwrite {', '.join(present)}: choose another directory")
     written: list[Path] = []
     try:
         for path, content in contents.items():

@@ -55,7 +55,7 @@ def refusal(record: KeyRecord | None, node: Node, certificate: x509.Certificate,
     if record is not None and record.key == key:
         not_after = record.not_after
     elif key != fingerprint(certificate.public_key()):
-        return "it does not hold the key of its certificate"
+        return "it does not have the private key of its certificate"
     elif record is not None and certificate.not_valid_before_utc <= record.not_before:
         return replaced
     else:
@@ -63,7 +63,7 @@ def refusal(record: KeyRecord | None, node: Node, certificate: x509.Certificate,
         ready = node.condition("Ready")
         if ready is not None and ready.last_heartbeat_time and not_after < parse_time(ready.last_heartbeat_time):
             return replaced
-    return "its certificate belongs to an earlier node of that name" if not_after < created else ""
+    return "its certificate was issued to an earlier node with the same name" if not_after < created else ""
 
 
 class NodeKeys:
@@ -94,7 +94,7 @@ class NodeKeys:
         try:
             await self._store.commit([Txn((Put(PREFIX + node, msgspec.json.encode(record)),), CAUSE)])
         except StoreError as error:
-            log.warning("the certificate of node %s could not be recorded: %s", node, error)
+            log.warning("cannot record the certificate of node %s: %s", node, error)
 
     async def seen(self, node: str, certificate: x509.Certificate) -> None:
         """Record the certificate that a node connects with, if it is newer than the record."""

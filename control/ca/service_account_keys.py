@@ -87,8 +87,8 @@ class ServiceAccountKeys:
                 except jwt.InvalidSignatureError:
                     continue
         except jwt.PyJWTError as error:
-            raise UnknownKeyError(f"it is no token of a service account: {error}") from None
-        raise UnknownKeyError("it is signed by a key that is not of this cluster")
+            raise UnknownKeyError(f"not a service account token: {error}") from None
+        raise UnknownKeyError("the token is not signed by a key of this cluster")
 
     def jwks(self) -> dict[str, Any]:
         """The public keys as RFC 7517 writes them, for external token verifiers."""
@@ -117,9 +117,9 @@ class KeyRing:
             self._stamp = stamp
             try:
                 self._keys = load(self._folder)
-                log.info("the keys of service-account tokens were read again")
+                log.info("reloaded the service account signing keys")
             except CertificateError as error:
-                log.warning("the keys of service-account tokens stay as they were: %s", error)
+                log.warning("cannot reload the service account signing keys, keeping the current keys: %s", error)
         return self._keys
 
     def _file_stamp(self) -> tuple[int, int]:
@@ -177,7 +177,7 @@ def load(folder: Path) -> ServiceAccountKeys:
 
 def rotated(content: bytes) -> bytes:
     """The file's content with a new signing key first. Raises CertificateError."""
-    parse(content, "the file of keys")
+    parse(content, "the key file")
     fresh = ec.generate_private_key(ec.SECP256R1()).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
@@ -194,12 +194,12 @@ def parse(content: bytes, what: str) -> list[PrivateKey | PublicKey]:
         try:
             public = serialization.load_pem_public_key(match[0])
         except (ValueError, UnsupportedAlgorithm) as error:
-            raise CertificateError(f"{what} holds something that is no key: {error}") from None
+            raise CertificateError(f"{what} contains an invalid key: {error}") from None
         if not isinstance(public, PublicKey):
-            raise CertificateError(f"{what} holds a key that is neither EC nor RSA")
+            raise CertificateError(f"{what} contains a key that is neither EC nor RSA")
         found.append(public)
     if not found and content.strip():
-        raise CertificateError(f"{what} holds no key in PEM form")
+        raise CertificateError(f"{what} contains no PEM-encoded key")
     return found
 
 
@@ -228,9 +228,9 @@ def _load(pem: bytes, what: str) -> PrivateKey:
     try:
         key = serialization.load_pem_private_key(pem, password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise CertificateError(f"{what} is not a private key in PEM form: {error}") from None
+        raise CertificateError(f"{what} is not a PEM-encoded private key: {error}") from None
     if isinstance(key, ec.EllipticCurvePrivateKey) and key.curve.name not in _ALGORITHMS:
-        raise CertificateError(f"{what} is on the curve {key.curve.name}: use P-256, P-384 or P-521")
+        raise CertificateError(f"{what} uses the unsupported curve {key.curve.name}: use P-256, P-384 or P-521")
     if not isinstance(key, PrivateKey):
         raise CertificateError(f"{what} must be an EC or RSA key")
     return key

@@ -76,9 +76,9 @@ class JoinTokens:
     async def create(self, *, ttl_s: int = 0, uses: int = 0, description: str = "", actor: str = "") -> TokenInfo:
         """Make a token. Raises TokenError for an invalid lifetime or number of uses."""
         if not 0 <= ttl_s <= MAX_TTL_S:
-            raise TokenError(f"ttl_seconds must be between 0 (24 h) and {MAX_TTL_S}: {ttl_s}")
+            raise TokenError(f"ttl_seconds must be between 0 (the default, 24 h) and {MAX_TTL_S}: {ttl_s}")
         if uses < 0:
-            raise TokenError(f"uses must not be negative: {uses} (0: without limit)")
+            raise TokenError(f"uses must not be negative: {uses} (0 means unlimited)")
         token = f"{self._entropy.token(ID_LENGTH)}.{self._entropy.token(SECRET_LENGTH)}"
         identity, _, secret = token.partition(".")
         expires = rfc3339(self._clock.now() + dt.timedelta(seconds=ttl_s or DEFAULT_TTL_S))
@@ -97,7 +97,9 @@ class JoinTokens:
         """
         match = _PATTERN.fullmatch(token)
         if match is None:
-            raise TokenError("the join token has not the form abcdef.0123456789abcdef (letters are lower case)")
+            raise TokenError(
+                "the join token must have the format abcdef.0123456789abcdef (lowercase letters and digits)"
+            )
         identity, secret = match.groups()
         expires = rfc3339(self._clock.now() + dt.timedelta(seconds=ttl_s))
         stored = _Stored(_hash(secret), expires, UNLIMITED, description)
@@ -110,9 +112,9 @@ class JoinTokens:
         try:
             token = (await asyncio.to_thread(path.read_text)).strip()
             if await self.adopt(token, INSTALLERS_TTL_S, f"from {path.name}"):
-                log.info("the join token in %s is accepted", path)
+                log.info("registered the initial join token from %s", path)
         except (OSError, TokenError) as error:
-            log.warning("no initial join token: %s: %s", path, error)
+            log.warning("cannot load the initial join token from %s: %s", path, error)
 
     async def list(self) -> list[TokenInfo]:
         """The tokens that have not expired, without their secrets."""
@@ -154,12 +156,14 @@ class JoinTokens:
             (result,) = await self._store.commit([Txn((put,), Cause(0, user))])
             if isinstance(result, Committed):
                 return
-        raise TokenError(f"too many nodes join with token {token.partition('.')[0]} at once: try again")
+        raise TokenError(f"too many nodes are joining with token {token.partition('.')[0]} at the same time: try again")
 
     async def _present(self, token: str) -> tuple[KeyValue, _Stored]:
         match = _PATTERN.fullmatch(token)
         if match is None:
-            raise TokenError("the join token has not the form abcdef.0123456789abcdef: `steer token create` makes one")
+            raise TokenError(
+                "the join token must have the format abcdef.0123456789abcdef: create a token with `steer token create`"
+            )
         identity, secret = match.groups()
         kv = await self._store.get(PREFIX + identity)
         stored = self._accepted(kv, identity, secret)
@@ -169,8 +173,8 @@ class JoinTokens:
     def _accepted(self, kv: KeyValue | None, identity: str, secret: str) -> _Stored:
         # One answer for an unknown id and a wrong secret: neither can be probed for.
         unknown = TokenError(
-            "the join token is not known: it was revoked, has ended, or belongs to another cluster; "
-            "`steer token create` makes one"
+            "unknown join token: it was revoked, has expired, or belongs to another cluster. Create a token with "
+            "`steer token create`"
         )
         if kv is None:
             raise unknown
@@ -179,10 +183,12 @@ class JoinTokens:
             raise unknown
         if self._has_ended(stored):
             raise TokenError(
-                f"the join token {identity} ended at {stored.expires}: `steer token create` makes a new one"
+                f"the join token {identity} expired at {stored.expires}: create a new token with `steer token create`"
             )
         if stored.uses_left == 0:
-            raise TokenError(f"the join token {identity} is used up: `steer token create` makes a new one")
+            raise TokenError(
+                f"the join token {identity} has no uses left: create a new token with `steer token create`"
+            )
         return stored
 
     def _has_ended(self, stored: _Stored) -> bool:

@@ -114,7 +114,7 @@ class Program:
         except EvaluationError:
             raise
         except RecursionError:
-            raise EvaluationError("the value is nested too deep") from None
+            raise EvaluationError("the value is nested too deeply") from None
         except (TypeError, KeyError, AttributeError, ValueError, OverflowError) as error:
             # Only a value whose type differs from its schema's can lead here.
             raise EvaluationError(f"no such overload: {error}") from None
@@ -142,7 +142,7 @@ def compile_expression(
     try:
         found, code = compiler.of(tree)
     except RecursionError:
-        raise CompileError(source, 0, "the expression is nested too deep") from None
+        raise CompileError(source, 0, "the expression is nested too deeply") from None
     wanted = (result,) if isinstance(result, Type) else tuple(result)
     if not any(fits(one, found, {}) for one in wanted):
         raise ResultTypeError(source, f"must evaluate to {' or '.join(map(str, wanted))}")
@@ -176,7 +176,7 @@ class _Compiler:
         kind, code = self._of(tree)
         if kind.args and _parts(kind) > TYPE_PARTS_MAX:
             raise self.error(
-                tree, f"the type of this value is nested too deep: at most {TYPE_PARTS_MAX} parts are accepted"
+                tree, f"the type of this value is nested too deeply: at most {TYPE_PARTS_MAX} parts are accepted"
             )
         self.types[id(tree)] = kind
         return kind, code

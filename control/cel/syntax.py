@@ -184,7 +184,7 @@ def _string(source: str, start: int, opening: str) -> tuple[str | bytes, int]:
 
     while not source.startswith(quote, position):
         if position >= len(source) or (len(quote) == 1 and source[position] == "\n"):
-            raise CompileError(source, start, "Syntax error: the string is not closed")
+            raise CompileError(source, start, "Syntax error: unterminated string")
         if source[position] != "\\" or raw:
             add(source[position])
             position += 1
@@ -201,7 +201,7 @@ def _string(source: str, start: int, opening: str) -> tuple[str | bytes, int]:
             raise CompileError(source, position, "Syntax error: unknown escape sequence")
         code = int(match.group(4), 8) if match.group(4) else int(match.group(match.lastindex or 1), 16)
         if code > 0x10FFFF or 0xD800 <= code <= 0xDFFF:
-            raise CompileError(source, position, "Syntax error: the escape is no character")
+            raise CompileError(source, position, "Syntax error: the escape sequence is not a valid character")
         add(chr(code), octet=code if match.group(1) or match.group(4) else None)
         position = match.end()
     return (bytes(octets) if is_bytes else "".join(out)), position + len(quote)
@@ -312,7 +312,7 @@ class _Parser:
             optional = self.take("?")
             token = self.next()
             if token.kind not in ("name", "quoted"):
-                raise CompileError(self.source, token.position, "Syntax error: a field's name is missing")
+                raise CompileError(self.source, token.position, "Syntax error: expected a field name")
             if self.is_op("(") and not optional and token.kind == "name":
                 position = self.next().position
                 tree = Call(position, token.text, tree, self.arguments(")"))
@@ -401,7 +401,7 @@ class _Parser:
             optional = self.take("?")
             token = self.next()
             if token.kind not in ("name", "quoted"):
-                raise CompileError(self.source, token.position, "Syntax error: a field's name is missing")
+                raise CompileError(self.source, token.position, "Syntax error: expected a field name")
             self.expect(":")
             fields.append((token.text, self.expression(), optional))
             if not self.take(","):

@@ -240,4 +240,6 @@ def to_json(value: Any) -> Any:
             return int(value)
         case None | bool() | int() | float() | str():
             return value
-    raise EvaluationError(f"a value of type {getattr(value, 'CEL', type(value).__name__)} can't be part of an object")
+    raise EvaluationError(
+        f"a value of type {getattr(value, 'CEL', type(value).__name__)} cannot be stored in an object"
+    )

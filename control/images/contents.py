@@ -114,13 +114,14 @@ class Contents:
         used = await self.used()
         if used + more > self._limit:
             raise NoRoomError(
-                f"the cluster's image registry is full: {_gib(used)} of {_gib(self._limit)} GiB are used, {_gib(more)} more are "
-                "needed; `steer image remove` makes room, `--image-storage` of the members sets the limit"
+                f"the cluster's image registry is full: {_gib(used)} of {_gib(self._limit)} GiB are used, and "
+                f"{_gib(more)} GiB more are needed. Delete images with `steer image remove`, or raise "
+                "`--image-storage` on the members"
             )
         free = shutil.disk_usage(self._whole).free
         if free - more < RESERVE:
             raise NoRoomError(
-                f"the disk of this member is nearly full: {_gib(free)} GiB are free, and its log needs them"
+                f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log"
             )
 
     def arrived(self, arrival: Arrival, digest: str) -> None:
@@ -199,7 +200,7 @@ class Arrival:
         found = f"sha256:{self._hash.hexdigest()}"
         if digest and found != digest:
             await self.give_up()
-            raise DigestError(f"the content has the digest {found}, not {digest}")
+            raise DigestError(f"digest mismatch: the content has the digest {found}, not {digest}")
         try:
             await asyncio.to_thread(self._keep, found)
         except BaseException:

@@ -48,7 +48,7 @@ def read(data: bytes, media_type: str = "") -> Manifest:
         parts = [document["config"], *(layer for layer in document["layers"] if not layer.get("urls"))]
         return Manifest(media_type, (), _digests(parts), sum(int(part["size"]) for part in parts), ())
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise ManifestError(f"it is no manifest of an image: {type(error).__name__}: {error}") from None
+        raise ManifestError(f"invalid image manifest: {type(error).__name__}: {error}") from None
 
 
 def _digests(descriptors: list[dict[str, Any]]) -> tuple[str, ...]:

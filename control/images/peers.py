@@ -60,7 +60,7 @@ class Peers:
         """Send a request to a member and yield its response. Raises OSError, aiohttp.ClientError, TimeoutError."""
         address = self._members.announced.get(member)
         if address is None:
-            raise OSError(f"it is not known where member {member} answers")
+            raise OSError(f"the address of member {member} is not known")
         tls = await asyncio.to_thread(self._tls)
         timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=SILENT_S)
         async with (
@@ -99,7 +99,7 @@ class Peers:
                     await arrival.finish(digest)
                     return True
             except (OSError, aiohttp.ClientError, TimeoutError) as error:
-                log.info("member %s does not hand over %s: %s", member, digest, error or type(error).__name__)
+                log.info("cannot fetch from member %s the blob %s: %s", member, digest, error or type(error).__name__)
         return False
 
     async def copied(self, digests: Sequence[str]) -> list[str]:
@@ -110,10 +110,10 @@ class Peers:
             try:
                 async with self.request(member, "POST", COPIES_PATH, aiohttp.JsonPayload(request)) as answer:
                     if answer.status != 200:
-                        log.warning("member %s cannot keep an image: %s", member, (await answer.text())[:500])
+                        log.warning("member %s cannot store an image: %s", member, (await answer.text())[:500])
                     return answer.status == 200
             except (OSError, aiohttp.ClientError, TimeoutError, ContentError) as error:
-                log.warning("member %s does not copy an image: %s", member, error or type(error).__name__)
+                log.warning("cannot replicate an image to member %s: %s", member, error or type(error).__name__)
                 return False
 
         names = self.names

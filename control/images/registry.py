@@ -33,7 +33,7 @@ class MissingContentError(Exception):
     """No member has the contents; `digest` says which."""
 
     def __init__(self, digest: str) -> None:
-        super().__init__(f"no member has the content {digest}")
+        super().__init__(f"blob {digest} was not found on any member")
         self.digest = digest
 
 
@@ -99,7 +99,9 @@ class ImageRegistry:
         keepers = 1 + len(await self.peers.copied(sorted(parts)))
         members = 1 + len(self.peers.names)
         if keepers <= members // 2:
-            raise TooFewCopiesError(f"{keepers} of {members} members could take the image; more than half must")
+            raise TooFewCopiesError(
+                f"only {keepers} of {members} members could store the image: a majority is required"
+            )
         top = await self._manifest(digest)
         listed = zip(top.manifests, top.platforms, strict=True)
         platforms = tuple(platform for child, platform in listed if platform and child not in absent)
@@ -176,7 +178,7 @@ class ImageRegistry:
                 await self.has(digest)
         freed = await self.contents.sweep(kept)
         if freed:
-            log.info("%d MiB of images that no name stands for were removed", freed >> 20)
+            log.info("garbage collection removed %d MiB of unreferenced image data", freed >> 20)
 
     async def _kept(self) -> set[str] | None:
         """Everything that names stand for; None: that can't be determined now, so nothing may be removed."""
@@ -185,6 +187,6 @@ class ImageRegistry:
             try:
                 kept |= await self._closure(image.digest, image.absent)
             except (MissingContentError, ManifestError, NoRoomError) as error:
-                log.warning("image %s:%s is not whole: %s", image.name, image.tag, error)
+                log.warning("image %s:%s is incomplete: %s", image.name, image.tag, error)
                 return None
         return kept

@@ -167,7 +167,7 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str) -> None:
     chosen = [storage_class(default=default), ingress_class(default=first)]
     for group in (wanted[: len(NAMESPACES)], [*wanted[len(NAMESPACES) :], *chosen]):
         for what, error in (await _make_missing(client, group)).items():
-            log.warning("cannot make %s: %s", what, error)
+            log.warning("cannot create %s: %s", what, error)
     await _publish_service_cidr(client)
     await roles.ensure(client)
     await upkeep.ensure(client)
@@ -183,7 +183,7 @@ async def _make_missing(client: AsyncClient, wanted: Sequence[Document]) -> dict
     for document, result in zip(missing, results, strict=True):
         what = f"{document['kind']} {document['metadata']['name']}"
         if result.error is None:
-            log.info("made %s", what)
+            log.info("created %s", what)
         elif result.error.reason == "ServiceUnavailable":
             raise result.error
         elif result.error.reason != "AlreadyExists":
@@ -200,7 +200,7 @@ async def keep_services(
     while True:
         problems = await _make_missing(client, [one for one in wanted if not _is_stored(store, one)])
         for what, error in problems.items() - reported.items():
-            log.warning("cannot make %s: %s", what, error)
+            log.warning("cannot create %s: %s", what, error)
         reported = problems
         await asyncio.sleep(every_s)
 
@@ -211,7 +211,7 @@ async def keep_definitions(client: AsyncClient) -> None:
     """
     client = client.acting_as(ACTOR)
     for what, error in (await _make_missing(client, [*definitions(), policies.definition()])).items():
-        log.warning("cannot make %s: %s", what, error)
+        log.warning("cannot create %s: %s", what, error)
     while await _make_missing(client, [gateway_class()]):  # its kind is served a moment after the definition was made
         await asyncio.sleep(LOOK_EVERY_S)
     await asyncio.Event().wait()
@@ -226,7 +226,7 @@ async def _publish_service_cidr(client: AsyncClient) -> None:
         "type": "Ready",
         "status": "True",
         "reason": "InUse",
-        "message": "Services' addresses are taken from this range",
+        "message": "Service cluster IPs are allocated from this range",
         "lastTransitionTime": held["metadata"]["creationTimestamp"],
     }
     await client.patch("servicecidrs", SERVICE_RANGE, {"status": {"conditions": [ready]}}, subresource="status")

@@ -34,7 +34,7 @@ class ServingCertificate:
         self._clock = clock
         self._ends = Gauge(
             "steersman_certificate_expiration_seconds",
-            "When this member's certificate and the cluster's CA end, in seconds since 1970",
+            "Expiry time of this member's certificate and of the cluster CA, in seconds since the Unix epoch",
             ["certificate"],
             registry=registry,
         )
@@ -47,7 +47,7 @@ class ServingCertificate:
             if is_past_half(present, self._clock):
                 renew_member(pki, self._name, server_names(present), self._clock)
                 renewed()
-                log.info("the certificate of member %s is renewed", self._name)
+                log.info("renewed the certificate of member %s", self._name)
             for whose, path in (("member", pki.certificate), ("ca", pki.ca_certificate)):
                 ends = load_certificate(pki.read(path), str(path)).not_valid_after_utc
                 self._ends.labels(whose).set(ends.timestamp())
@@ -64,7 +64,9 @@ def ensure_valid(pki: PkiFolder, name: str, clock: Clock) -> None:
         raise ConfigError(str(error)) from None
     user = identity.SubjectCache().caller(pem).user
     if user != identity.member(name).user:
-        raise ConfigError(f"{pki.certificate} is of {user!r}, not of member {name}: give this member its own --pki-dir")
+        raise ConfigError(
+            f"{pki.certificate} was issued to {user!r}, not to member {name}: give this member its own --pki-dir"
+        )
     if expires > clock.now():
         return
     problem = f"{pki.certificate} expired on {expires:%Y-%m-%d} and cannot be renewed"

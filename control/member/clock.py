@@ -50,7 +50,10 @@ class SteadyClock:
 
     def show(self, registry: CollectorRegistry) -> None:
         """Expose its metrics."""
-        name, words = "steersman_clock_jump_seconds", "How far this host's clock jumped, while that is not followed."
+        name, words = (
+            "steersman_clock_jump_seconds",
+            "Size of a system clock jump that has not been accepted yet, in seconds.",
+        )
         Gauge(name, words, registry=registry).set_function(lambda: self.ahead)
 
     def now(self) -> dt.datetime:
@@ -70,15 +73,19 @@ class SteadyClock:
             else:
                 self._follow(offset, uptime)
         elif self._other is None or abs(offset - self._other[0]) > STEP_S:
-            log.warning("this host's clock jumped by %+.1f s: it is followed when it has stood for %g s", ahead, HOLD_S)
+            log.warning(
+                "the system clock jumped by %+.1f s: the new time is ignored until it has been stable for %g s",
+                ahead,
+                HOLD_S,
+            )
             self._other, self.ahead = (offset, uptime), ahead
         elif uptime - self._other[1] >= HOLD_S:
-            log.warning("this host's clock stands since it jumped by %+.1f s: it is followed now", ahead)
+            log.warning("accepting a clock jump of %+.1f s: the new time has been stable", ahead)
             self._follow(offset, uptime)
 
     def _follow(self, offset: float, uptime: float) -> None:
         if self._other is not None and self.ahead:
-            log.info("this host's clock agrees with its uptime")
+            log.info("the system clock is back at the expected time")
         self._offset, self._looked, self._other, self.ahead = offset, uptime, None, 0.0
 
     def _look(self) -> tuple[float, float]:

@@ -64,7 +64,7 @@ def checks(
 
     async def begun() -> str | None:
         if context.leadership.is_self and prepared_term() != context.leadership.term:
-            return "this member has only just begun to lead"
+            return "this member has just become the leader and is still initializing"
         return None
 
     async def linearizable() -> str | None:
@@ -81,7 +81,7 @@ def checks(
         async def ask() -> str | None:
             if name not in made and context.leadership.leader:
                 if not context.store.present(context.registry.find(kind=kind).key(namespace, wanted)).kvs:
-                    return f"the cluster's first leader has not made its {kind} {wanted}".rstrip() + " yet"
+                    return f"the leader has not created the initial {kind} {wanted} yet".rstrip() + " yet"
                 made.add(name)
             return None
 
@@ -90,7 +90,7 @@ def checks(
     def followed(*parts: str) -> Check:
         async def ask() -> str | None:
             behind = [part for part in parts if not caught_up[part]()]
-            return f"still being read: {', '.join(behind)}" if behind else None
+            return f"still loading: {', '.join(behind)}" if behind else None
 
         return ask
 

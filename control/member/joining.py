@@ -57,12 +57,12 @@ async def join(config: MemberConfig, clock: Clock) -> MemberConfig:
                 members = await client.members(timeout=ASK_TIMEOUT_S)
                 waiting = reason_to_wait(config, members)
                 if not waiting:
-                    log.info("joining cluster %s, led by %s", members.cluster_id, members.leader)
+                    log.info("joining cluster %s, whose leader is %s", members.cluster_id, members.leader)
                     return replace(config, cluster_id=members.cluster_id)
             except ApiError as error:
                 if error.reason not in ("ServiceUnavailable", "Timeout"):
                     raise ConfigError(f"--join {','.join(config.join)}: {error}") from None
-                waiting = f"no member answers at {', '.join(config.join)}: {error}"
+                waiting = f"cannot reach any member at {', '.join(config.join)}: {error}"
             if waiting != logged or clock.monotonic() - logged_at > REMIND_EVERY_S:
                 log.info("waiting to join: %s", waiting)
                 logged, logged_at = waiting, clock.monotonic()
@@ -80,13 +80,12 @@ def reason_to_wait(config: MemberConfig, members: pb.MembersResponse) -> str:
         return f"run `steer cluster add {config.name} {config.raft_listen}`"
     if mine.role != pb.Member.LEARNER:
         raise ConfigError(
-            f"{config.name} votes in cluster {members.cluster_id} already, but {config.data_dir} is empty: what it "
-            f"has promised is "
-            f"lost. Run `steer cluster remove {config.name}`, then add it again"
+            f"{config.name} is already a voter in cluster {members.cluster_id}, but {config.data_dir} is empty, so "
+            f"its Raft state is lost. Run `steer cluster remove {config.name}`, then add the member again"
         )
     if mine.raft_address != config.raft_listen:
         raise ConfigError(
-            f"{config.name} was added at {mine.raft_address}, but listens on {config.raft_listen}: make --raft-listen agree, or "
-            "remove it and add it at the right address"
+            f"{config.name} was added with the address {mine.raft_address}, but listens on {config.raft_listen}: "
+            "correct --raft-listen, or remove the member and add it with the right address"
         )
     return ""

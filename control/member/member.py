@@ -303,7 +303,7 @@ class Member:
             ("leadership", lambda: self.leadership.follow(self.store.leadership())),
             ("members", self.members.follow),
             ("announcement", self._announce),
-            ("leader", lambda: self.leadership.while_leading(lambda: self._supervise("the leader's work", self._lead))),
+            ("leader", lambda: self.leadership.while_leading(lambda: self._supervise("leader tasks", self._lead))),
             ("certificate", lambda: self._certificate.keep(self._reload_rest)),
             ("encryption", self._follow_key_file),
             ("custom resources", self._custom_resources.follow),
@@ -314,7 +314,7 @@ class Member:
         ):
             self._tasks.append(asyncio.create_task(self._supervise(name, part), name=name))
         log.info(
-            "member %s serves gRPC on %s, joins on %s, REST on %s",
+            "member %s is listening: gRPC on %s, node joins on %s, REST on %s",
             config.name,
             config.grpc_listen,
             config.bootstrap_address,
@@ -349,15 +349,15 @@ class Member:
         while True:
             try:
                 await part()
-                log.warning("%s ended: it is started again", name)
+                log.warning("%s exited: restarting it", name)
             except asyncio.CancelledError:
                 if is_cancelled():
                     raise
-                log.warning("%s was given up by what it waited for: it is started again", name)  # as gRPC does
+                log.warning("%s was cancelled unexpectedly: restarting it", name)  # as gRPC does
             except (ApiError, StoreError) as error:
-                log.info("%s: %s: trying again", name, error)
+                log.info("%s: %s: retrying", name, error)
             except Exception:
-                log.exception("%s failed: it is started again", name)
+                log.exception("%s failed: restarting it", name)
             if is_cancelled():  # it failed just when it was to end
                 raise asyncio.CancelledError
             await asyncio.sleep(RESTART_PAUSE_S)

@@ -23,7 +23,13 @@ def _fail(error: Exception | str) -> NoReturn:
 
 @click.group()
 def snapshot() -> None:
-    """Begin a cluster with a snapshot's file."""
+    """Restore a cluster from a snapshot file.
+
+    \b
+    Examples:
+      steer-control snapshot restore backup.snap --data-dir data --name control-1 \\
+        --initial-cluster control-1=10.0.0.11:7444
+    """
 
 
 @snapshot.command("restore")
@@ -32,19 +38,32 @@ def snapshot() -> None:
     "--data-dir",
     required=True,
     type=click.Path(path_type=Path),
-    help="Where the member's log is to be; no log may be there.",
+    help="Data directory to restore into. It must not contain a Raft log.",
 )
-@click.option("--name", required=True, help="The member's name, as in --initial-cluster.")
+@click.option("--name", required=True, help="Name of this member. It must match its entry in --initial-cluster.")
 @click.option(
-    "--initial-cluster", required=True, metavar="NAME=HOST:PORT,…", help="Raft addresses of the new cluster's members."
+    "--initial-cluster",
+    required=True,
+    metavar="NAME=HOST:PORT,…",
+    help="Names and Raft addresses of all members of the new cluster.",
 )
 @click.option(
     "--cluster-token",
     default="",
-    help="The same for all of them, and new each time; `steer cluster snapshot restore` makes one.",
+    help="Token that identifies the new cluster. Use the same value on all members and a new value for each "
+    "restore. `steer cluster snapshot restore` generates a token.",
 )
 def restore(file: Path, data_dir: Path, name: str, initial_cluster: str, cluster_token: str) -> None:
-    """Begin a new cluster with the state in FILE; to be run for each of its members, with the same file."""
+    """Create a new cluster from the snapshot in FILE.
+
+    Run this command for each member of the new cluster, with the same file, while the member is stopped.
+
+    \b
+    Examples:
+      # Restore a cluster with one member
+      steer-control snapshot restore backup.snap --data-dir data --name control-1 \\
+        --initial-cluster control-1=10.0.0.11:7444
+    """
     try:
         members = parse_cluster(initial_cluster)
         for member, address in members.items():
@@ -52,11 +71,12 @@ def restore(file: Path, data_dir: Path, name: str, initial_cluster: str, cluster
             check_address(f"--initial-cluster {member}", address)
         if name not in members:
             raise ConfigError(
-                f"--initial-cluster has {', '.join(members) or 'nobody'}, but not this member: --name {name}"
+                f"--initial-cluster lists {', '.join(members) or 'no members'}, but not this member (--name {name})"
             )
         if len(members) > 1 and not cluster_token:
             raise ConfigError(
-                "--cluster-token: several members must begin with the same; `steer cluster snapshot restore` makes one"
+                "--cluster-token is required with more than one member, and must be the same on all of them: `steer "
+                "cluster snapshot restore` generates a token"
             )
         report = snapshots.verify(file)
         token = cluster_token or SystemEntropy().token(12)
@@ -66,7 +86,7 @@ def restore(file: Path, data_dir: Path, name: str, initial_cluster: str, cluster
     except (ConfigError, snapshots.SnapshotFileError, RecoveryError, StoreError, OSError) as error:
         _fail(error)
     click.echo(
-        f"member/{name} of cluster {cluster_id} begins with revision {report.header.revision} of cluster "
+        f"member/{name} of the new cluster {cluster_id} restored from revision {report.header.revision} of cluster "
         f"{report.header.cluster_id}: {report.keys} keys"
     )
 
@@ -78,18 +98,25 @@ def restore(file: Path, data_dir: Path, name: str, initial_cluster: str, cluster
     required=True,
     multiple=True,
     type=click.Path(path_type=Path, file_okay=False, exists=True),
-    help="A member's folder; repeatable, to compare what several members left.",
+    help="Data directory of a surviving member. Repeatable, to compare the logs of several members.",
 )
-@click.option("--name", default="", help="Of the new cluster's only member.")
+@click.option("--name", default="", help="Name of the new cluster's only member. Required with --apply.")
 @click.option(
-    "--raft-address", default="", metavar="HOST:PORT", help="Where it is to listen for members that are added later."
+    "--raft-address", default="", metavar="HOST:PORT", help="Raft address of that member. Required with --apply."
 )
-@click.option("--apply", is_flag=True, help="Do it. Without, nothing is changed.")
+@click.option("--apply", is_flag=True, help="Perform the recovery. Without this flag, nothing is changed.")
 def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bool) -> None:
-    """After the loss of a majority: say what can be saved, and with --apply make a new cluster of one member of it.
+    """Recover a cluster that has permanently lost quorum.
 
-    Only when the lost members are gone for good. The most advanced log of those given becomes the new cluster's; what
-    was there is kept beside it.
+    Use this command only if the lost members will never return. It reports which writes can be recovered. With --apply,
+    it creates a new cluster with one member from the most advanced log, and keeps a copy of the old log.
+
+    \b
+    Examples:
+      # Compare the logs of two surviving members
+      steer-control recover --data-dir data-1 --data-dir data-2
+      # Recover from one of them
+      steer-control recover --data-dir data-1 --name control-1 --raft-address 10.0.0.11:7444 --apply
     """
     try:
         found = [recovery.inspect(data_dir) for data_dir in data_dirs]
@@ -105,7 +132,8 @@ def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bo
             click.echo(line)
         if not apply:
             click.echo(
-                "Nothing was changed. To do it: the same with only the chosen --data-dir, --name, --raft-address and --apply."
+                "Nothing was changed. To recover, run this command again with only the --data-dir marked →, and with "
+                "--name, --raft-address and --apply."
             )
             return
         check_name("--name", name)
@@ -115,7 +143,7 @@ def recover(data_dirs: tuple[Path, ...], name: str, raft_address: str, apply: bo
     except (ConfigError, RecoveryError, StoreError, OSError) as error:
         _fail(error)
     click.echo(
-        f"member/{name} is cluster {cluster_id} of one, in {chosen.data_dir}; the old log is kept in {aside}. Start "
-        f"it, then add the "
-        "others again, each with an empty data folder (`steer cluster add`)."
+        f"member/{name} is now the only member of the new cluster {cluster_id}, in {chosen.data_dir}. The old log was "
+        f"moved to {aside}. Start the member, then add the other members with `steer cluster add`, each with an empty "
+        "data directory."
     )

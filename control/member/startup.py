@@ -29,8 +29,8 @@ def encryption_keys(pki: PkiFolder, config: MemberConfig) -> Sequence[Encryption
         return pki.keys()
     except CertificateError as error:
         raise CertificateError(
-            f"{error}: every member needs the same keys; `steer-control pki encryption-key --dir P` makes the first, "
-            "--encrypt none does without"
+            f"{error}: every member needs the same encryption keys. Create the first key with `steer-control pki "
+            "encryption-key --dir DIR`, or disable encryption with --encrypt none"
         ) from None
 
 

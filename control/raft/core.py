@@ -250,16 +250,16 @@ class Core:
             BusyError: too many bytes wait to be committed.
         """
         if self.role is not Role.LEADER:
-            raise NotLeaderError(f"{self.name} does not lead", leader=self.leader)
+            raise NotLeaderError(f"{self.name} is not the leader", leader=self.leader)
         if self.transferee:
-            raise NotLeaderError(f"{self.name} is handing leadership over to {self.transferee}")
+            raise NotLeaderError(f"{self.name} is transferring leadership to {self.transferee}")
         if (
             self._uncommitted_bytes
             and self._uncommitted_bytes + sum(map(len, datas)) > self.config.max_uncommitted_bytes
         ):
             raise BusyError(
-                f"{self._uncommitted_bytes >> 20} MiB of proposals wait to be committed; no more are taken until a "
-                f"majority of the members catches up"
+                f"{self._uncommitted_bytes >> 20} MiB of proposals are waiting to be committed: new proposals are "
+                "rejected until a majority of the members catches up"
             )
         first = self.log.last_index + 1
         self._append([Entry(first + offset, self.term, data, kind) for offset, data in enumerate(datas)])
@@ -273,9 +273,9 @@ class Core:
             MembershipError: not allowed now; see `membership`.
         """
         if self.role is not Role.LEADER:
-            raise NotLeaderError(f"{self.name} does not lead", leader=self.leader)
+            raise NotLeaderError(f"{self.name} is not the leader", leader=self.leader)
         if self.history.index > self.log.commit:
-            raise MembershipBusyError("the previous change of membership is not committed yet: try again in a moment")
+            raise MembershipBusyError("the previous membership change is not committed yet: try again in a moment")
         if not self._committed_in_term:
             raise MembershipBusyError("the leader has not committed an entry of its term yet: try again in a moment")
         after = change(self.membership)
@@ -283,7 +283,8 @@ class Core:
             lag = self.log.last_index - self.progress[name].match if name in self.progress else self.log.last_index
             if lag > PROMOTE_LAG_ENTRIES:
                 raise MembershipError(
-                    f"{name} is {lag} entries behind: it may vote when it is less than {PROMOTE_LAG_ENTRIES} behind"
+                    f"{name} is {lag} entries behind: it can be promoted when it is fewer than {PROMOTE_LAG_ENTRIES} "
+                    "entries behind"
                 )
         return self.propose([after.encode()], EntryKind.MEMBERSHIP)
 
@@ -306,9 +307,12 @@ class Core:
         Raises NotLeaderError and MembershipError (`to` is no other voter).
         """
         if self.role is not Role.LEADER:
-            raise NotLeaderError(f"{self.name} does not lead", leader=self.leader)
+            raise NotLeaderError(f"{self.name} is not the leader", leader=self.leader)
         if to not in self.membership.voters or to == self.name:
-            raise MembershipError(f"{to} is not another voter: voters are {', '.join(sorted(self.membership.voters))}")
+            raise MembershipError(
+                f"cannot transfer leadership to {to}: choose another of the voters "
+                f"{', '.join(sorted(self.membership.voters))}"
+            )
         self.transferee = to
         self._elapsed = 0
         self.progress[to].poked = True
@@ -518,7 +522,9 @@ class Core:
             self.log.commit_to(meta.index)
             self._accept(message.sender, meta.index)
             return
-        logger.info("taking a snapshot %s", fields(index=meta.index, term=meta.term, sender=message.sender))
+        logger.info(
+            "restoring a snapshot from the leader %s", fields(index=meta.index, term=meta.term, sender=message.sender)
+        )
         self.log.restore(meta)
         self.snapshot = meta
         self.history = changes.MembershipHistory(meta.index, meta.membership)
@@ -554,7 +560,7 @@ class Core:
         self._reset(self.term + 1)
         self.role = Role.CANDIDATE
         self.vote = self.name
-        logger.info("standing for election %s", fields(term=self.term, last_index=self.log.last_index))
+        logger.info("starting an election %s", fields(term=self.term, last_index=self.log.last_index))
         self._ask_for_votes(self.term, pre=False, transfer=transfer)
 
     def _ask_for_votes(self, term: int, *, pre: bool, transfer: bool) -> None:
@@ -581,13 +587,13 @@ class Core:
 
     def _become_follower(self, term: int, leader: str) -> None:
         if self.role is Role.LEADER:
-            logger.info("no longer leading %s", fields(term=self.term, new_term=term))
+            logger.info("lost leadership %s", fields(term=self.term, new_term=term))
         self._reset(term)
         self.role = Role.FOLLOWER
         self.leader = leader
 
     def _become_leader(self) -> None:
-        logger.info("leading %s", fields(term=self.term, last_index=self.log.last_index))
+        logger.info("became leader %s", fields(term=self.term, last_index=self.log.last_index))
         self._reset(self.term)
         self.role = Role.LEADER
         self.leader = self.name
@@ -721,7 +727,7 @@ class Core:
         """Stop leading when a majority was silent for an election time-out: another leader may exist (§6.2)."""
         self.transferee = ""
         if not has_majority(self.membership.voters, lambda name: name == self.name or self.progress[name].active):
-            logger.warning("stepping down: no majority was heard from %s", fields(term=self.term))
+            logger.warning("stepping down: lost contact with a majority of the members %s", fields(term=self.term))
             self._become_follower(self.term, "")
             return
         for name, peer in self.progress.items():

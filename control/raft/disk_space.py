@@ -38,7 +38,7 @@ def crowded(core: Core, peers: Peers, own_problem: str) -> str:
 
     if not full or has_majority(voters, has_room):
         return ""
-    return f"the disk of {', '.join(full)} is full, and no majority of the members has room"
+    return f"the disk of {', '.join(full)} is full, and too few members have free disk space to form a majority"
 
 
 def successor(core: Core, peers: Peers) -> str:

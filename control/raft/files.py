@@ -144,7 +144,7 @@ class OsFiles:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
             lock.close()
-            why = f"another process uses {self.folder}: two members cannot share a data folder"
+            why = f"another process is using {self.folder}: two members cannot share a data directory"
             raise OSError(error.errno, why) from error
         return lock
 

@@ -39,9 +39,8 @@ def check_format(files: Files, known: int = FORMAT) -> int:
     if text.isdecimal() and int(text) <= known:
         return int(text)
     raise NewerFormatError(
-        f"{files.describe(NAME)} says format {text}, and this version knows formats up to {known}: a newer version "
-        f"wrote this folder. "
-        "Start that version again; nothing was changed"
+        f"{files.describe(NAME)} specifies data format {text}, but this version supports formats up to {known}: a "
+        "newer version wrote this directory. Run the newer version again. Nothing was changed"
     )
 
 

@@ -41,7 +41,7 @@ class JobThread:
     def do(self, function: Callable[..., T], *args: Any) -> asyncio.Future[T]:
         """See `Jobs.do`. Raises RuntimeError once it has ended."""
         if self._ended:
-            raise RuntimeError(f"{self._thread.name} has ended: it does nothing more")
+            raise RuntimeError(f"{self._thread.name} has stopped and accepts no more jobs")
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         self._jobs.put((future, function, args))
         return future

@@ -74,7 +74,7 @@ class Log:
 
     def truncate(self, index: int) -> None:
         """Drop the entries from `index` on: another leader's log has different ones there."""
-        assert index > self.commit, f"entry {index} is committed (up to {self.commit}) and cannot be cut"
+        assert index > self.commit, f"entry {index} is committed (up to {self.commit}) and cannot be truncated"
         del self._entries[index - self.offset - 1 :]
         self.stable = min(self.stable, index - 1)
 
@@ -109,7 +109,7 @@ class Log:
             return False
         if index > self.last_index:
             raise LostEntriesError(
-                f"entry {index} is committed and was acknowledged here, but the log ends at {self.last_index}"
+                f"entry {index} is committed and was acknowledged by this member, but the log ends at {self.last_index}"
             )
         self.commit = index
         return True

@@ -22,10 +22,10 @@ def add_learner(current: Membership, name: str, address: str) -> Membership:
     if not name or not address:
         raise MembershipError("a new member needs a name and an address (host:port)")
     if name in current:
-        raise MembershipError(f"{name} is a member already (at {current.addresses.get(name)}): remove it first")
+        raise MembershipError(f"{name} is already a member (at {current.addresses.get(name)}): remove it first")
     for other, taken in current.addresses.items():
         if taken == address:
-            raise MembershipError(f"address {address} belongs to {other}")
+            raise MembershipError(f"address {address} is already used by {other}")
     return msgspec.structs.replace(
         current, learners=current.learners | {name}, addresses={**current.addresses, name: address}
     )
@@ -34,7 +34,7 @@ def add_learner(current: Membership, name: str, address: str) -> Membership:
 def promote(current: Membership, name: str) -> Membership:
     """Make a learner a voter. Raises MembershipError when it is not a learner."""
     if name in current.voters:
-        raise MembershipError(f"{name} votes already")
+        raise MembershipError(f"{name} is already a voter")
     if name not in current.learners:
         raise MembershipError(f"{name} is not a member: add it first; members are {', '.join(current.names)}")
     return msgspec.structs.replace(current, voters=current.voters | {name}, learners=current.learners - {name})
@@ -45,7 +45,7 @@ def remove(current: Membership, name: str) -> Membership:
     if name not in current:
         raise MembershipError(f"{name} is not a member; members are {', '.join(current.names)}")
     if current.voters == {name}:
-        raise MembershipError(f"{name} is the last voter: a cluster without voters can never decide anything again")
+        raise MembershipError(f"{name} is the last voter and cannot be removed")
     return msgspec.structs.replace(
         current,
         voters=current.voters - {name},

@@ -20,56 +20,58 @@ class RaftMetrics:
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self.leader_changes = Counter(
-            "steersman_raft_leader_changes", "Times that another leader than before was seen", registry=registry
+            "steersman_raft_leader_changes", "Leader changes seen by this member", registry=registry
         )
         self.commit_index = Gauge(
-            "steersman_raft_commit_index", "Newest entry known to be committed", registry=registry
+            "steersman_raft_commit_index", "Index of the last entry known to be committed", registry=registry
         )
-        self.applied_index = Gauge("steersman_raft_applied_index", "Newest entry applied", registry=registry)
-        self.log_entries = Gauge("steersman_raft_log_entries", "Entries held in memory", registry=registry)
+        self.applied_index = Gauge("steersman_raft_applied_index", "Index of the last applied entry", registry=registry)
+        self.log_entries = Gauge("steersman_raft_log_entries", "Log entries held in memory", registry=registry)
         self.proposals = Counter(
             "steersman_raft_proposals",
-            "Proposals made here, by how they ended",
+            "Proposals made by this member, by outcome",
             ["result"],  # applied, refused (certainly not committed), uncertain
             registry=registry,
         )
         self.commit_seconds = Histogram(
             "steersman_raft_commit_seconds",
-            "From a proposal to its application on this member",
+            "Time from proposing an entry to applying it on this member",
             buckets=COMMIT_BUCKETS_S,
             registry=registry,
         )
         self.election_timeout_seconds = Gauge(
             "steersman_raft_election_timeout_seconds",
-            "The least election time-out in use: longer than configured while the disk is slow",
+            "Current minimum election timeout. It exceeds the configured value while the disk is slow",
             registry=registry,
         )
         self.save_seconds = Histogram(
             "steersman_raft_save_seconds",
-            "Writing one batch to the log and making it durable (one fdatasync)",
+            "Time to write and sync one batch of log entries (one fdatasync)",
             buckets=DISK_BUCKETS_S,
             registry=registry,
         )
-        self.saved_entries = Counter("steersman_raft_saved_entries", "Entries made durable here", registry=registry)
+        self.saved_entries = Counter("steersman_raft_saved_entries", "Log entries synced to disk", registry=registry)
         self.saved_bytes = Counter(
-            "steersman_raft_saved_bytes", "Bytes of entries made durable here", registry=registry
+            "steersman_raft_saved_bytes", "Bytes of log entries synced to disk", registry=registry
         )
         self.disk_failures = Counter(
-            "steersman_raft_disk_failures", "Writes or syncs of the log that failed", registry=registry
+            "steersman_raft_disk_failures", "Failed writes or syncs of the log", registry=registry
         )
         # Results: confirmed, refused.
-        self.barriers = Counter("steersman_raft_barriers", "Read points asked for here", ["result"], registry=registry)
+        self.barriers = Counter(
+            "steersman_raft_barriers", "Read index requests made by this member", ["result"], registry=registry
+        )
         # Actions: written, failed, sent, installed.
-        self.snapshots = Counter(
-            "steersman_raft_snapshots", "Snapshots, by what was done", ["action"], registry=registry
-        )
+        self.snapshots = Counter("steersman_raft_snapshots", "Snapshots, by operation", ["action"], registry=registry)
         self.snapshot_bytes = Gauge(
-            "steersman_raft_snapshot_bytes", "Size of the newest own snapshot", registry=registry
+            "steersman_raft_snapshot_bytes", "Size of the latest snapshot written by this member", registry=registry
         )
-        self.snapshot_seconds = Gauge("steersman_raft_snapshot_seconds", "How long writing it took", registry=registry)
+        self.snapshot_seconds = Gauge(
+            "steersman_raft_snapshot_seconds", "Time taken to write a snapshot", registry=registry
+        )
         self.dropped_messages = Counter(
             "steersman_raft_dropped_messages",
-            "Messages not sent because the peer was away or slow",
+            "Messages dropped because the peer was unreachable or slow",
             ["peer"],
             registry=registry,
         )
@@ -88,11 +90,17 @@ class ClusterMetrics:
         """For prometheus-client."""
         status = self._status()
         leads, led = status.leader == status.name, bool(status.leader)
-        yield GaugeMetricFamily("steersman_raft_term", "The newest term seen", value=status.term)
-        yield GaugeMetricFamily("steersman_raft_is_leader", "1 while this member leads, else 0", value=int(leads))
-        yield GaugeMetricFamily("steersman_raft_has_leader", "1 while this member knows who leads", value=int(led))
+        yield GaugeMetricFamily("steersman_raft_term", "Current Raft term", value=status.term)
+        yield GaugeMetricFamily(
+            "steersman_raft_is_leader", "1 if this member is the leader, otherwise 0", value=int(leads)
+        )
+        yield GaugeMetricFamily(
+            "steersman_raft_has_leader", "1 if this member knows the leader, otherwise 0", value=int(led)
+        )
         reachable = GaugeMetricFamily(
-            "steersman_raft_member_reachable", "1 while the member answers this one, else 0", labels=("member",)
+            "steersman_raft_member_reachable",
+            "1 if the peer is reachable from this member, otherwise 0",
+            labels=("member",),
         )
         for member in status.members:
             reachable.add_metric((member.name,), int(member.reachable))

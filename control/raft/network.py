@@ -40,7 +40,7 @@ class NetworkTransport:
 
     def __init__(self, config: RaftConfig, entropy: Entropy, metrics: RaftMetrics) -> None:
         if config.tls is None:
-            raise ValueError("members speak mutual TLS only: RaftConfig.tls is missing")
+            raise ValueError("Raft connections require mutual TLS: RaftConfig.tls is missing")
         self.config = config
         self.tls = config.tls
         self.entropy = entropy
@@ -68,7 +68,7 @@ class NetworkTransport:
             self._server.add_secure_port(f"unix-abstract:{socket}", server_credentials(self.tls))
         except (OSError, RuntimeError) as error:
             await self._listener.stop()
-            raise OSError(f"cannot listen for members on {self.config.listen}: {error}") from error
+            raise OSError(f"cannot listen for Raft connections on {self.config.listen}: {error}") from error
         await self._server.start()
 
     async def stop(self) -> None:
@@ -166,7 +166,9 @@ class NetworkTransport:
                 arrived = True
         except (Exception, asyncio.CancelledError) as error:
             why = reason_of(error)
-            logger.warning("a snapshot did not arrive %s", fields(to=message.to, index=message.meta.index, error=why))
+            logger.warning(
+                "failed to deliver a snapshot %s", fields(to=message.to, index=message.meta.index, error=why)
+            )
         finally:
             file.close()
         self.receiver.snapshot_sent(message.to, arrived=arrived)

@@ -185,7 +185,7 @@ class RaftNode:
         self._problem = ""
         self._transport.announce("")
         logger.info(
-            "taking part %s",
+            "started Raft %s",
             fields(
                 name=self.config.name,
                 term=self._core.term,
@@ -208,7 +208,7 @@ class RaftNode:
             try:
                 await self.transfer_leadership(max(others)[1])
             except (RaftError, TimeoutError) as error:
-                logger.info("stopping without a hand-over: %s", error)
+                logger.info("stopping without transferring leadership: %s", error)
 
     # --- what the store calls -------------------------------------------------------------------------------------------
 
@@ -224,7 +224,7 @@ class RaftNode:
             raise ValueError(f"an entry of {len(data)} bytes is larger than the limit of {self.config.max_entry_bytes}")
         core = self._leading_core()
         if core.transferee:
-            raise NotLeaderError(f"{self.config.name} is handing leadership over to {core.transferee}")
+            raise NotLeaderError(f"{self.config.name} is transferring leadership to {core.transferee}")
         future = self._proposals.add(data, self._loop)
         self._wake()
         return future
@@ -288,7 +288,7 @@ class RaftNode:
         """
         core = self._leading_core()
         if to in core.membership.voters and to != core.name and not self._transport.reachable(to):
-            raise TimeoutError(f"{to} cannot be reached")  # while leadership is handed over nothing is written
+            raise TimeoutError(f"{to} is unreachable")  # while leadership is handed over nothing is written
         core.transfer(to)
         self._wake()
         limit_s = 3 * self.config.election_ticks * self.config.tick_s
@@ -299,7 +299,7 @@ class RaftNode:
                         return
         except TimeoutError:
             raise TimeoutError(
-                f"{to} did not take over within {limit_s:g} s; leader: {self.leader or 'none'}"
+                f"{to} did not become the leader within {limit_s:g} s; current leader: {self.leader or 'none'}"
             ) from None
         raise NotLeaderError(f"{self.config.name} is stopping")
 
@@ -342,7 +342,7 @@ class RaftNode:
         if core is None:
             raise NotLeaderError(self._problem or f"{self.config.name} is not running")
         if core.role is not Role.LEADER:
-            raise NotLeaderError(f"{self.config.name} does not lead", leader=core.leader)
+            raise NotLeaderError(f"{self.config.name} is not the leader", leader=core.leader)
         return core
 
     def status(self) -> RaftStatus:
@@ -371,7 +371,7 @@ class RaftNode:
         core = self._core
         if core is None or core.role is not Role.LEADER or name in core.membership:
             return ""
-        return f"{name} is not a member of this cluster (any more): stop it, or add it again"
+        return f"{name} is not a member of this cluster, or was removed: stop it, or add it again"
 
     def receive(self, messages: Sequence[Message]) -> None:
         """Take messages from another member."""
@@ -557,7 +557,7 @@ class RaftNode:
             return
         state = LeaderState(core.leader, core.term, is_self)
         if self._proposals.term not in (0, core.term) or not leads:
-            self._proposals.fail(f"{self.config.name} stopped leading", core.leader)
+            self._proposals.fail(f"{self.config.name} lost leadership", core.leader)
         if state.leader != before.leader or state.term != before.term:
             self._barriers.ask_again()
         self._publish_leadership(state)
@@ -597,11 +597,11 @@ class RaftNode:
             await asyncio.shield(self._snapshotting)
         core = self._core
         if core is None:
-            raise RaftError(self._problem or "this member does not run")
+            raise RaftError(self._problem or "this member is not running")
         try:
             await self._log_thread.do(self._wal.roll)
         except OSError as error:
-            raise RaftError(f"cannot begin a new segment of the log: {error}") from error
+            raise RaftError(f"cannot create a new log segment: {error}") from error
         if core is self._core and self._snapshotting is None and self._applied > core.snapshot.index:
             self._snapshotting = self._begin_snapshot(core, 0)
         if self._snapshotting is not None:
@@ -626,10 +626,10 @@ class RaftNode:
             self._unfit = isinstance(error, OSError) and error.errno in NO_ROOM
             if self._unfit and self.on_no_room is not None:
                 self.on_no_room()
-            self._snapshot_problem = f"no snapshot since entry {core.snapshot.index}: {error}"
+            self._snapshot_problem = f"cannot write a snapshot (the last is at entry {core.snapshot.index}): {error}"
             self._snapshot_not_before = meta.index + max(1, self.config.snapshot_entries // 10)
             self.metrics.snapshots.labels("failed").inc()
-            logger.warning("a snapshot failed %s", fields(index=meta.index, error=str(error)))
+            logger.warning("failed to write a snapshot %s", fields(index=meta.index, error=str(error)))
         else:
             self._snapshot_problem = ""
             self._unfit = False
@@ -656,7 +656,7 @@ class RaftNode:
             if not self._wal.low:
                 self._wal.reserve_space()
         except OSError as error:
-            logger.warning("cannot remove old parts of the log %s", fields(error=str(error)))
+            logger.warning("cannot remove old log segments %s", fields(error=str(error)))
 
     def _install(self, meta: SnapshotMeta) -> None:
         """A snapshot from the leader is durable: it is the state now."""
@@ -691,7 +691,7 @@ class RaftNode:
                 self._room_problem = self._disk_space_problem()
                 self._transport.announce(self._room_problem or self._snapshot_problem)
                 if self._wal.low and not core.transferee and (name := successor(core, self._transport)):
-                    logger.info("handing leadership over for want of room %s", fields(to=name))
+                    logger.info("transferring leadership because the disk is full %s", fields(to=name))
                     core.transfer(name)
                     self._wake()
                 if (
@@ -744,9 +744,9 @@ class RaftNode:
                 self._core = None
                 self._problem = explain(error, self._files.describe(""), self.config.segment_bytes)
                 self._transport.announce(self._problem)
-                logger.exception("cannot take part again")
+                logger.exception("cannot resume Raft after a disk failure")
                 return
             else:
                 self._recovering = None
-                logger.info("the disk works again")
+                logger.info("the disk has recovered")
                 return

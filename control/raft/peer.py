@@ -127,7 +127,9 @@ class Peer:
             except (Exception, asyncio.CancelledError) as error:
                 why = reason_of(error)
                 if self.connected or why != self._last_error:
-                    logger.info("no connection %s", fields(member=self.name, address=self.address, error=why))
+                    logger.info(
+                        "cannot connect to a peer %s", fields(member=self.name, address=self.address, error=why)
+                    )
                 self._last_error = why
             if self.guest:
                 self._transport.dismiss(self)

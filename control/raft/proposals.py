@@ -73,7 +73,7 @@ class Proposals:
             outcome.set_result(result)
         else:
             self._metrics.proposals.labels("refused").inc()
-            outcome.set_exception(NotLeaderError("another leader's entry took the place of this one"))
+            outcome.set_exception(NotLeaderError("the proposal was overwritten by an entry from a new leader"))
 
     def fail(self, why: str, leader: str) -> None:
         """Leadership is over: fail all proposals."""

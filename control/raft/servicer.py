@@ -46,7 +46,9 @@ class Servicer(rpc.RaftTransportServicer):
         """Take batches until the stream ends (OSError), or its sender is refused."""
         names = stream.common_names
         if len(names) != 1 or not names[0].startswith(MEMBER_PREFIX):  # before a byte of theirs is kept
-            await stream.refuse(f"members only: a member's certificate has the common name {MEMBER_PREFIX}NAME")
+            await stream.refuse(
+                f"only members may connect: the client certificate must have the common name {MEMBER_PREFIX}NAME"
+            )
             return
         try:
             while True:
@@ -74,7 +76,7 @@ class Servicer(rpc.RaftTransportServicer):
             try:
                 messages.append(wire.decode(message, sender, self._name))
             except ValueError as error:  # a newer member's: as good as lost
-                logger.warning("a message was not understood %s", fields(sender=sender, error=str(error)))
+                logger.warning("cannot decode a Raft message %s", fields(sender=sender, error=str(error)))
         if messages:
             self._receiver.receive(messages)
 
@@ -91,16 +93,16 @@ class Servicer(rpc.RaftTransportServicer):
         message = wire.decode_header(first.header, self._name)
         key = (message.meta.index, message.meta.term)
         if key in self._incoming:
-            await context.abort(grpc.StatusCode.ABORTED, "this snapshot is arriving already")
+            await context.abort(grpc.StatusCode.ABORTED, "this snapshot is already being received")
         self._incoming.add(key)
         try:
             if first.offset > await self._receiver.incoming_size(message.meta):
-                await context.abort(grpc.StatusCode.OUT_OF_RANGE, "the snapshot's beginning is missing")
+                await context.abort(grpc.StatusCode.OUT_OF_RANGE, "the start of the snapshot is missing")
             async for chunk in request_iterator:
                 await self._receiver.receive_snapshot(message.meta, chunk.offset, chunk.data)
             await self._receiver.finish_snapshot(message)
         except (OSError, LogDamagedError) as error:
-            await context.abort(grpc.StatusCode.DATA_LOSS, f"{self._name} cannot take the snapshot: {error}")
+            await context.abort(grpc.StatusCode.DATA_LOSS, f"{self._name} cannot store the snapshot: {error}")
         finally:
             self._incoming.discard(key)
         return pb.SnapshotReceived()
@@ -117,14 +119,15 @@ class Servicer(rpc.RaftTransportServicer):
             shown = ", ".join(names) or "none"
             raise _RefusedError(
                 grpc.StatusCode.PERMISSION_DENIED,
-                f"members only: the certificate of {sender} must have the common name {MEMBER_PREFIX}{sender}, not {shown}",
+                f"only members may connect: the certificate of {sender} must have the common name "
+                f"{MEMBER_PREFIX}{sender}, not {shown}",
             )
         own = self._receiver.cluster_id
         if own and cluster_id and own != cluster_id:
             raise _RefusedError(
                 grpc.StatusCode.FAILED_PRECONDITION,
-                f"{sender} belongs to cluster {cluster_id}, {self._name} to cluster {own}: it cannot join this one "
-                f"with its old data",
+                f"cluster ID mismatch: {sender} belongs to cluster {cluster_id}, and {self._name} to cluster {own}. A "
+                "member cannot join with the data of another cluster",
             )
 
 

@@ -127,7 +127,9 @@ class SnapshotStore:
         name = _name("incoming", meta)
         try:
             if self._read_meta(name) != meta:
-                raise LogDamagedError(f"{self._files.describe(name)} is not the snapshot that was announced")
+                raise LogDamagedError(
+                    f"{self._files.describe(name)} does not match the snapshot that the leader announced"
+                )
             for _ in self._chunks(name):
                 pass
         except LogDamagedError:
@@ -164,7 +166,7 @@ class SnapshotStore:
     def _read_meta(self, name: str) -> SnapshotMeta:
         with closing(self._files.open(name, create=False)) as file:
             if file.read(0, len(MAGIC)) != MAGIC:
-                raise self._damaged(name, 0, "it does not begin as a snapshot does")
+                raise self._damaged(name, 0, "the file header is invalid")
             encoded, _ = self._frame(name, file, len(MAGIC))
         try:
             return msgspec.json.decode(encoded, type=SnapshotMeta)
@@ -178,7 +180,7 @@ class SnapshotStore:
             while True:
                 header = file.read(offset, FRAME.size)
                 if len(header) < FRAME.size:
-                    raise self._damaged(name, offset, "it ends too early")
+                    raise self._damaged(name, offset, "the file is truncated")
                 length, number = FRAME.unpack(header)
                 if length == END_LENGTH:
                     if number != count:
@@ -199,9 +201,8 @@ class SnapshotStore:
 
     def _damaged(self, name: str, offset: int, what: str) -> LogDamagedError:
         return LogDamagedError(
-            f"snapshot {self._files.describe(name)} is damaged at byte {offset}: {what}. "
-            "If the other members are well, stop this one, move its raft folder away, remove it from the cluster and "
-            "add it again."
+            f"snapshot {self._files.describe(name)} is damaged at byte {offset}: {what}. If the other members are "
+            "healthy, stop this member, move its raft directory aside, remove it from the cluster and add it again."
         )
 
 

@@ -34,17 +34,18 @@ def explain(error: Exception, where: str, segment_bytes: int) -> str:
     """Say why a member stopped taking part, and what to expect."""
     if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
         need = max(1, segment_bytes >> 20)
-        return f"{FULL}: the log in {where} needs {need} MiB more; this member takes part again when there is room"
+        return f"{FULL}: the log in {where} needs {need} MiB more. This member resumes when disk space is available"
     if isinstance(error, OSError):
-        return f"the disk failed writing the log in {where}: {error}; this member takes part again when it works"
-    return f"stopped for good: {type(error).__name__}: {error}"
+        return f"disk error while writing the log in {where}: {error}. This member resumes when the disk recovers"
+    return f"stopped after a fatal error: {type(error).__name__}: {error}"
 
 
 def disk_space_message(where: str, segment_bytes: int) -> str:
     """Say that the log lives on its reserve."""
     need = max(1, segment_bytes >> 20)
     return (
-        f"{FULL}: the log in {where} lives on its reserve and needs {need} MiB more room; delete objects, or make room"
+        f"{FULL}: the log in {where} is using its reserved space and needs {need} MiB more. Delete objects, or free "
+        "disk space"
     )
 
 

@@ -93,7 +93,7 @@ class Stream:
     def _tick(self) -> None:
         self._silent_s += 1
         if self._silent_s > SILENT_S or self._writer.is_closing():
-            self._reader.set_exception(ConnectionError(f"nothing was heard for {SILENT_S} s"))
+            self._reader.set_exception(ConnectionError(f"no data received for {SILENT_S} s"))
             self.close()
             return
         if not self._spoke:
@@ -110,7 +110,7 @@ async def connect(address: str, name: str, tls: TlsFiles) -> Stream:
     try:
         writer.write(GREETING)
         if not await _is_greeted(reader):
-            raise NotGreetedError(f"{name} speaks gRPC only")
+            raise NotGreetedError(f"{name} supports only Raft over gRPC")
         await writer.start_tls(context, server_hostname=name)
     except BaseException:
         _abort(writer)
@@ -194,7 +194,7 @@ class Listener:
             inner.connect(self._grpc_socket)  # here, because uvloop connects to no abstract name
         except OSError as error:
             inner.close()
-            logger.warning("a connection to the Raft port cannot be passed on to gRPC: %s", error)
+            logger.warning("cannot pass a connection on the Raft port to gRPC: %s", error)
             return
         inner_reader, inner_writer = await asyncio.open_unix_connection(sock=inner, limit=CHUNK_BYTES)
         inner_writer.write(first)

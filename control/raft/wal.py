@@ -60,9 +60,9 @@ RESERVE = "reserve"
 NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 
 REMEDY = (
-    "This member's log cannot be trusted any more. If a majority of the other members is well: stop this one, move "
-    "its raft folder "
-    "away (do not delete it), remove the member from the cluster and add it again. If not: restore a backup."
+    "This member's log is corrupt. If the other members have a healthy majority, stop this member, move its raft "
+    "directory aside (do not delete it), remove the member from the cluster and add it again. Otherwise, restore a "
+    "backup."
 )
 
 
@@ -138,9 +138,7 @@ class Wal:
         snapshot = self.snapshots.newest()
         names = [name for name in self._files.names() if name.startswith("wal-")]
         if snapshot is None and names:
-            raise LogDamagedError(
-                f"{self._files.describe(names[0])} exists, but there is no snapshot beside it. {REMEDY}"
-            )
+            raise LogDamagedError(f"{self._files.describe(names[0])} exists, but its snapshot is missing. {REMEDY}")
         if snapshot is None or held < FORMAT:
             mark_format(self._files)
         if snapshot is None:
@@ -164,7 +162,7 @@ class Wal:
         for position, segment in enumerate(self._segments):
             if position and segment.number != self._number:
                 raise LogDamagedError(
-                    f"{self._files.describe(segment.name)}: frame {self._number} should come first, not "
+                    f"{self._files.describe(segment.name)}: expected to start with frame {self._number}, found frame "
                     f"{segment.number}. {REMEDY}"
                 )
             self._number = segment.number
@@ -205,8 +203,7 @@ class Wal:
         if later:
             raise LogDamagedError(
                 f"{self._files.describe(segment.name)} is damaged at byte {offset}: frame {self._number} does not "
-                f"match its checksum, "
-                f"but frames written after it are there. {REMEDY}"
+                f"match its checksum, but later frames exist. {REMEDY}"
             )
 
     def _continue(self, segment: _Segment, file: File, offset: int) -> None:

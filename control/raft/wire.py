@@ -85,7 +85,7 @@ def decode(message: pb.Message, sender: str, to: str) -> m.Message:
         case "timeout_now":
             return m.TimeoutNow(sender, to, term)
         case unknown:
-            raise UnknownMessageError(f"a message of kind {unknown} from {sender}")
+            raise UnknownMessageError(f"unknown message type {unknown} from {sender}")
 
 
 def _entries(entries: Iterable[pb.Entry]) -> Iterable[m.Entry]:

@@ -205,7 +205,7 @@ def too_many_values() -> ApiError:
 
 
 def _too_deep() -> ApiError:
-    return bad_request(f"the body is nested too deep: at most {DEPTH_LIMIT} levels are accepted")
+    return bad_request(f"the body is nested too deeply: at most {DEPTH_LIMIT} levels are accepted")
 
 
 def _name(value: Any) -> str:

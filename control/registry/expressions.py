@@ -22,6 +22,6 @@ def within_limit(value: Any, path: str, errors: ErrorList) -> bool:
             length += sum(len(node[name]) for name in _FIELDS.intersection(node) if isinstance(node[name], str))
     if length > TEXT_LIMIT:
         errors.forbidden(
-            path, f"its CEL expressions have {length} characters together: at most {TEXT_LIMIT} are accepted"
+            path, f"the object's CEL expressions total {length} characters: at most {TEXT_LIMIT} are accepted"
         )
     return length <= TEXT_LIMIT

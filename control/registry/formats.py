@@ -51,8 +51,8 @@ def dns_label(value: str) -> str | None:
         return _too_long(LABEL_MAX)
     if not _label(value):
         return (
-            "must be an RFC 1123 label: lower-case letters, digits and '-', with a letter or digit at both ends, "
-            "as 'my-name' or '123-abc'"
+            "must be an RFC 1123 label: lower-case letters, digits and '-', starting and ending with a letter or "
+            "digit (e.g. 'my-name' or '123-abc')"
         )
     return None
 
@@ -63,8 +63,8 @@ def dns_1035_label(value: str) -> str | None:
         return _too_long(LABEL_MAX)
     if not _label_1035(value):
         return (
-            "must be an RFC 1035 label: lower-case letters, digits and '-', beginning with a letter and ending with a "
-            "letter or digit, as 'my-name' or 'abc-123'"
+            "must be an RFC 1035 label: lower-case letters, digits and '-', starting with a letter and ending with a "
+            "letter or digit (e.g. 'my-name' or 'abc-123')"
         )
     return None
 
@@ -75,8 +75,8 @@ def dns_subdomain(value: str) -> str | None:
         return _too_long(SUBDOMAIN_MAX)
     if not _subdomain(value):
         return (
-            "must be an RFC 1123 name: lower-case letters, digits, '-' and '.', with a letter or digit at both ends of "
-            "each part, as 'example.com'"
+            "must be an RFC 1123 name: lower-case letters, digits, '-' and '.', with each part starting and ending "
+            "with a letter or digit (e.g. 'example.com')"
         )
     return None
 
@@ -91,19 +91,19 @@ def qualified_name(value: str) -> str | None:
     prefix, slash, name = value.rpartition("/")
     if slash:
         if not prefix:
-            return "the part before '/' is empty: write a DNS name there, as 'example.com/name'"
+            return "the prefix before '/' must not be empty: use a DNS name (e.g. 'example.com/name')"
         if "/" in prefix:
-            return "only one '/' may stand in it, as 'example.com/name'"
+            return "must contain at most one '/' (e.g. 'example.com/name')"
         if why := dns_subdomain(prefix):
-            return f"the part before '/' {why}"
+            return f"the prefix before '/' {why}"
     if not name:
         return "the name is empty"
     if len(name) > LABEL_MAX:
         return f"the name {_too_long(LABEL_MAX)}"
     if not _qualified(name):
         return (
-            "the name must consist of letters, digits, '-', '_' and '.', with a letter or digit at both ends, "
-            "as 'MyName' or 'my.name'"
+            "the name must consist of letters, digits, '-', '_' and '.', and must start and end with a letter or "
+            "digit (e.g. 'MyName' or 'my.name')"
         )
     return None
 
@@ -113,8 +113,8 @@ def label_value(value: str) -> str | None:
         return _too_long(LABEL_MAX)
     if not _value(value):
         return (
-            "a label's value must be empty or consist of letters, digits, '-', '_' and '.', with a letter or digit at "
-            "both ends, as 'MyValue' or '12345'"
+            "a label value must be empty or consist of letters, digits, '-', '_' and '.', and must start and end "
+            "with a letter or digit (e.g. 'MyValue' or '12345')"
         )
     return None
 
@@ -124,9 +124,9 @@ def config_key(value: str) -> str | None:
     if len(value) > SUBDOMAIN_MAX:
         return _too_long(SUBDOMAIN_MAX)
     if not _config_key(value):
-        return "a key must consist of letters, digits, '-', '_' and '.', as 'key.name' or 'KEY_NAME'"
+        return "a key must consist of letters, digits, '-', '_' and '.' (e.g. 'key.name' or 'KEY_NAME')"
     if value == "." or value.startswith(".."):
-        return "a key may become a file's name: it must not be '.' nor begin with '..'"
+        return "a key must not be '.' or start with '..', because it may be used as a file name"
     return None
 
 
@@ -142,7 +142,10 @@ def port_name(value: str) -> str | None:
     if len(value) > PORT_NAME_MAX:
         return _too_long(PORT_NAME_MAX)
     if not _port_name(value) or "--" in value:
-        return "must consist of lower-case letters, digits and single '-' between them, as 'http' or 'grpc-web'"
+        return (
+            "must consist of lower-case letters and digits, separated by single '-' characters (e.g. 'http' or "
+            "'grpc-web')"
+        )
     if not any(character.isalpha() for character in value):
         return "must have at least one letter"
     return None
@@ -194,4 +197,4 @@ def cidr(value: str) -> str | None:
 
 def percentage(value: str) -> str | None:
     """A whole number of per cent: an IntOrString's string form in rolling updates."""
-    return None if _percentage(value) else "must be a number or a percentage, as 3 or '25%'"
+    return None if _percentage(value) else "must be an integer or a percentage (e.g. 3 or '25%')"

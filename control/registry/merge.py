@@ -58,7 +58,7 @@ def apply_patch(
             )
         case "merge" | "strategic":
             if not isinstance(value, dict):
-                raise bad_request(f"a {patch_type} patch is a JSON object")
+                raise bad_request(f"a {patch_type} patch must be a JSON object")
             if patch_type == MERGE:
                 result = merge_patch(document, value)
             else:
@@ -66,7 +66,7 @@ def apply_patch(
         case _:
             raise bad_request(f"patch format {patch_type!r} is unknown: use {JSON}, {MERGE} or {STRATEGIC}")
     if not isinstance(result, dict):
-        raise _invalid_patch(patch, "the patch makes something of the object that is no object")
+        raise _invalid_patch(patch, "the result of the patch is not a JSON object")
     # A strategic patch is read as the kind's own, whatever it calls itself; Ansible's k8s_scale relies on it.
     if patch_type != STRATEGIC:
         _check_type(resource, result)
@@ -147,14 +147,21 @@ def last_applied(document: Mapping[str, Any]) -> tuple[Document, str]:
     text = document["metadata"].get("annotations", {}).get(LAST_APPLIED)
     if text is None:
         return {}, (
-            f"{name} was not made by apply: what the manifest leaves out is kept, because others may have set it"
+            f"{name} was not created by apply: fields missing from the manifest are kept, because another client may "
+            "have set them"
         )
     try:
         manifest = json.loads(text)
     except ValueError:
         manifest = None
     if not isinstance(manifest, dict):
-        return {}, f"annotation {LAST_APPLIED} of {name} is not a manifest: what this one leaves out is kept"
+        return (
+            {},
+            (
+                f"annotation {LAST_APPLIED} of {name} is not a valid manifest: fields missing from the new manifest are "
+                "kept"
+            ),
+        )
     if isinstance(manifest.get("metadata"), dict):
         for held in ("name", "namespace"):
             manifest["metadata"].pop(held, None)

@@ -29,7 +29,7 @@ def json_patch(document: Any, operations: Any) -> Any:
             that the caller should keep.
     """
     if not isinstance(operations, list):
-        raise bad_request("a JSON patch is an array of operations")
+        raise bad_request("a JSON patch must be an array of operations")
     if len(operations) > OPERATIONS_MAX:
         raise too_large(f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(operations)}")
     copied = 0
@@ -37,9 +37,9 @@ def json_patch(document: Any, operations: Any) -> Any:
         try:
             document, added = _operate(document, operation)
         except PatchError as error:
-            raise ApiError("Invalid", f"the patch can't be applied: operation {index}: {error}") from None
+            raise ApiError("Invalid", f"cannot apply the patch: operation {index}: {error}") from None
         except RecursionError:
-            raise bad_request(f"the patch nests the object too deep: operation {index}") from None
+            raise bad_request(f"the patch nests the object too deeply: operation {index}") from None
         copied += added
         if copied > COPIED_MAX:
             raise bad_request(f"the patch copies more than {COPIED_MAX} bytes")
@@ -51,7 +51,7 @@ def json_patch(document: Any, operations: Any) -> Any:
 def _operate(document: Any, operation: Any) -> tuple[Any, int]:
     """One operation: the new document and how many bytes it copied."""
     if not isinstance(operation, dict):
-        raise PatchError("it must be an object with op and path")
+        raise PatchError("must be an object with op and path")
     kind = operation.get("op")
     if kind not in ("add", "remove", "replace", "move", "copy", "test"):
         raise PatchError(f"op {kind!r} is unknown: use add, remove, replace, move, copy or test")
@@ -65,12 +65,12 @@ def _operate(document: Any, operation: Any) -> tuple[Any, int]:
             return (_value(operation) if not path else _set(document, path, _value(operation))), 0
         case "test":
             if not _same(_find_member(document, path), _value(operation)):
-                raise PatchError(f"test failed: the value at {operation['path']} is another one")
+                raise PatchError(f"test failed: the value at {operation['path']} is different")
             return document, 0
     source = _pointer(operation, "from")
     if kind == "move":
         if path[: len(source)] == source and path != source:
-            raise PatchError(f"{operation['from']} can't be moved into itself")
+            raise PatchError(f"{operation['from']} cannot be moved into itself")
         document, value = _remove(document, source)
         return _add(document, path, value), 0
     packed = msgspec.json.encode(_find(document, source))
@@ -86,7 +86,7 @@ def _pointer(operation: dict[str, Any], name: str) -> list[str]:
     """The parts of a JSON pointer (RFC 6901)."""
     text = operation.get(name)
     if not isinstance(text, str) or (text and not text.startswith("/")):
-        raise PatchError(f"{name} must be a JSON pointer, as /spec/replicas")
+        raise PatchError(f"{name} must be a JSON pointer such as /spec/replicas")
     return [part.replace("~1", "/").replace("~0", "~") for part in text.split("/")[1:]]
 
 
@@ -99,24 +99,24 @@ def _index(members: list[Any], part: str, *, end: bool) -> int:
     if part.startswith("-") and part[1:].isdigit() and part[1:].isascii() and len(part) <= INDEX_DIGITS_MAX:
         index = len(members) + end + int(part)
         if index < 0 or part[1] == "0":
-            raise PatchError(f"index {part} is outside a list of {len(members)}")
+            raise PatchError(f"index {part} is out of range for a list of {len(members)} items")
         return index
     if not part.isascii() or not part.isdigit() or (part[0] == "0" and part != "0") or len(part) > INDEX_DIGITS_MAX:
-        raise PatchError(f"{part!r} is not an index of a list")
+        raise PatchError(f"{part!r} is not a valid list index")
     index = int(part)
     if index >= len(members) + end:
-        raise PatchError(f"index {part} is outside a list of {len(members)}")
+        raise PatchError(f"index {part} is out of range for a list of {len(members)} items")
     return index
 
 
 def _step(holder: Any, part: str) -> Any:
     if isinstance(holder, dict):
         if part not in holder:
-            raise PatchError(f"there is no {part!r} to go through or to change")
+            raise PatchError(f"the path does not exist: missing key {part!r}")
         return holder[part]
     if isinstance(holder, list):
         return holder[_index(holder, part, end=False)]
-    raise PatchError(f"there is nothing below a plain value ({part!r})")
+    raise PatchError(f"the path does not exist: the parent of {part!r} is not an object or a list")
 
 
 def _find(document: Any, path: list[str]) -> Any:
@@ -138,7 +138,7 @@ def _set(document: Any, path: list[str], value: Any) -> Any:
     elif isinstance(holder, dict):
         holder[path[-1]] = value
     else:
-        raise PatchError(f"there is nothing below a plain value ({path[-1]!r})")
+        raise PatchError(f"the path does not exist: the parent of {path[-1]!r} is not an object or a list")
     return document
 
 
@@ -151,13 +151,13 @@ def _add(document: Any, path: list[str], value: Any) -> Any:
     elif isinstance(holder, dict):
         holder[path[-1]] = value
     else:
-        raise PatchError(f"nothing can be added to a plain value ({path[-1]!r})")
+        raise PatchError(f"cannot add {path[-1]!r}: its parent is not an object or a list")
     return document
 
 
 def _remove(document: Any, path: list[str]) -> tuple[Any, Any]:
     if not path:
-        raise PatchError("the whole document can't be removed")
+        raise PatchError("the whole document cannot be removed")
     holder, value = _find(document, path[:-1]), _find(document, path)
     if isinstance(holder, list):
         del holder[_index(holder, path[-1], end=False)]

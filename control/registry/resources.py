@@ -374,7 +374,7 @@ class Registry:
             ApiError: 404, it is not served; 400, nothing was named.
         """
         if not kind and not name:
-            raise bad_request("name a kind, as Pod, or a resource, as pods")
+            raise bad_request("specify a kind such as Pod, or a resource such as pods")
         if api_version:
             if kind and (found := self._by_kind.get((api_version, kind))):
                 return found
@@ -402,7 +402,7 @@ class Registry:
         api_version, kind = document.get("apiVersion"), document.get("kind")
         for name, value in (("apiVersion", api_version), ("kind", kind)):
             if not isinstance(value, str) or not value:
-                raise bad_request(f"Object '{name}' is missing: every document says its apiVersion and kind")
+                raise bad_request(f"Object '{name}' is missing: every manifest must set apiVersion and kind")
         assert isinstance(api_version, str)
         assert isinstance(kind, str)
         resource = self.find(api_version=api_version, kind=kind)

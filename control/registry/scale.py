@@ -22,8 +22,8 @@ SCALES: Final = Resource(  # never served by itself: how a Scale looks as a Tabl
     singular="scale",
     columns=(
         NAME,
-        Column("Desired", "integer", "How many replicas there shall be"),
-        Column("Available", "integer", "How many replicas there are"),
+        Column("Desired", "integer", "Desired number of replicas"),
+        Column("Available", "integer", "Current number of replicas"),
         AGE,
     ),
     row=lambda document, now: [
@@ -37,7 +37,7 @@ SCALES: Final = Resource(  # never served by itself: how a Scale looks as a Tabl
 
 def _require_scale(resource: Resource) -> None:
     if "scale" not in resource.subresources:
-        raise ApiError("NotFound", f"{resource.qualified} can't be scaled: they have no subresource scale")
+        raise ApiError("NotFound", f"{resource.qualified} cannot be scaled: they have no scale subresource")
 
 
 def to_scale(resource: Resource, document: Mapping[str, Any]) -> Document:
@@ -105,7 +105,7 @@ def from_scale(resource: Resource, current: Mapping[str, Any], scale: Mapping[st
     replicas = spec.get("replicas", 0)
     errors = ErrorList()
     if type(replicas) is not int:
-        errors.invalid("spec.replicas", replicas, "must be a whole number")
+        errors.invalid("spec.replicas", replicas, "must be an integer")
     errors.at_least("spec.replicas", replicas, 0)
     errors.refuse("Scale", current["metadata"]["name"], "autoscaling")
     document = copy(dict(current))

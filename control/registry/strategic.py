@@ -57,7 +57,7 @@ def merge(schema: Schema, original: Dict, patch: Dict) -> Dict:
         if not isinstance(retained, list):
             raise bad_request("$retainKeys must be a list of field names")
         if any(value is not None and not key.startswith("$") and key not in retained for key, value in patch.items()):
-            raise bad_request("$retainKeys must name every field that the patch sets")
+            raise bad_request("$retainKeys must list every field that the patch sets")
         result = {key: value for key, value in result.items() if key in retained}
     for key, value in patch.items():
         if key.startswith("$"):
@@ -128,7 +128,7 @@ def _identity(schema: Schema, path: str, present: list[Any], given: list[Any]) -
 
     def of(member: Any) -> Hashable:
         if not isinstance(member, dict) or key not in member:
-            raise bad_request(f"a member of {path} must name its merge key {key!r}")
+            raise bad_request(f"each item of {path} must contain the merge key {key!r}")
         same = by_merge_key.get(_hashable(member[key]), ())
         if len(same) == 1 and same[0] not in named and any(name not in member for name in keys):
             return same[0]
@@ -171,9 +171,9 @@ def _merge_list(schema: Schema, original: list[Any], patch: list[Any], path: str
         places = {identity(member): index for index, member in enumerate(order)}
         wanted = [places.get(identity(member)) for member in given]
         if None in wanted:
-            raise bad_request(f"$setElementOrder/{path} does not name every member that the patch has")
+            raise bad_request(f"$setElementOrder/{path} does not list every item in the patch")
         if wanted != sorted(wanted, key=lambda place: place or 0):
-            raise bad_request(f"the members of {path} are in another order than $setElementOrder/{path} says")
+            raise bad_request(f"the order of the items in {path} does not match $setElementOrder/{path}")
     return _in_order(list(merged.values()), named, original, identity)
 
 
@@ -202,7 +202,7 @@ def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: 
     given: dict[Hashable, list[Dict]] = {}
     for member in patch:
         if not isinstance(member, dict) or key not in member:
-            raise bad_request(f"a member of {path} must name its merge key {key!r}")
+            raise bad_request(f"each item of {path} must contain the merge key {key!r}")
         same = by_key.setdefault(_hashable(member[key]), [])
         if member.get(PATCH) != "delete":
             given.setdefault(_hashable(member[key]), []).append(member)
@@ -211,7 +211,7 @@ def _merge_counted(schema: Schema, original: list[Any], patch: list[Any], path: 
     wanted = Counter(_hashable(member[key]) for member in order)
     for name, members in given.items():
         if len(members) > wanted[name]:
-            raise bad_request(f"$setElementOrder/{path} does not name every member that the patch has")
+            raise bad_request(f"$setElementOrder/{path} does not list every item in the patch")
         same = by_key[name]
         changes = len(members) - min(len(members), max(0, wanted[name] - len(same)))
         for index, member in enumerate(members[:changes]):

@@ -307,11 +307,11 @@ def _grace(resource: Resource, document: Document, asked: int | None) -> int:
 def _held(resource: Resource, document: Document, seconds: int) -> str:
     """What keeps a deleted object in the store; empty: nothing."""
     if finalizers := document["metadata"].get("finalizers"):
-        return f"held by finalizers {', '.join(finalizers)}"
+        return f"waiting for finalizers {', '.join(finalizers)}"
     if resource is NAMESPACES and document.get("spec", {}).get("finalizers"):
-        return "held until everything in the namespace is gone"
+        return "waiting for the namespace's contents to be deleted"
     if seconds:
-        return f"stopping within {seconds} s"
+        return f"terminating within {seconds} s"
     return ""
 
 

@@ -81,7 +81,9 @@ WITHOUT_CONTROLLER: Final = frozenset(
 def without_controller(resource: Resource) -> list[str]:
     """The warning for creating an object that nothing acts on yet."""
     if (resource.group, resource.kind) in WITHOUT_CONTROLLER:
-        return [f"{resource.kind} ({resource.api_version}) is kept but nothing acts on it yet"]
+        return [
+            f"{resource.kind} ({resource.api_version}) is stored but has no effect: Steersman does not implement it yet"
+        ]
     return []
 
 
@@ -131,8 +133,8 @@ def warnings(resource: Resource, document: Document) -> list[str]:
 def _warning(entry: str) -> str:
     path = entry.replace("[]", "[*]")
     if driver := DRIVERS.get(entry.rpartition(".")[2]):
-        return f"{path} is kept but not acted on: claim a volume of the CSI driver {driver} instead"
-    return f"{path} is kept but not acted on yet"
+        return f"{path} is stored but has no effect: use a PersistentVolumeClaim with the CSI driver {driver} instead"
+    return f"{path} is stored but has no effect: Steersman does not implement it yet"
 
 
 def _find(place: _Place, holder: Any, found: set[int]) -> None:

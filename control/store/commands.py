@@ -44,7 +44,9 @@ def decode(data: bytes) -> Command:
         CommandError: another version wrote it, or it is damaged.
     """
     if data[:1] != VERSION:
-        raise CommandError(f"the log holds a command of version {data[:1].hex() or 'none'}: upgrade this member")
+        raise CommandError(
+            f"the log contains a command of the unsupported version {data[:1].hex() or 'none'}: upgrade this member"
+        )
     try:
         return _decoder.decode(memoryview(data)[1:])
     except msgspec.DecodeError as error:

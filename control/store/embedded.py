@@ -221,7 +221,7 @@ class EmbeddedStore(Store):
             self._admit(txn)
         started = self._clock.monotonic()
         if not self.raft.is_leader:
-            raise self._not_leader("this member does not lead", self.raft.leader, uncertain=False)
+            raise self._not_leader("this member is not the leader", self.raft.leader, uncertain=False)
         encrypted = txns if self._cipher is None else [self._cipher.encrypt_txn(txn) for txn in txns]
         try:
             results = await self._group_commit.submit(encrypted)
@@ -340,9 +340,11 @@ class EmbeddedStore(Store):
         validate(txn)
         size = commands.weight(txn)
         if size > self._max_txn:
-            raise ValueError(f"a transaction of {size} bytes is too large: at most {self._max_txn} fit")
+            raise ValueError(f"a transaction of {size} bytes is too large: the limit is {self._max_txn} bytes")
         if self.raft.crowded and not all(map(_makes_room, txn.ops)):
-            raise StoreFullError(f"{self.raft.crowded}: only removals are taken; delete objects, or make room")
+            raise StoreFullError(
+                f"{self.raft.crowded}. Only deletions are accepted: delete objects, or free disk space"
+            )
         live = self._applied.state.live_bytes + size
         if live <= self._quota:
             return
@@ -351,8 +353,8 @@ class EmbeddedStore(Store):
                 update = op.expect != 0 and self._applied.get(op.key) is not None
                 if not update or live > self._quota + self._quota // 10:
                     raise StoreFullError(
-                        f"the store holds {self._applied.state.live_bytes} bytes, its quota is {self._quota}: "
-                        "delete objects or raise the quota"
+                        f"the store holds {self._applied.state.live_bytes} bytes and its quota is {self._quota} "
+                        "bytes: delete objects or raise the quota"
                     )
 
     def _forget_half(self) -> None:

@@ -131,16 +131,16 @@ class ValueCipher:
         if identity not in self._keys:
             raise DecryptionError(
                 f"{key} is encrypted with key {identity}, which this member does not have (it has "
-                f"{', '.join(self._keys) or 'none'}): copy encryption-keys.json from a member that has it into this "
-                f"member's --pki-dir"
+                f"{', '.join(self._keys) or 'none'}): copy encryption-keys.json from a member that has the key into "
+                "this member's --pki-dir"
             )
         salt, counter = head[len(MAGIC) + ID_LENGTH : -COUNTER_BYTES], head[-COUNTER_BYTES:]
         try:
             plain = self._box(identity, salt).decrypt(bytes(4) + counter, encrypted, head + key.encode())
         except InvalidTag:
             raise DecryptionError(
-                f"{key} cannot be decrypted with key {identity}: the stored value is damaged, or was moved here from another "
-                "key; write the object again"
+                f"{key} cannot be decrypted with key {identity}: the stored value is damaged, or was copied from "
+                "another object. Write the object again"
             ) from None
         return plain[SPLICE_BYTES:], int.from_bytes(plain[:SPLICE_BYTES], "big", signed=True)
 

@@ -130,7 +130,7 @@ class Index:
             ValueError: there is no such index.
         """
         if index not in get_args(IndexName):
-            raise ValueError(f"there is no index {index!r}: choose one of {', '.join(get_args(IndexName))}")
+            raise ValueError(f"unknown index {index!r}: choose one of {', '.join(get_args(IndexName))}")
         resource = resource_of(prefix)
         resource_index = self._of(resource)
         self._freshen(resource, resource_index, len(resource_index.stale))

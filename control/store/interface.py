@@ -151,7 +151,7 @@ class CompactedError(StoreError):
 
     def __init__(self, revision: int, oldest: int, since: dt.datetime | None = None) -> None:
         when = f" ({since:%Y-%m-%dT%H:%M:%SZ})" if since is not None else ""
-        super().__init__(f"revision {revision} was compacted: revisions from {oldest}{when} on are available")
+        super().__init__(f"revision {revision} was compacted: the oldest available revision is {oldest}{when}")
         self.revision = revision
         self.oldest = oldest
         self.since = since

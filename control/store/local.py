@@ -131,4 +131,6 @@ class LocalStore(Store):
 
     def _require_leader(self) -> None:
         if not self._leader.is_self:
-            raise NoLeaderError(f"this member does not lead, {self.leader or 'nobody'} does", leader=self.leader)
+            raise NoLeaderError(
+                f"this member is not the leader (current leader: {self.leader or 'none'})", leader=self.leader
+            )

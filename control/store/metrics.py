@@ -25,19 +25,19 @@ class StoreMetrics:
     def __init__(self, registry: CollectorRegistry, applied: AppliedState, quota_bytes: int) -> None:
         self.commit_seconds = Histogram(
             "steersman_store_commit_seconds",
-            "From a commit's call to its answer: waiting, replication, fsync and apply.",
+            "Commit latency, including queueing, replication, fsync and apply.",
             buckets=COMMIT_BUCKETS_S,
             registry=registry,
         )
         self.apply_seconds = Histogram(
             "steersman_store_apply_seconds",
-            "Applying one batch of log entries, including notifying watchers.",
+            "Time to apply one batch of log entries, including notifying watchers.",
             buckets=APPLY_BUCKETS_S,
             registry=registry,
         )
         self.group_txns = Histogram(
             "steersman_store_group_txns",
-            "Transactions that shared one entry of the log.",
+            "Transactions per log entry.",
             buckets=GROUP_BUCKETS,
             registry=registry,
         )
@@ -52,17 +52,17 @@ class _Sizes(Collector):
     def collect(self) -> Iterator[Metric]:
         state = self._applied.state
         for name, text, value in (
-            ("keys", "Live keys.", len(state)),
-            ("revision", "Newest revision applied here.", state.revision),
-            ("compacted_revision", "Newest revision that is forgotten.", state.compacted),
-            ("live_bytes", "Bytes of live keys and values.", state.live_bytes),
-            ("quota_bytes", "Live bytes beyond which creations are refused.", self._quota),
-            ("history_bytes", "Bytes held only for history.", state.history_bytes),
-            ("watchers", "Watches that have caught up and are notified of changes.", len(self._applied.hub)),
+            ("keys", "Number of keys in the store.", len(state)),
+            ("revision", "Latest revision applied on this member.", state.revision),
+            ("compacted_revision", "Latest compacted revision.", state.compacted),
+            ("live_bytes", "Size of the current keys and values in bytes.", state.live_bytes),
+            ("quota_bytes", "Store quota in bytes. Creating objects is rejected above it.", self._quota),
+            ("history_bytes", "Bytes used by old revisions.", state.history_bytes),
+            ("watchers", "Watches that are up to date.", len(self._applied.hub)),
         ):
             yield GaugeMetricFamily(f"steersman_store_{name}", text, value=value)
         yield CounterMetricFamily(
             "steersman_store_conflicts",
-            "Transactions refused because an expectation did not hold.",
+            "Transactions rejected because a precondition failed.",
             value=state.conflicts,
         )

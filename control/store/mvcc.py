@@ -309,7 +309,9 @@ class Mvcc:
         if revision == 0:
             return self.revision
         if revision > self.revision:
-            raise FutureRevisionError(f"revision {revision} has not happened here yet: the newest is {self.revision}")
+            raise FutureRevisionError(
+                f"revision {revision} is newer than this member's latest revision, {self.revision}"
+            )
         if revision <= self.compacted and revision != self.revision:
             raise self.forgotten(revision)
         return revision

@@ -117,7 +117,9 @@ class ReadOnlyFiles:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
             lock.close()
-            raise OSError(error.errno, f"a member runs on {self._folder}: stop it first") from error
+            raise OSError(
+                error.errno, f"a member is running with the data directory {self._folder}: stop it first"
+            ) from error
         return lock
 
     def free(self) -> int:
@@ -136,7 +138,7 @@ class ReadOnlyFiles:
         return MemoryFile(MemoryFiles())
 
     def rename(self, old: str, new: str) -> None:
-        raise OSError(errno.EROFS, f"{old} would be renamed to {new}: the folder is only looked at")
+        raise OSError(errno.EROFS, f"cannot rename {old} to {new}: the directory is opened read-only")
 
     def remove(self, name: str) -> None:
         self._hidden.add(name)
@@ -153,7 +155,7 @@ def inspect(data_dir: Path) -> InspectedLog:
     """
     folder = data_dir / "raft"
     if not any(folder.glob("snapshot-*")):
-        raise RecoveryError(f"{folder} holds no member's log")
+        raise RecoveryError(f"{folder} contains no Raft log")
     files = ReadOnlyFiles(folder)
     with ExitStack() as stack:
         try:
@@ -207,7 +209,7 @@ def most_advanced(found: Sequence[InspectedLog]) -> InspectedLog:
     clusters = {one.membership.cluster_id for one in found}
     if len(clusters) > 1:
         folders = ", ".join(f"{one.data_dir} of {one.membership.cluster_id}" for one in found)
-        raise RecoveryError(f"these folders are of several clusters: {folders}")
+        raise RecoveryError(f"these directories belong to different clusters: {folders}")
     return max(found, key=lambda one: (one.last_term, one.last_index))
 
 
@@ -218,38 +220,40 @@ def assess(chosen: InspectedLog, looked_at: int) -> list[str]:
     voters = len(chosen.voters)
     majority = voters // 2 + 1
     were = "log was" if looked_at == 1 else "logs were"
-    lines = [f"{looked_at} {were} looked at, of {voters} voters: {', '.join(chosen.voters)}."]
+    lines = [f"{looked_at} {were} inspected. The cluster has {voters} voters: {', '.join(chosen.voters)}."]
     if chosen.membership.learners:
-        lines.append(f"Learners' logs do not count: {', '.join(sorted(chosen.membership.learners))} never voted.")
+        lines.append(
+            "The logs of learners do not count, because they do not vote: "
+            f"{', '.join(sorted(chosen.membership.learners))}."
+        )
     lines.append(
         f"Safe: everything up to revision {chosen.committed_revision} (entry {chosen.commit}), known to be committed."
     )
     if chosen.uncommitted:
         lines.append(
-            f"Kept: {len(chosen.uncommitted)} writes after it, up to revision {chosen.revision} (entry "
-            f"{chosen.last_index}), which are in "
-            "this log and not known to be committed. Some may be writes that were reported as failed or timed out:"
+            f"Kept: {len(chosen.uncommitted)} later writes, up to revision {chosen.revision} (entry "
+            f"{chosen.last_index}), which are in this log but not known to be committed. Some of them may have been "
+            "reported as failed or timed out:"
         )
         lines += [
             f"  entry {write.index}, term {write.term}, {write.time:%Y-%m-%dT%H:%M:%SZ}: {', '.join(write.keys)}"
             for write in chosen.uncommitted[-SHOWN:]
         ]
         if len(chosen.uncommitted) > SHOWN:
-            lines.append(f"  and {len(chosen.uncommitted) - SHOWN} before them")
+            lines.append(f"  and {len(chosen.uncommitted) - SHOWN} earlier writes")
     if looked_at > voters - majority:
         lines.append(
-            f"Lost: nothing that was acknowledged: that is on at least {majority} voters, so one of these {looked_at} has it."
+            f"Lost: no acknowledged writes. Each is stored on at least {majority} voters, so it is in one of these "
+            f"{looked_at} logs."
         )
         if looked_at >= majority:
-            lines.append("These are a majority: starting their members again would do, and no recovery is needed.")
+            lines.append("These members are a majority: start them again instead. No recovery is needed.")
     else:
-        since = f", proposed at {chosen.last_time:%Y-%m-%dT%H:%M:%SZ}," if chosen.last_time else ""
+        since = f", proposed at {chosen.last_time:%Y-%m-%dT%H:%M:%SZ}" if chosen.last_time else ""
         lines.append(
-            f"May be lost: every write acknowledged after entry {chosen.last_index} of term "
-            f"{chosen.last_term}{since} the last in this "
-            f"log; the {voters - looked_at} logs that were not looked at may hold any number of those, and nothing "
-            f"here can tell. Find "
-            f"{voters - majority + 1 - looked_at} more of them, and nothing is lost."
+            f"May be lost: every write acknowledged after the last entry in this log (entry {chosen.last_index} of "
+            f"term {chosen.last_term}{since}). The {voters - looked_at} logs that were not inspected may contain any "
+            f"number of such writes. To lose nothing, find {voters - majority + 1 - looked_at} more of those logs."
         )
     return lines
 
@@ -308,7 +312,7 @@ def restore(data_dir: Path, members: dict[str, str], cluster_id: str, origin: st
     """
     if (data_dir / "raft").exists():
         raise RecoveryError(
-            f"{data_dir} holds a member's log already: move it away, a restored member begins with an empty folder"
+            f"{data_dir} already contains a Raft log: move it aside, because a restore needs an empty directory"
         )
     membership = Membership(frozenset(members), frozenset(), dict(sorted(members.items())), cluster_id)
     begin(data_dir, SnapshotMeta(1, 1, membership), rebase(chunks, origin, "snapshot"))

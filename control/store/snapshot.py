@@ -92,10 +92,12 @@ def read(chunks: Iterable[bytes]) -> tuple[Header, Iterator[Record]]:
     source = _checked(chunks)
     kind, payload, _ = next(source, (b"", b"", 0))
     if kind != HEADER:
-        raise SnapshotDamagedError("the snapshot does not begin with its header: fetch it again")
+        raise SnapshotDamagedError("the snapshot's header is missing: download it again")
     header = _decode(_header, payload)
     if header.format != FORMAT:
-        raise SnapshotDamagedError(f"the snapshot has format {header.format}, this version reads {FORMAT}: upgrade")
+        raise SnapshotDamagedError(
+            f"the snapshot has format {header.format}, but this version reads format {FORMAT}: upgrade Steersman"
+        )
     return header, _body(header, source)
 
 
@@ -109,13 +111,13 @@ def _body(header: Header, source: Iterator[tuple[bytes, bytes, int]]) -> Iterato
         elif kind == TRAILER:
             trailer = _decode(_trailer, payload)
             if trailer != Trailer(total, before) or total != header.base + header.history:
-                raise SnapshotDamagedError("parts of the snapshot are missing or exchanged: fetch it again")
+                raise SnapshotDamagedError("parts of the snapshot are missing or out of order: download it again")
             if next(source, None) is not None:
-                raise SnapshotDamagedError("the snapshot goes on after its end: fetch it again")
+                raise SnapshotDamagedError("the snapshot has data after its end marker: download it again")
             return
         else:
-            raise SnapshotDamagedError(f"the snapshot holds a chunk of unknown kind {kind!r}: fetch it again")
-    raise SnapshotDamagedError("the snapshot ends too early: fetch it again")
+            raise SnapshotDamagedError(f"the snapshot contains a chunk of unknown type {kind!r}: download it again")
+    raise SnapshotDamagedError("the snapshot is truncated: download it again")
 
 
 def _checked(chunks: Iterable[bytes]) -> Iterator[tuple[bytes, bytes, int]]:
@@ -124,7 +126,7 @@ def _checked(chunks: Iterable[bytes]) -> Iterator[tuple[bytes, bytes, int]]:
     for number, chunk in enumerate(chunks):
         checksum, payload = chunk[1:5], chunk[5:]
         if zlib.crc32(payload).to_bytes(4, "big") != checksum:
-            raise SnapshotDamagedError(f"chunk {number} of the snapshot is damaged: its checksum differs")
+            raise SnapshotDamagedError(f"chunk {number} of the snapshot is damaged: checksum mismatch")
         yield chunk[:1], payload, running
         running = zlib.crc32(checksum, running)
 

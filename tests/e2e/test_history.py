@@ -46,7 +46,7 @@ def test_objects_are_shown_as_they_were(lab: Lab, namespace: str, painted: list[
 def test_what_was_forgotten_or_never_was_is_refused_in_one_sentence(lab: Lab, namespace: str) -> None:
     early = lab.run("get", "nodes", "--at", "9d")
     assert early.returncode == 1
-    assert "Error from server (Expired): the state at 9d is not kept any more: revisions " in early.stderr
+    assert "Error from server (Expired): the state at 9d is no longer retained: revisions " in early.stderr
     assert " of 20" in early.stderr
     assert "10m, 1h30m" in lab.run("get", "nodes", "--at", "yesterday").stderr
     assert lab.run("get", "nodes", "--at", "10m", "--watch").returncode == 1

@@ -109,9 +109,9 @@ def read_config(text: str) -> PodSecurityConfig:
     try:
         document = goyaml.load(text) or {}
     except ValueError as error:
-        raise ValueError(f"it is not YAML: {error}") from None
+        raise ValueError(f"invalid YAML: {error}") from None
     if not isinstance(document, dict):
-        raise ValueError("it must be an AdmissionConfiguration")
+        raise ValueError("kind must be AdmissionConfiguration")
     if document.get("kind") == "AdmissionConfiguration":
         plugins = {one.get("name"): one.get("configuration") for one in document.get("plugins") or ()}
         if "PodSecurity" not in plugins:

@@ -171,14 +171,14 @@ def read_policy(text: str) -> Policy:
     try:
         document = goyaml.load(text)
     except ValueError as error:
-        raise ValueError(f"it is not YAML: {error}") from None
+        raise ValueError(f"invalid YAML: {error}") from None
     if not isinstance(document, dict) or document.get("kind") != "Policy":
-        raise ValueError("it must be of kind Policy")
+        raise ValueError("kind must be Policy")
     if document.get("apiVersion") not in API_VERSIONS:
-        raise ValueError(f"apiVersion {document.get('apiVersion')!r} is not known: use {API_VERSIONS[0]}")
+        raise ValueError(f"unsupported apiVersion {document.get('apiVersion')!r}: use {API_VERSIONS[0]}")
     rules = document.get("rules")
     if not isinstance(rules, list) or not rules:
-        raise ValueError("rules: at least one is needed")
+        raise ValueError("rules: at least one rule is required")
     return Policy(
         tuple(_rule(rule, f"rules[{index}]") for index, rule in enumerate(rules)),
         _stages(document, "omitStages"),
@@ -203,7 +203,7 @@ _FIELDS: Final = frozenset(
 
 def _rule(rule: Any, path: str) -> Rule:
     if not isinstance(rule, dict):
-        raise ValueError(f"{path}: it must be a mapping")
+        raise ValueError(f"{path}: must be a mapping")
     if unknown := sorted(set(map(str, rule)) - _FIELDS):
         raise ValueError(f"{path}: unknown {', '.join(unknown)}")
     level = rule.get("level")
@@ -214,7 +214,7 @@ def _rule(rule: Any, path: str) -> Rule:
         raise ValueError(f"{path}: rules cannot apply to both regular resources and non-resource URLs")
     for found in paths:
         if found != "*" and (not found.startswith("/") or "*" in found[:-1]):
-            raise ValueError(f"{path}.nonResourceURLs: {found!r} must begin with / and may have a * at its end only")
+            raise ValueError(f"{path}.nonResourceURLs: {found!r} must begin with / and may contain * only at the end")
     return Rule(
         level,
         frozenset(_names(rule, "users", path)),
@@ -230,17 +230,17 @@ def _rule(rule: Any, path: str) -> Rule:
 
 def _resources(found: Any, path: str) -> GroupResources:
     if not isinstance(found, dict):
-        raise ValueError(f"{path}: it must be a mapping with group, resources and resourceNames")
+        raise ValueError(f"{path}: must be a mapping with group, resources and resourceNames")
     resources, names = _names(found, "resources", path), _names(found, "resourceNames", path)
     if names and not resources:
-        raise ValueError(f"{path}.resourceNames: they need resources")
+        raise ValueError(f"{path}.resourceNames: using resourceNames requires at least one resource")
     return GroupResources(str(found.get("group") or ""), frozenset(resources), frozenset(names))
 
 
 def _names(found: Mapping[str, Any], name: str, path: str) -> Sequence[str]:
     value = found.get(name) or ()
     if not isinstance(value, list | tuple) or not all(isinstance(one, str) for one in value):
-        raise ValueError(f"{path}.{name}: it must be a list of strings")
+        raise ValueError(f"{path}.{name}: must be a list of strings")
     return value
 
 

@@ -34,8 +34,8 @@ BUFFER_EVENTS: Final = 10_000
 MEGABYTE: Final = 1 << 20
 STDOUT: Final = "-"
 
-EVENTS = Counter("steersman_audit_events", "Audit events that were written")
-LOST = Counter("steersman_audit_lost", "Audit events that were lost", ["why"])
+EVENTS = Counter("steersman_audit_events", "Audit events written")
+LOST = Counter("steersman_audit_lost", "Audit events dropped", ["why"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +106,7 @@ class AuditLog:
                 line = msgspec.json.encode(event) + b"\n"
             except (msgspec.MsgspecError, TypeError) as error:
                 LOST.labels("unwritable").inc()
-                log.warning("an audit event is lost: %s", error)
+                log.warning("dropped an audit event: %s", error)
                 continue
             limit = self._rotation.max_megabytes * MEGABYTE
             if self._path is not None and limit and self._size + size and self._size + size + len(line) > limit:
@@ -128,7 +128,7 @@ class AuditLog:
                 data = data[written:]
         except OSError as error:
             LOST.labels("write failed").inc(len(lines))
-            log.warning("up to %d audit events are lost: %s", len(lines), error.strerror)
+            log.warning("dropped up to %d audit events: %s", len(lines), error.strerror)
         else:
             EVENTS.inc(len(lines))
 
@@ -146,7 +146,7 @@ class AuditLog:
         try:
             os.fsync(self._descriptor)
         except OSError as error:
-            log.warning("the end of the audit log may not be on the disk: %s", error.strerror)
+            log.warning("cannot flush the audit log, so its last events may be lost: %s", error.strerror)
         finally:
             os.close(self._descriptor)
 

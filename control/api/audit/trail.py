@@ -140,7 +140,7 @@ class Entry:
     def panic(self) -> None:
         """Record an internal error."""
         status = {"metadata": {}, "status": "Failure", "reason": "InternalError", "code": 500}
-        self.log(PANIC, {**status, "message": "the request failed inside this member: its log has the details"})
+        self.log(PANIC, {**status, "message": "internal error: see this member's log for details"})
 
     def log(self, stage: str, status: dict[str, Any] | None = None, response: bytes = b"") -> None:
         """Write a stage, unless the policy leaves it out."""

@@ -64,7 +64,7 @@ class Authenticator:
         try:
             return (await self.token(token))[0]
         except CredentialError as error:
-            log.info("a token was refused: %s", error)
+            log.info("rejected a token: %s", error)
             raise unauthorized() from None
 
     async def token(self, token: str, audiences: Sequence[str] = ()) -> tuple[Caller, tuple[str, ...]]:
@@ -87,14 +87,14 @@ class Authenticator:
                 return caller, self._of_api(audiences)
         except (TokenError, OidcError) as error:
             raise CredentialError(str(error)) from None
-        raise CredentialError("it is no token that this cluster knows")
+        raise CredentialError("the token is not recognized by this cluster")
 
     def _of_api(self, audiences: Sequence[str]) -> tuple[str, ...]:
         """Tokens that name no audience are for the API alone. Raises CredentialError: another audience was requested."""
         own = self._accounts.audiences if self._accounts is not None else ()
         found = tuple(item for item in audiences if item in own) if audiences else tuple(own)
         if audiences and not found:
-            raise CredentialError(f"the token is for the API, not for {', '.join(audiences)}")
+            raise CredentialError(f"the token's audience is the API server, not {', '.join(audiences)}")
         return found
 
 

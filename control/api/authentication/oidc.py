@@ -49,13 +49,13 @@ def caller_of(config: OidcConfig, claims: Mapping[str, Any], now: float) -> Call
     audience = claims.get("aud", ())
     audiences = (audience,) if isinstance(audience, str) else audience
     if not isinstance(audiences, list | tuple) or config.client_id not in audiences:
-        raise OidcError(f"the token is not for the client {config.client_id}")
+        raise OidcError(f"the token was not issued for the client ID {config.client_id}")
     for name, value in config.required_claims.items():
         if claims.get(name) != value:
             raise OidcError(f"the token's claim {name} is not {value!r}")
     user = claims.get(config.username_claim)
     if not isinstance(user, str) or not user:
-        raise OidcError(f"the token has no claim {config.username_claim}")
+        raise OidcError(f"the token lacks the username claim {config.username_claim}")
     if config.username_claim == "email" and claims.get("email_verified", True) is not True:
         raise OidcError("the token's e-mail address is not verified")
     groups = claims.get(config.groups_claim, ()) if config.groups_claim else ()
@@ -96,12 +96,15 @@ class Oidc:
             return None
         algorithm = str(header.get("alg", ""))
         if algorithm not in self._config.signing_algorithms:
-            raise OidcError(f"the token is signed by {algorithm}, not by {', '.join(self._config.signing_algorithms)}")
+            raise OidcError(
+                f"the token uses the signing algorithm {algorithm}, but the accepted algorithms are "
+                f"{', '.join(self._config.signing_algorithms)}"
+            )
         key = await self._key(str(header.get("kid", "")))
         try:
             claims = verify(token, key.key, algorithm)
         except (jwt.PyJWTError, TypeError, ValueError) as error:
-            raise OidcError(f"the token's signature does not verify: {error}") from None
+            raise OidcError(f"the token's signature is invalid: {error}") from None
         return caller_of(self._config, claims, self._clock.now().timestamp())
 
     async def _key(self, kid: str) -> jwt.PyJWK:
@@ -128,11 +131,13 @@ class Oidc:
             async with asyncio.timeout(TIMEOUT_S):
                 found = await self._fetch(f"{issuer.rstrip('/')}/.well-known/openid-configuration")
                 if found.get("issuer") != issuer:
-                    raise OidcError(f"{issuer} says that it is {found.get('issuer')}")
+                    raise OidcError(
+                        f"issuer mismatch: the discovery document of {issuer} names the issuer {found.get('issuer')}"
+                    )
                 keys = (await self._fetch(str(found.get("jwks_uri", "")))).get("keys", ())
         except (OSError, TimeoutError, ValueError, aiohttp.ClientError) as error:
-            log.warning("the keys of the OIDC issuer %s could not be fetched: %s", issuer, error or "timeout")
-            raise OidcError("the issuer's keys could not be fetched") from None
+            log.warning("cannot fetch the signing keys of the OIDC issuer %s: %s", issuer, error or "timeout")
+            raise OidcError("cannot fetch the signing keys of the OIDC issuer") from None
         kept: dict[str, jwt.PyJWK] = {}
         for number, key in enumerate(keys):
             try:

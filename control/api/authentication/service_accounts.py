@@ -199,7 +199,7 @@ class ServiceAccountTokens:
         if claims["exp"] < now - SKEW_S:
             raise TokenError("the token has expired")
         if max(claims.get("nbf", 0), claims.get("iat", 0)) > now + SKEW_S:
-            raise TokenError("the token is not valid yet: the clocks of members differ")
+            raise TokenError("the token is not valid yet: check that the members' clocks are synchronized")
         audience = claims.get("aud", ())
         given = (audience,) if isinstance(audience, str) else tuple(audience)
         shared = _shared(wanted, given)
@@ -226,9 +226,9 @@ class ServiceAccountTokens:
         await self._exists(f"/core/serviceaccounts/{namespace}/{name}", uid, "service account")
         held = await self._read(f"/core/secrets/{namespace}/{secret}")
         if held is None or held.metadata.deletion_timestamp:
-            raise TokenError(f"the Secret {namespace}/{secret} of the token is gone")
+            raise TokenError(f"the token's Secret {namespace}/{secret} no longer exists")
         if base64.b64decode(held.data.get("token", "")) != token.encode():
-            raise TokenError(f"the Secret {namespace}/{secret} holds another token by now")
+            raise TokenError(f"the Secret {namespace}/{secret} now contains a different token")
         return service_account(namespace, name, uid, {})
 
     async def _exists(self, key: str, uid: str, what: str) -> None:
@@ -237,7 +237,7 @@ class ServiceAccountTokens:
             try:
                 await self._barrier()
             except StoreError as error:
-                raise TokenError(f"{problem} on this member, and no leader says otherwise: {error}") from None
+                raise TokenError(f"{problem} on this member, and the leader could not be asked: {error}") from None
             problem = self._problem(await self._read(key), uid, what, key)
         if problem:
             raise TokenError(problem)
@@ -245,12 +245,12 @@ class ServiceAccountTokens:
     def _problem(self, held: _Object | None, uid: str, what: str, key: str) -> str:
         name = key.split("/", 3)[3]
         if held is None:
-            return f"the {what} {name} of the token is gone"
+            return f"the token's {what} {name} no longer exists"
         if held.metadata.uid != uid:
-            return f"the {what} {name} of the token was replaced by another of its name"
+            return f"the token's {what} {name} was deleted and recreated"
         deleted = held.metadata.deletion_timestamp
         if deleted and parse_time(deleted).timestamp() + MARGIN_S < self._clock.now().timestamp():
-            return f"the {what} {name} of the token is being deleted"
+            return f"the token's {what} {name} is being deleted"
         return ""
 
     async def _read(self, key: str) -> _Object | None:
@@ -274,5 +274,5 @@ def _shared(wanted: Sequence[str], given: Sequence[str]) -> tuple[str, ...]:
     """The audiences that were requested and that the token was issued for. Raises TokenError if there are none."""
     found = tuple(item for item in wanted if item in given)
     if not found:
-        raise TokenError(f"the token is for {', '.join(given)}, not for {', '.join(wanted)}")
+        raise TokenError(f"the token's audiences are {', '.join(given)}, not {', '.join(wanted)}")
     return found

@@ -120,7 +120,7 @@ class TokenRequests:
         life = DEFAULT_LIFE_S if given is None else given
         errors = ErrorList()
         if not isinstance(life, int) or isinstance(life, bool):
-            raise bad_request("spec.expirationSeconds must be a whole number")
+            raise bad_request("spec.expirationSeconds must be an integer")
         if life < MIN_LIFE_S:
             errors.invalid("spec.expirationSeconds", life, "may not specify a duration less than 10 minutes")
         elif life > MAX_LIFE_S:
@@ -137,7 +137,8 @@ class TokenRequests:
         wanted = _KINDS.get(str(kind))
         if wanted is None or reference.get("apiVersion") not in (None, "", "v1"):
             raise bad_request(
-                f"cannot bind token to a {kind!r} ({reference.get('apiVersion')}): a token is bound to a Pod, Secret or Node (v1)"
+                f"cannot bind token to a {kind!r} ({reference.get('apiVersion')}): a token can be bound only to a "
+                "Pod, Secret or Node (v1)"
             )
         resource = self._context.registry.find(api_version="v1", kind=str(kind))
         held = await self._read(resource, namespace if BOUND[wanted][1] else "", name)

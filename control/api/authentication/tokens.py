@@ -64,9 +64,9 @@ def parse(text: str, what: str) -> dict[str, Caller]:
             raise ValueError(f"{what}, line {number}: needs at least three columns: token,user,uid[,groups]")
         token, user, uid = fields[:3]
         if not token or not user:
-            raise ValueError(f"{what}, line {number}: a token and its user must not be empty")
+            raise ValueError(f"{what}, line {number}: the token and the user must not be empty")
         if token in found:
-            raise ValueError(f"{what}, line {number}: the same token as before")
+            raise ValueError(f"{what}, line {number}: duplicate token")
         groups = (group.strip() for group in (fields[3] if len(fields) > 3 else "").split(","))
         found[token] = Caller(user, frozenset((*filter(None, groups), AUTHENTICATED)), uid=uid)
     return found

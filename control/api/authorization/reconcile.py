@@ -85,13 +85,13 @@ async def ensure(client: AsyncClient) -> None:
             elif result.error.reason == "ServiceUnavailable":
                 raise result.error
             else:
-                log.warning("cannot make %s %s: %s", document["kind"], document["metadata"]["name"], result.error)
+                log.warning("cannot create %s %s: %s", document["kind"], document["metadata"]["name"], result.error)
     for document in documents():
         held = present.get(_identity(document["kind"], document))
         if held is not None:
             await _repair(client, held, document)
     if made:
-        log.info("made %d default roles and bindings", made)
+        log.info("created %d default roles and bindings", made)
 
 
 async def _repair(client: AsyncClient, held: Document, wanted: Document) -> None:
@@ -109,7 +109,7 @@ async def _repair(client: AsyncClient, held: Document, wanted: Document) -> None
     except ApiError as error:
         if error.reason == "ServiceUnavailable":
             raise
-        log.warning("cannot mend %s %s: %s", kind, metadata["name"], error)
+        log.warning("cannot reconcile %s %s: %s", kind, metadata["name"], error)
     else:
         log.info("mended %s %s", kind, metadata["name"])
 

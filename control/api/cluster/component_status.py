@@ -42,7 +42,7 @@ class ComponentStatuses(Virtual):
         return selected([*await self._all()], COMPONENT_STATUSES, selector)
 
     async def _all(self) -> Sequence[Document]:
-        led = "" if self._context.leadership.leader else "no member leads"
+        led = "" if self._context.leadership.leader else "there is no leader"
         return [
             _status("scheduler", led),
             _status("controller-manager", led),

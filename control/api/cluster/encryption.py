@@ -166,12 +166,12 @@ class KeyRotation:
                 await self._scan()
                 if set(self._report.on_disk) <= {report.seals_with}:
                     self._report = msgspec.structs.replace(self._report, rewritten=rotation.mod_revision)
-                    log.info("member %s has rewritten its disk with key %s", self._name, report.seals_with)
+                    log.info("member %s has re-encrypted its data with key %s", self._name, report.seals_with)
                     return
             # A snapshot of this same state was just written with the old key. Reporting that is a write, which advances
             # the state.
             old = ", ".join(set(self._report.on_disk) - {report.seals_with})
-            problem = f"something on the disk still needs {old}: trying again"
+            problem = f"some data on disk is still encrypted with {old}: retrying"
         except (RaftError, StoreError, OSError) as error:
             problem = str(error)
         self._report = msgspec.structs.replace(self._report, problem=problem)
@@ -208,8 +208,8 @@ class EncryptionHandlers:
                 f"{member.name}: {member.keys[0] if member.keys else 'none'}" for member in status.members
             )
             raise bad_request(
-                f"the members' files do not begin with the same key ({first}): copy encryption-keys.json to every member's "
-                "--pki-dir and wait some seconds"
+                f"the members have different active encryption keys ({first}): copy encryption-keys.json to every "
+                "member's --pki-dir and wait a few seconds"
             )
         try:
             value = msgspec.json.encode({"key": next(iter(wanted))[0]})
@@ -223,7 +223,7 @@ class EncryptionHandlers:
         member = request.member
         if not caller.is_member or caller.user != MEMBER_PREFIX + member.name:
             access = Access("update", "cluster", "encryption", name=member.name)
-            raise ApiError("Forbidden", f'User "{caller.user}" {access}: members tell their own state')
+            raise ApiError("Forbidden", f'User "{caller.user}" {access}: only members can report their state')
         self._require_leader()
         report = Report(tuple(member.keys), member.seals_with, tuple(member.on_disk), member.rewritten, member.problem)
         put = Put(REPORTS + member.name, msgspec.json.encode(report))

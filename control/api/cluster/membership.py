@@ -76,7 +76,7 @@ def promotion_refusal(status: RaftStatus, name: str) -> str | None:
     if learner is None or learner.role != "learner":
         return None
     if not learner.reachable or learner.match == 0:
-        return f"{name} is not connected to the leader: start it with --join, and wait until it has the log"
+        return f"{name} is not connected to the leader: start it with --join, and wait until it has caught up"
     if learner.problem:
         return f"{name} reports a problem: {learner.problem}"
     return _without_majority([*_voters(status), learner], f"with {name} voting")
@@ -88,9 +88,9 @@ def _without_majority(voters: list[MemberStatus], when: str) -> str | None:
     if len(voters) - len(lost) >= need:
         return None
     return (
-        f"{when} there would be {len(voters)} voters, and a majority of {need} must be well, but only {len(voters) - len(lost)} "
-        f"would be ({', '.join(lost)} not): nothing could be written any more, this change taken back included; mend or remove "
-        f"{lost[0]} first"
+        f"{when} the cluster would lose quorum: it would need {need} of {len(voters)} voters, but only "
+        f"{len(voters) - len(lost)} would be healthy (unhealthy: {', '.join(lost)}). No write could succeed, not even "
+        f"reverting this change. Repair or remove {lost[0]} first"
     )
 
 
@@ -180,7 +180,7 @@ class MembershipHandlers:
             await self._raft.transfer_leadership(successor)
         except (NotLeaderError, MembershipError, TimeoutError) as error:
             raise unavailable(
-                f"{status.name} is to be removed and must hand over to {successor} first: {error}"
+                f"{status.name} must transfer leadership to {successor} before it can be removed: {error}"
             ) from None
         raise no_leader(successor)  # `forwarding` asks it
 
@@ -201,7 +201,7 @@ class MembershipHandlers:
         if not leadership.is_self:
             raise no_leader(leadership.leader)
         if not status.membership_committed:
-            raise unavailable("a change of the members is under way: try again in a moment")
+            raise unavailable("a membership change is in progress: try again in a moment")
         return status
 
     def _shown(self) -> pb.MembersResponse:
@@ -275,7 +275,7 @@ async def _changed(change: Awaitable[None]) -> None:
         await change
     except NotLeaderError as error:
         if error.uncertain:
-            raise ApiError("Timeout", f"{error}: look at the members before repeating it") from None
+            raise ApiError("Timeout", f"{error}: check `steer cluster status` before retrying") from None
         raise no_leader(error.leader) from None
     except MembershipBusyError as error:
         raise unavailable(str(error)) from None

@@ -129,18 +129,20 @@ class ClusterHandlers:
         except MembershipError as error:
             raise bad_request(str(error)) from None
         except TimeoutError:
-            raise unavailable(f"{request.member} did not take over in time: is it running and caught up?") from None
+            raise unavailable(
+                f"{request.member} did not become the leader in time: check that it is running and has caught up"
+            ) from None
         return await self.status(cluster_pb2.ClusterStatusRequest(), caller)
 
     async def announce(self, request: cluster_pb2.AnnounceRequest, caller: Caller) -> cluster_pb2.AnnounceResponse:
         """Record a member's addresses; only that member may announce them."""
         if not caller.is_member or caller.user != MEMBER_PREFIX + request.name:
             access = Access("update", "cluster", "members", name=request.name)
-            raise ApiError("Forbidden", f'User "{caller.user}" {access}: members announce themselves')
+            raise ApiError("Forbidden", f'User "{caller.user}" {access}: only members can announce their addresses')
         self._require_leader()
         if all(member.name != request.name for member in self._raft.status().members):
             raise ApiError(
-                "Forbidden", f"{request.name} is not a member of this cluster (any more): stop it, or add it again"
+                "Forbidden", f"{request.name} is not a member of this cluster, or was removed: stop it, or add it again"
             )
         try:
             addresses = MemberAddresses(request.grpc_address, request.rest_address)

@@ -96,10 +96,10 @@ class DefinitionController:
             await self._accept(kv, document)
         except ApiError as error:
             if error.reason not in ("NotFound", "Conflict"):
-                log.info("%s: %s: trying again", document["metadata"]["name"], error)
+                log.info("%s: %s: retrying", document["metadata"]["name"], error)
             return True
         except Exception:
-            log.exception("%s cannot be settled: trying again", document["metadata"]["name"])
+            log.exception("cannot reconcile %s: retrying", document["metadata"]["name"])
             return True
         return False
 

@@ -77,13 +77,13 @@ class CustomResources:
                 self._kinds[key] = made_from, WATCHDOG.call(attempt, self._make, definition)
                 return True
             except Exception:
-                log.exception("%s cannot be served", definition["metadata"]["name"])
+                log.exception("cannot serve %s", definition["metadata"]["name"])
         return self._kinds.pop(key, None) is not None
 
     def _serve(self) -> None:
         kinds = [kind for key in sorted(self._kinds) for kind in self._kinds[key][1]]
         self._context.registry.set_custom(kinds)
-        log.info("%d custom kinds are served", len(kinds))
+        log.info("serving %d custom resource types", len(kinds))
 
     def _make(self, definition: Document) -> list[CustomKind]:
         kinds = kinds_of(definition, self._converter_of(definition))

@@ -116,7 +116,7 @@ class FlowControl:
         try:
             schema = match(self._schemas, caller, request) or self._schemas[-1]  # catch-all is the last
         except Exception:  # an object that makes no sense must not keep requests out
-            log.exception("a FlowSchema cannot be matched with %s", request)
+            log.exception("cannot evaluate a FlowSchema %s", request)
             return None
         name, level = schema["metadata"]["name"], self._levels.by_name[_level_of(schema)]
         uid = schema["metadata"].get("uid", "")

@@ -31,10 +31,10 @@ class FlowMetrics(Collector):
         nominal, lower, upper, current = (
             GaugeMetricFamily(f"{NAME}{name}_limit_seats", words, labels=LABELS[:1])
             for name, words in (
-                ("nominal", "The level's share of the member's seats"),
-                ("lower", "What is left of it when all that it lends is in use"),
-                ("upper", "Its share and all that it may borrow"),
-                ("current", "Its share and what it has borrowed or could borrow now"),
+                ("nominal", "Nominal number of seats of the priority level"),
+                ("lower", "Seats that the priority level keeps after lending all it can"),
+                ("upper", "Nominal seats plus all seats that the priority level may borrow"),
+                ("current", "Nominal seats plus the seats that the priority level has borrowed or can borrow now"),
             )
         )
         levels = list(self._levels.by_name.values())
@@ -48,16 +48,22 @@ class FlowMetrics(Collector):
         yield from (nominal, lower, upper, current)
 
     def _of_schemas(self) -> Iterator[Metric]:
-        rejected = CounterMetricFamily(f"{NAME}rejected_requests", "Refused, by reason", labels=(*LABELS, "reason"))
-        dispatched = CounterMetricFamily(f"{NAME}dispatched_requests", "Requests that had a seat", labels=LABELS)
-        waiting = GaugeMetricFamily(f"{NAME}current_inqueue_requests", "Requests that wait for a seat", labels=LABELS)
-        executing = GaugeMetricFamily(f"{NAME}current_executing_requests", "Requests that have one", labels=LABELS)
-        seats = GaugeMetricFamily(f"{NAME}current_executing_seats", "Seats taken: one a request", labels=LABELS)
+        rejected = CounterMetricFamily(
+            f"{NAME}rejected_requests", "Rejected requests, by reason", labels=(*LABELS, "reason")
+        )
+        dispatched = CounterMetricFamily(
+            f"{NAME}dispatched_requests", "Requests dispatched for execution", labels=LABELS
+        )
+        waiting = GaugeMetricFamily(f"{NAME}current_inqueue_requests", "Requests waiting in a queue", labels=LABELS)
+        executing = GaugeMetricFamily(f"{NAME}current_executing_requests", "Requests being executed", labels=LABELS)
+        seats = GaugeMetricFamily(f"{NAME}current_executing_seats", "Seats in use, one per request", labels=LABELS)
         waited = HistogramMetricFamily(
-            f"{NAME}request_wait_duration_seconds", "Time in a queue", labels=(*LABELS, "execute")
+            f"{NAME}request_wait_duration_seconds", "Time that requests waited in a queue", labels=(*LABELS, "execute")
         )
         executed = HistogramMetricFamily(
-            f"{NAME}request_execution_seconds", "Time in a seat; of watches, until they began", labels=(*LABELS, "type")
+            f"{NAME}request_execution_seconds",
+            "Request execution time. For watches, the time until the watch started",
+            labels=(*LABELS, "type"),
         )
         for key, tally in list(self._tallies.items()):
             for reason, count in list(tally.rejected.items()):

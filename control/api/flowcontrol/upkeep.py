@@ -66,7 +66,7 @@ async def ensure(client: AsyncClient) -> None:
     for document, result in zip(missing, results, strict=True):
         if result.error is not None:
             _tolerate(result.error, f"make {document['kind']} {document['metadata']['name']}")
-    log.info("made %d default priority levels and FlowSchemas", sum(one.error is None for one in results))
+    log.info("created %d default priority levels and FlowSchemas", sum(one.error is None for one in results))
 
 
 def _tolerate(error: ApiError, what: str) -> None:
@@ -115,7 +115,7 @@ async def update_conditions(context: ApiContext, client: AsyncClient) -> None:
                 FLOW_SCHEMAS.plural, schema["metadata"]["name"], {"status": status}, subresource="status"
             )
         except ApiError as error:
-            _tolerate(error, f"tell whether FlowSchema {schema['metadata']['name']} dangles")
+            _tolerate(error, f"update the Dangling condition of FlowSchema {schema['metadata']['name']}")
 
 
 def _condition(level: str, levels: set[str]) -> Document:

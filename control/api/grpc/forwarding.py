@@ -153,7 +153,7 @@ class LeaderClient:
     async def _forward(self, service: str, method: str, request: Message, caller: Caller, deadline: float) -> Any:
         left = deadline - self._clock.monotonic()
         if left <= 0:
-            raise ApiError("Timeout", f"{method} was not done in time: there was no leader to do it", retry_after=1)
+            raise ApiError("Timeout", f"{method} timed out waiting for a leader", retry_after=1)
         try:
             if method in RESPONSES and request.ByteSize() <= CALL_BYTES:
                 answer = await self._forwarding_client().call(method, request, caller, left)
@@ -179,7 +179,7 @@ class LeaderClient:
                 raise
             # gRPC says so when the channel was closed under the call; passed on, it would end our own caller
             # unanswered.
-            raise BrokenError("the channel to the leader was closed", never_sent=False) from None
+            raise BrokenError("the connection to the leader was closed", never_sent=False) from None
         except grpc.aio.AioRpcError as error:
             problem = ApiError.from_rpc(error)
             has_details = any(key == DETAILS_KEY for key, _ in error.trailing_metadata() or ())
@@ -213,7 +213,7 @@ class LeaderClient:
     def _connected(self) -> grpc.aio.Channel:
         leader = self._leadership.leader
         if leader == self._leadership.name:
-            raise no_leader("", "this member is about to lead")
+            raise no_leader("", "this member is becoming the leader")
         address = self._addresses(leader) if leader else ""
         if not address:
             raise no_leader("", f"the address of {leader} is not known yet" if leader else "")
@@ -273,5 +273,5 @@ def _was_done(method: str, request: object, error: ApiError) -> bool:
 def _uncertain(method: str) -> ApiError:
     return ApiError(
         "Timeout",
-        f"the leader was lost while it worked on {method}: it may or may not be done; look before repeating it",
+        f"the leader was lost during {method}: it may or may not have completed. Check the result before retrying",
     )

@@ -113,7 +113,7 @@ class ForwardingClient:
     async def retire(self) -> None:
         """Take no more calls; let the leader answer those it has, for a moment."""
         self._ending = True
-        self._fail("another member leads", after=self._written)
+        self._fail("the leader has changed", after=self._written)
         if self._waiting:
             await asyncio.wait(self._waiting.values(), timeout=LINGER_S)
         await self.close()
@@ -189,7 +189,7 @@ class ForwardingClient:
 
 def _too_late(answered: asyncio.Future[fpb.Answer], method: str) -> None:
     if not answered.done():
-        message = f"the leader did not answer {method} in time: it may or may not be done"
+        message = f"the leader did not respond to {method} in time: it may or may not have completed"
         answered.set_exception(ApiError("Timeout", message, retry_after=1))
 
 
@@ -203,8 +203,8 @@ async def _first_problem(*works: Awaitable[None]) -> str:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         for task in tasks:
             if task.done() and not task.cancelled() and (error := task.exception()) is not None:
-                return f"the connection to the leader broke: {_error_of(error)}"
-        return "the leader ended the connection"
+                return f"lost the connection to the leader: {_error_of(error)}"
+        return "the leader closed the connection"
     finally:
         for task in tasks:
             task.cancel()

@@ -57,7 +57,7 @@ class ForwardingServicer(rpc.ForwardingServicer):
             peer = self._callers.caller(context)
             if not peer.is_member or peer.via:
                 raise ApiError(
-                    "Forbidden", f'user "{peer.user}" cannot speak for others: only members forward requests'
+                    "Forbidden", f'user "{peer.user}" cannot forward requests: only control plane members can'
                 )
         except ApiError as error:
             await refuse(context, error)
@@ -146,7 +146,7 @@ class _Stream:
             if not deadline.passed:
                 raise
             code = "Timeout"
-            late = ApiError("Timeout", f"{call.method} was not done in time: it may or may not be done", retry_after=1)
+            late = ApiError("Timeout", f"{call.method} timed out: it may or may not have completed", retry_after=1)
             answer.error = late.to_proto().SerializeToString()
         except ApiError as error:
             code = error.reason
@@ -154,7 +154,7 @@ class _Stream:
         except Exception:
             log.exception("%s failed", call.method)
             code = "InternalError"
-            problem = ApiError("InternalError", f"internal error in {call.method}: the leader's log has the details")
+            problem = ApiError("InternalError", f"internal error in {call.method}: see the leader's log for details")
             answer.error = problem.to_proto().SerializeToString()
         finally:
             deadline.cancel()
@@ -166,7 +166,10 @@ class _Stream:
     async def _respond(self, call: fpb.Call) -> Message:
         found = self._methods.get(call.method)
         if found is None:
-            raise ApiError("MethodNotAllowed", f"the leader does not know the method {call.method}: is it older?")
+            raise ApiError(
+                "MethodNotAllowed",
+                f"the leader does not support the method {call.method}: it may be running an older version",
+            )
         kind, handler = found
         caller = Caller(
             call.user,

@@ -141,7 +141,7 @@ def _credentials(pki: PkiFolder, *, client_certificates: bool) -> grpc.ServerCre
                     return None
                 found = _configuration(pki)
             except Exception:
-                log.exception("cannot read the member's certificate again: the one in memory is used")
+                log.exception("cannot reload the member's certificate: keeping the current certificate")
                 return None
             seen[0] = stamp
             return found

@@ -190,5 +190,5 @@ def _off(document: Document) -> str:
     for condition in (document.get("status") or {}).get("conditions", ()):
         this = condition.get("observedGeneration") == document["metadata"].get("generation", 1)
         if condition["type"] == WORKING and condition["status"] == "False" and this:
-            return str(condition.get("message") or "it was switched off")
+            return str(condition.get("message") or "the policy is disabled")
     return ""

@@ -123,7 +123,7 @@ class PolicyControllers:
             "type": WORKING,
             "status": "False",
             "reason": "SwitchedOff",
-            "message": f"it failed too often and is switched off until its file changes: {policy.off}"[:1024],
+            "message": f"the policy failed too often and is disabled until its source changes: {policy.off}"[:1024],
             "lastTransitionTime": rfc3339(self._clock.now()),
             "observedGeneration": policy.generation,
         }
@@ -133,4 +133,4 @@ class PolicyControllers:
                 kind, policy.name, {"status": {"conditions": [condition]}}, "", subresource="status"
             )
         except ApiError as error:
-            log.warning("the status of policy %s cannot be written: %s", policy.name, error)
+            log.warning("cannot update the status of policy %s: %s", policy.name, error)

@@ -23,7 +23,10 @@ def definition() -> dict[str, Any]:
         "properties": {
             "name": {"type": "string"},
             "role": {"type": "string", "enum": ["validate", "mutate", "controller", "node_filter", "node_score"]},
-            "resources": {**texts, "description": "What it is about, as deployments.apps."},
+            "resources": {
+                **texts,
+                "description": "The resource that the function applies to, such as deployments.apps.",
+            },
             "operations": texts,
         },
     }
@@ -31,8 +34,16 @@ def definition() -> dict[str, Any]:
         "type": "object",
         "required": ["source", "functions"],
         "properties": {
-            "source": {"type": "string", "maxLength": SOURCE_MAX, "description": "The file's text."},
-            "functions": {"type": "array", "items": function, "description": "Those with decorators."},
+            "source": {
+                "type": "string",
+                "maxLength": SOURCE_MAX,
+                "description": "The Python source code of the policy.",
+            },
+            "functions": {
+                "type": "array",
+                "items": function,
+                "description": "The decorated functions in the source code.",
+            },
             "timeoutSeconds": {"type": "number", "minimum": 0.01, "maximum": 10, "default": 1},
             "memoryMiB": {"type": "integer", "minimum": 32, "maximum": 4096, "default": 256},
         },

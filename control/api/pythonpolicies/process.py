@@ -43,7 +43,7 @@ class PolicyProcess:
     def ask(self, question: dict[str, Any]) -> Any:
         """Call a function and return its result. Raises PolicyError."""
         if not self._turn.acquire(timeout=ASLEEP * self._timeout_s):
-            raise PolicyError("others wait for it already")
+            raise PolicyError("too many requests are waiting for the policy")
         try:
             if self._process is None:
                 self._process = subprocess.Popen(
@@ -66,10 +66,10 @@ class PolicyProcess:
             answer = json.loads(self._read(int.from_bytes(self._read(LENGTH, bound), "big"), bound))
         except TimeoutError:
             self._end()
-            raise PolicyError(f"it did not answer within {timeout_s:g} s") from None
+            raise PolicyError(f"the policy did not respond within {timeout_s:g} s") from None
         except (OSError, EOFError, ValueError):
             self._end()
-            raise PolicyError("its process ended") from None
+            raise PolicyError("the policy's process exited") from None
         if "error" in answer:
             if question is self._start:
                 self._end()

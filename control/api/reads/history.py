@@ -55,7 +55,7 @@ class HistoryReader:
             newest = self._context.store.revision
             if isinstance(parsed, int) and parsed <= newest:  # on etcd: it changed nothing of ours
                 return PointInTime(parsed, text, None)
-            raise bad_request(f"at: revision {parsed} has not happened yet: the newest is {newest}") from None
+            raise bad_request(f"at: revision {parsed} does not exist yet: the latest revision is {newest}") from None
         except StoreError as error:
             raise from_store(error) from None
 
@@ -72,9 +72,9 @@ class HistoryReader:
         context = self._context
         resource = context.resource(request.type)
         if not request.name:
-            raise bad_request(f"name the {resource.singular} whose history is asked for")
+            raise bad_request(f"specify the name of the {resource.singular} to show the history of")
         if resource.namespaced and not request.namespace:
-            raise bad_request(f"{resource.plural} are namespaced: name the namespace")
+            raise bad_request(f"{resource.plural} are namespaced: specify a namespace")
         if request.limit < 0:
             raise bad_request(f"limit must not be negative: {request.limit}")
         context.require(caller, "get", resource, request.namespace, request.name)
@@ -103,7 +103,8 @@ class HistoryReader:
         kept: History | None = getattr(self._context.store, "history", None)
         if kept is None:
             raise ApiError(
-                "MethodNotAllowed", "this cluster's store does not keep history: the past can be read by revision only"
+                "MethodNotAllowed",
+                "this cluster's store does not keep a history of changes: past states can be read only by revision",
             )
         return kept
 

@@ -100,13 +100,14 @@ class ObjectReader:
         """One object's stored bytes, now, as of a point in time, or (`stale_ok`) as this member knows it. Raises ApiError."""
         context = self._context
         if not name:
-            raise bad_request(f"name the {resource.singular} to get")
+            raise bad_request(f"specify the name of the {resource.singular} to get")
         if subresource and subresource not in resource.subresources:
             raise unknown_subresource(resource, name, subresource)
         context.require(caller, "get", resource, namespace, name, subresource)
         if subresource and subresource not in SHOWN:
             raise ApiError(
-                "MethodNotAllowed", f"{resource.qualified}/{subresource} shows no object: it is a stream or an act"
+                "MethodNotAllowed",
+                f"{resource.qualified}/{subresource} cannot be read as an object: it is a stream or an action",
             )
         check_namespace(resource, namespace)
         try:
@@ -188,7 +189,7 @@ class ObjectReader:
         now = int(context.clock.now().timestamp())
         begun = now if token is None or token.revision == paging.LATEST else token.begun
         if token is not None and now - begun > paging.LIFE_S:
-            raise _too_old(token, f"the list was begun {now - begun} s ago")
+            raise _too_old(token, f"the list was started {now - begun} s ago")
         try:
             if token is None and point is None:
                 await self.prepare_index(resource, prefix, selection)
@@ -317,7 +318,7 @@ class ObjectReader:
         """The past that a request asks for; None: it asks for the present. Raises ApiError."""
         if at:
             if revision:
-                raise bad_request("give either a revision or a moment (at), not both")
+                raise bad_request("specify either a revision or a time (at), not both")
             return await self.history.at(at)
         if not revision:
             return None
@@ -434,14 +435,14 @@ def virtual_of(context: ApiContext, resource: Resource) -> Virtual:
     """The handler of a virtual resource. Raises ApiError."""
     found = context.virtuals.get(resource.prefix)
     if found is None:
-        raise ApiError("ServiceUnavailable", f"nobody answers for {resource.qualified} on this member", retry_after=1)
+        raise ApiError("ServiceUnavailable", f"{resource.qualified} are not served by this member", retry_after=1)
     return found
 
 
 def check_namespace(resource: Resource, namespace: str) -> None:
     """Raises ApiError 400 when one object of a namespaced kind is named without its namespace."""
     if resource.namespaced and not namespace:
-        raise bad_request(f"{resource.plural} are namespaced: name the namespace")
+        raise bad_request(f"{resource.plural} are namespaced: specify a namespace")
 
 
 def unknown_subresource(resource: Resource, name: str, subresource: str) -> ApiError:
@@ -449,7 +450,7 @@ def unknown_subresource(resource: Resource, name: str, subresource: str) -> ApiE
     known = ", ".join(resource.subresources) or "none"
     return ApiError(
         "NotFound",
-        f'{resource.qualified} "{name}" has no subresource "{subresource}" (it has: {known})',
+        f'{resource.qualified} "{name}" has no subresource "{subresource}" (available: {known})',
         group=resource.group,
         kind=resource.plural,
         name=name,
@@ -460,8 +461,7 @@ def _too_old(token: paging.Token, why: str) -> ApiError:
     """The error for a list that cannot be continued at its revision."""
     return expired(
         f"The provided continue parameter is too old to display a consistent list result ({why}). Start a new list "
-        f"without it, or "
-        "go on with the continue token of this response: what was made, changed or deleted since the first page may "
-        "then show in the rest",
+        "without it, or use the continue token of this response: the remaining pages may then reflect objects "
+        "created, modified or deleted since the first page",
         continue_token=paging.encode(paging.LATEST, token.after),
     )

@@ -53,9 +53,9 @@ def decode(text: str) -> Token:
     try:
         token = _decoder.decode(base64.urlsafe_b64decode(text + "=" * (-len(text) % 4)))
     except (ValueError, binascii.Error, msgspec.MsgspecError):
-        raise bad_request(
-            "continue key is not valid: it is not one that this server gave; start the list again"
-        ) from None
+        raise bad_request("continue key is not valid: it was not issued by this server; start the list again") from None
     if token.version != _VERSION or not (token.revision > 0 or token.revision == LATEST):
-        raise bad_request("continue key is not valid: it is not of this server's version; start the list again")
+        raise bad_request(
+            "continue key is not valid: it was issued by another version of the server; start the list again"
+        )
     return token

@@ -52,15 +52,17 @@ class ReasonReader:
         """Why an object is as it is, or a request is refused."""
         resource = self._context.resource(request.type)
         if resource.virtual:
-            raise ApiError("MethodNotAllowed", f"{resource.qualified} are made when they are read: there is no why")
+            raise ApiError(
+                "MethodNotAllowed", f"{resource.qualified} are computed on request, so there is nothing to explain"
+            )
         if resource.namespaced and not request.namespace:
-            raise bad_request(f"{resource.plural} are namespaced: name the namespace")
+            raise bad_request(f"{resource.plural} are namespaced: specify a namespace")
         if request.verb or request.refusal:
             return pb.WhyResponse(json=(await self._refusal(resource, request, caller)).encode())
         if not request.name:
-            raise bad_request(f"name the {resource.singular} to explain")
+            raise bad_request(f"specify the name of the {resource.singular} to explain")
         if request.client and resource.kind != "Service":
-            raise bad_request("a client is asked about of a Service only")
+            raise bad_request("a client can be specified only when explaining a Service")
         self._context.require(caller, "get", resource, request.namespace, request.name)
         point = await self._history.at(request.at or "0s")
         since = (await self._history.at(request.since)).revision if request.since else 0
@@ -106,13 +108,13 @@ class ReasonReader:
             if not revision:
                 raise not_found(resource.plural, named.name, group=resource.group)
         if revision <= 0:
-            raise bad_request("name a change: the revision of one of its writes, or an object")
+            raise bad_request("specify a change, by the revision of one of its writes or by an object")
         found = await self.reasoned(changes.change, view, revision)
         if found is None:
             raise ApiError(
                 "NotFound",
-                f"revision {revision} leads back to no change of a person's that is remembered: "
-                "`steer history` without an object lists those that are",
+                f"revision {revision} cannot be traced to a user's change in the retained history: run `steer "
+                "history` without an object to list the changes",
             )
         return found
 

@@ -202,7 +202,7 @@ class Aggregation:
                 await self._publish_trusted_certificates(handlers, caller, sorted(members()))
                 await self._update_conditions(handlers, caller)
             except ApiError as error:
-                log.info("%s: trying again", error)
+                log.info("%s: retrying", error)
             with suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_EVERY_S):
                     await _any(changed)

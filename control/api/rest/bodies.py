@@ -40,7 +40,10 @@ PATCH_FORMATS: Final = {
 async def read(request: Request) -> bytes:
     """The whole body. Raises ApiError 413, 408, 415."""
     if request.headers.get("Content-Encoding", "identity") != "identity":
-        raise ApiError("UnsupportedMediaType", "compressed bodies are not accepted: send it without Content-Encoding")
+        raise ApiError(
+            "UnsupportedMediaType",
+            "compressed request bodies are not supported: send the body without Content-Encoding",
+        )
     if request.body is not None:
         return request.body
     stream = request.stream()
@@ -56,7 +59,7 @@ async def read(request: Request) -> bytes:
         raise _too_large("more") from None
     except TimeoutError:
         raise ApiError(
-            "Timeout", f"the body did not arrive within {BODY_TIMEOUT_S:g} s", code=408, retry_after=1
+            "Timeout", f"the request body was not received within {BODY_TIMEOUT_S:g} s", code=408, retry_after=1
         ) from None
 
 
@@ -135,9 +138,9 @@ def json_of_yaml(data: bytes, *, strict: bool = False) -> bytes:
             loader.dispose()
     except (yaml.YAMLError, ValueError, UnicodeDecodeError) as error:
         message = " ".join(str(error).split())
-        raise bad_request(f"the body is not YAML that can be read: {message}") from None
+        raise bad_request(f"the body is not valid YAML: {message}") from None
     except RecursionError:
-        raise bad_request(f"the body is nested too deep: at most {YAML_DEPTH} levels are accepted") from None
+        raise bad_request(f"the body is nested too deeply: at most {YAML_DEPTH} levels are accepted") from None
     return b"".join(out)
 
 
@@ -174,7 +177,7 @@ def _refuse_repeated(root: Any) -> None:
 def _write(node: Any, out: list[bytes], room: list[int], depth: int) -> None:
     """Write a node as JSON; `room` bounds what aliases can multiply."""
     if depth > YAML_DEPTH:
-        raise bad_request(f"the body is nested too deep: at most {YAML_DEPTH} levels are accepted")
+        raise bad_request(f"the body is nested too deeply: at most {YAML_DEPTH} levels are accepted")
     if isinstance(node, yaml.MappingNode):
         out.append(b"{")
         for index, (key, value) in enumerate(_pairs(node, room, depth)):
@@ -197,13 +200,13 @@ def _write(node: Any, out: list[bytes], room: list[int], depth: int) -> None:
 def _take(room: list[int], size: int) -> None:
     room[0] -= size
     if room[0] < 0:
-        raise _too_large("more when its aliases are written out")
+        raise _too_large("more than that after expanding YAML aliases")
 
 
 def _pairs(node: Any, room: list[int], depth: int) -> list[tuple[Any, Any]]:
     """Keys and values of a mapping. A merge key (<<) applies at its position: it overrides earlier keys, but not later ones."""
     if depth > YAML_DEPTH:
-        raise bad_request(f"the body is nested too deep: at most {YAML_DEPTH} levels are accepted")
+        raise bad_request(f"the body is nested too deeply: at most {YAML_DEPTH} levels are accepted")
     pairs: list[tuple[Any, Any]] = node.value
     if all(key.tag != goyaml.MERGE for key, _ in pairs):
         return pairs
@@ -219,7 +222,7 @@ def _pairs(node: Any, room: list[int], depth: int) -> list[tuple[Any, Any]]:
             continue
         for one in reversed(value.value if isinstance(value, yaml.SequenceNode) else (value,)):
             if not isinstance(one, yaml.MappingNode):
-                raise bad_request("a YAML merge key (<<) takes mappings")
+                raise bad_request("the value of a YAML merge key (<<) must be a mapping or a list of mappings")
             _take(room, 2 * len(one.value))
             of_one = {goyaml.key(pair[0]): [pair] for pair in _pairs(one, room, depth + 1)}
             merged |= of_one.keys()

@@ -49,5 +49,5 @@ class CertificateExpiry:
             self._counts[bisect_left(BUCKETS, left)] += requests
             self._seconds += left * requests
         name = "apiserver_client_certificate_expiration_seconds"
-        words = "Life left of the certificates that requests showed"
+        words = "Remaining lifetime of the client certificates used in requests"
         yield HistogramMetricFamily(name, words, buckets=cumulative(BUCKETS, self._counts), sum_value=self._seconds)

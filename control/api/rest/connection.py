@@ -208,7 +208,7 @@ class Connection(asyncio.Protocol):
                 self._close()
                 raise
             except Exception:
-                log.exception("the answer to %s %s could not be sent", request.method, request.target)
+                log.exception("cannot send the response to %s %s", request.method, request.target)
                 self._close()
                 return
             del request  # an idle connection holds nothing
@@ -278,7 +278,7 @@ def _head(answer: Response, second: int) -> bytes:
     body, headers = answer.body, answer.headers
     lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
     if lines.count("\n") != len(headers) or lines.count("\r") != len(headers):
-        raise ValueError(f"a header with a line break in it: {lines!r}")
+        raise ValueError(f"a response header contains a line break: {lines!r}")
     line = _LINES.get(answer.status) or f"HTTP/1.1 {answer.status} \r\n"  # webhooks refuse with codes of their own
     length = "" if answer.status in BODILESS else f"Content-Length: {len(body)}\r\n"
     return f"{line}{lines}{length}Date: {_date(second)}\r\n\r\n".encode()

@@ -38,7 +38,7 @@ LIST_PATH: Final = "/v2/_images"  # every name with its size: what `steer image 
 ACTOR: Final = "Steersman-User"  # the caller on whose behalf a member forwards a request to the leader
 PASSED_ON: Final = ("Content-Type", "Content-Length", "Content-Range", "Accept")
 VERSION: Final = {"Docker-Distribution-Api-Version": "registry/2.0"}
-CHALLENGE: Final = 'Basic realm="the cluster: any user, a token as the password"'
+CHALLENGE: Final = 'Basic realm="Steersman registry: use any username, and a token as the password"'
 
 _PLACE = re.compile(
     r"/v2/(?P<name>.+?)/(?P<part>tags/list|(?:manifests|referrers|blobs/uploads|blobs)/(?P<target>[^/]*))"
@@ -127,7 +127,7 @@ class ImageRoutes:
             return _json({"repositories": sorted({image.name for image in self._registry.names.list()})})
         place = _PLACE.fullmatch(path)
         if place is None:
-            raise RegistryError(404, "NAME_UNKNOWN", f"{path} is no path of a registry")
+            raise RegistryError(404, "NAME_UNKNOWN", f"{path} is not a registry API path")
         try:
             name = reference.parse(place["name"]).repository
         except reference.ImageNameError as error:
@@ -143,7 +143,7 @@ class ImageRoutes:
                 await self._context.barrier.wait()
                 tags = [image.tag for image in self._registry.names.list(name)]
                 if not tags:
-                    raise RegistryError(404, "NAME_UNKNOWN", f"no image is named {name}")
+                    raise RegistryError(404, "NAME_UNKNOWN", f"image {name} not found")
                 return _json({"name": name, "tags": tags})
             case "referrers", "GET":
                 return _json(
@@ -157,11 +157,11 @@ class ImageRoutes:
                 return await self._remove(name, target, actor)
             case "blobs", "GET" | "HEAD":
                 if not await self._registry.has(target):
-                    raise RegistryError(404, "BLOB_UNKNOWN", f"no member has the content {target}")
+                    raise RegistryError(404, "BLOB_UNKNOWN", f"blob {target} was not found on any member")
                 return await self._contents(request, target)
             case "blobs/uploads", _:
                 return await self._upload(request, name, target)
-        raise RegistryError(405, "UNSUPPORTED", f"{request.method} is not for {part.rpartition('/')[0]}")
+        raise RegistryError(405, "UNSUPPORTED", f"method {request.method} is not allowed for {part.rpartition('/')[0]}")
 
     # --- reading ---
 
@@ -172,9 +172,9 @@ class ImageRoutes:
             named = self._registry.names.get(name, target)
             digest = named.digest if named is not None else ""
             if digest and not await self._registry.has(digest):  # a 404 would send nodes to the public registry
-                raise RegistryError(503, "UNAVAILABLE", f"no member that answers has the contents of {name}:{target}")
+                raise RegistryError(503, "UNAVAILABLE", f"no reachable member has the content of {name}:{target}")
         if not await self._registry.has(digest):
-            raise RegistryError(404, "MANIFEST_UNKNOWN", f"no image is named {name}:{target}")
+            raise RegistryError(404, "MANIFEST_UNKNOWN", f"image {name}:{target} not found")
         manifest, data = await self._registry.manifest(digest)
         headers = {**VERSION, "Docker-Content-Digest": digest, "Content-Type": manifest.media_type}
         return web.Response(body=data, headers=headers)
@@ -208,7 +208,7 @@ class ImageRoutes:
         async for piece in request.content.iter_any():
             data += piece
             if len(data) > LIMIT:
-                raise RegistryError(413, "SIZE_INVALID", f"a manifest has at most {LIMIT >> 20} MiB")
+                raise RegistryError(413, "SIZE_INVALID", f"the manifest is larger than the limit of {LIMIT >> 20} MiB")
         wanted = target if is_digest(target) else ""
         digest = await self._registry.put_manifest(bytes(data), request.headers.get("Content-Type", ""), wanted)
         if not wanted:
@@ -223,7 +223,7 @@ class ImageRoutes:
     async def _remove(self, name: str, target: str, actor: str) -> web.Response:
         named = [image for image in self._registry.names.list(name) if target in (image.tag, image.digest)]
         if not named:
-            raise RegistryError(404, "MANIFEST_UNKNOWN", f"no image is named {name}:{target}")
+            raise RegistryError(404, "MANIFEST_UNKNOWN", f"image {name}:{target} not found")
         await self._registry.remove(named, actor)
         return web.Response(status=202, headers=VERSION)
 
@@ -244,7 +244,7 @@ class ImageRoutes:
         else:
             found = contents.arriving(identity)
             if found is None:
-                raise RegistryError(404, "BLOB_UPLOAD_UNKNOWN", "the upload is not known, or was given up: start again")
+                raise RegistryError(404, "BLOB_UPLOAD_UNKNOWN", "the upload is unknown or has expired: start it again")
             arrival = found
         match request.method:
             case "GET":
@@ -257,7 +257,7 @@ class ImageRoutes:
                 if request.method == "PATCH":
                     return _accepted(name, arrival)
                 return _created(name, await arrival.finish(request.query.get("digest", "")))
-        raise RegistryError(405, "UNSUPPORTED", f"{request.method} is not for uploads")
+        raise RegistryError(405, "UNSUPPORTED", f"method {request.method} is not allowed for uploads")
 
     # --- between members ---
 
@@ -272,18 +272,18 @@ class ImageRoutes:
                 return web.Response(status=answer.status, body=await answer.read(), headers=kept)
         except (OSError, aiohttp.ClientError, TimeoutError) as error:
             why = str(error) or type(error).__name__
-            raise RegistryError(503, "UNAVAILABLE", f"the leader can't be reached: {why}: try again") from None
+            raise RegistryError(503, "UNAVAILABLE", f"cannot reach the leader: {why}: try again") from None
 
     async def _for_member(self, request: web.Request, path: str, caller: Caller) -> web.StreamResponse:
         if not caller.is_member:
-            raise RegistryError(403, "DENIED", "this is for members of the control plane")
+            raise RegistryError(403, "DENIED", "only control plane members may use this endpoint")
         if path == COPIES_PATH:
             body = await request.json()
             await self._registry.copy(body["from"], body["digests"])
             return _json({})
         digest = path.removeprefix(CONTENTS_PATH)
         if not is_digest(digest) or await self._registry.contents.size(digest) is None:
-            raise RegistryError(404, "BLOB_UNKNOWN", "it is not here")
+            raise RegistryError(404, "BLOB_UNKNOWN", "the blob was not found on this member")
         return await self._contents(request, digest)
 
 

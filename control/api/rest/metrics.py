@@ -117,7 +117,9 @@ class RequestMetrics:
                     one + other for one, other in zip(times, sums.get(labels, [0.0] * len(times)), strict=True)
                 ]
         took = HistogramMetricFamily(
-            "apiserver_request_sli_duration_seconds", "Time to answer, but for watches and streams", labels=SLI_LABELS
+            "apiserver_request_sli_duration_seconds",
+            "Request latency in seconds, excluding watches and streams",
+            labels=SLI_LABELS,
         )
         for labels, (*counts, seconds) in sums.items():
             took.add_metric((*labels, "apiserver"), cumulative(BUCKETS, counts), seconds)
@@ -133,7 +135,7 @@ class RequestMetrics:
             if series not in obsolete:
                 total.add_metric((*series, "apiserver", str(code)), count)
         yield total
-        took = HistogramMetricFamily("apiserver_request_duration_seconds", "Time to answer", labels=LABELS)
+        took = HistogramMetricFamily("apiserver_request_duration_seconds", "Request latency in seconds", labels=LABELS)
         for series, times in list(self._times.items()):
             if series in obsolete:
                 continue
@@ -142,7 +144,7 @@ class RequestMetrics:
         yield took
         yield self._sli_durations(obsolete)
         kinds = {"readOnly": 0, "mutating": 0}
-        long = GaugeMetricFamily("apiserver_longrunning_requests", "Watches and streams that are open", labels=LABELS)
+        long = GaugeMetricFamily("apiserver_longrunning_requests", "Open watches and streams", labels=LABELS)
         for series, number in list(self._under_way.items()):
             if series in obsolete:
                 continue
@@ -153,7 +155,7 @@ class RequestMetrics:
         yield long
         inflight = GaugeMetricFamily(
             "apiserver_current_inflight_requests",
-            "Requests under way, but for watches and streams",
+            "Requests in flight, excluding watches and streams",
             labels=("request_kind",),
         )
         for kind, number in kinds.items():

@@ -38,34 +38,38 @@ PATCH_TYPES: Final = (
 MEDIA: Final = ("application/json", "application/yaml")
 
 # Query parameters by verb: (name, type, what it means).
-_PRETTY: Final = ("pretty", "string", "If 'true', the answer is indented.")
-_DRY_RUN: Final = ("dryRun", "string", "'All': everything is done but the write itself.")
-_MANAGER: Final = ("fieldManager", "string", "The name under which the change is kept in metadata.managedFields.")
+_PRETTY: Final = ("pretty", "string", "If 'true', the response is pretty-printed.")
+_DRY_RUN: Final = ("dryRun", "string", "If 'All', the request is processed but not persisted.")
+_MANAGER: Final = ("fieldManager", "string", "The manager name to record for this change in metadata.managedFields.")
 _VALIDATION: Final = (
     "fieldValidation",
     "string",
-    "What becomes of unknown and duplicate fields: Ignore, Warn or Strict.",
+    "How to handle unknown and duplicate fields: Ignore, Warn or Strict.",
 )
-_FORCE: Final = ("force", "boolean", "Server-side apply takes over fields that other managers own.")
+_FORCE: Final = ("force", "boolean", "For server-side apply: take ownership of conflicting fields from other managers.")
 _LIST: Final = (
     _PRETTY,
-    ("allowWatchBookmarks", "boolean", "A watch receives periodic bookmarks with the revision it has reached."),
-    ("continue", "string", "The token of the page before."),
-    ("fieldSelector", "string", "Select by fields."),
-    ("labelSelector", "string", "Select by labels."),
-    ("limit", "integer", "At most so many objects on a page."),
-    ("resourceVersion", "string", "Which state is meant; for a watch, after which one."),
-    ("resourceVersionMatch", "string", "How resourceVersion is meant: Exact or NotOlderThan."),
-    ("sendInitialEvents", "boolean", "A watch begins with the present state, and marks where that ends."),
-    ("timeoutSeconds", "integer", "How long a watch lasts."),
-    ("watch", "boolean", "Follow changes instead of listing."),
+    (
+        "allowWatchBookmarks",
+        "boolean",
+        "Send periodic bookmark events with the resource version that the watch has reached.",
+    ),
+    ("continue", "string", "The continue token from the previous page."),
+    ("fieldSelector", "string", "Return only objects that match this field selector."),
+    ("labelSelector", "string", "Return only objects that match this label selector."),
+    ("limit", "integer", "Maximum number of objects per page."),
+    ("resourceVersion", "string", "The resource version to read at. A watch starts after this version."),
+    ("resourceVersionMatch", "string", "How resourceVersion is interpreted: Exact or NotOlderThan."),
+    ("sendInitialEvents", "boolean", "Start the watch with events for the current state, followed by a bookmark."),
+    ("timeoutSeconds", "integer", "Timeout of the watch in seconds."),
+    ("watch", "boolean", "Watch for changes instead of listing."),
 )
 _DELETE: Final = (
     _PRETTY,
     _DRY_RUN,
-    ("gracePeriodSeconds", "integer", "How long the object may take to end."),
-    ("orphanDependents", "boolean", "Superseded by propagationPolicy."),
-    ("propagationPolicy", "string", "What becomes of what the object owns: Orphan, Background or Foreground."),
+    ("gracePeriodSeconds", "integer", "Seconds that the object is given to terminate gracefully."),
+    ("orphanDependents", "boolean", "Deprecated: use propagationPolicy."),
+    ("propagationPolicy", "string", "How dependents are garbage collected: Orphan, Background or Foreground."),
 )
 _WRITE: Final = (_PRETTY, _DRY_RUN, _MANAGER, _VALIDATION)
 PARAMETERS: Final[Mapping[str, tuple[tuple[str, str, str], ...]]] = {

@@ -46,7 +46,7 @@ def parse(text: str) -> Query:
     try:
         pairs = parse_qsl(text, keep_blank_values=True, max_num_fields=1000)
     except ValueError as error:
-        raise bad_request(f"the query cannot be read: {error}") from None
+        raise bad_request(f"invalid query string: {error}") from None
     return dict(reversed(pairs))
 
 
@@ -66,12 +66,10 @@ def number(query: Query, name: str) -> int | None:
     try:
         found = int(value)
         if abs(found) > MAX_INT64:
-            raise ValueError("it does not fit into 64 bits")
+            raise ValueError("the value does not fit into 64 bits")
         return found
     except ValueError:
-        raise bad_request(
-            f'strconv.ParseInt: parsing "{value}": invalid syntax: {name} must be a whole number'
-        ) from None
+        raise bad_request(f'strconv.ParseInt: parsing "{value}": invalid syntax: {name} must be an integer') from None
 
 
 def timeout(query: Query) -> float:
@@ -130,7 +128,7 @@ def list_options(query: Query, *, watch: bool = False) -> ListOptions:
     )
     _check_watch(options) if options.watch else _check_list(options, revision)
     if revision and options.revision is None:
-        raise bad_request(f'Invalid value: "{revision}": resourceVersion must be a number that this server gave')
+        raise bad_request(f'Invalid value: "{revision}": resourceVersion must be a number returned by this server')
     if options.continue_token and not options.watch:
         paging.decode(options.continue_token)
         if options.revision:

@@ -141,7 +141,7 @@ class Router:
         try:
             path, _, text = request.target.partition("?")
             if not path.startswith("/"):
-                raise bad_request("the request's target must be a path")
+                raise bad_request("the request target must be a path")
             found = request_info(path)
             parameters = query.parse(text)
             remote = self._aggregation.remote(path) if self._aggregation is not None else None
@@ -170,7 +170,7 @@ class Router:
             raise
         except Exception:
             log.exception("%s %s failed", request.method, request.target)
-            problem = ApiError("InternalError", "internal error: this member's log has the details")
+            problem = ApiError("InternalError", "internal error: see this member's log for details")
         finally:
             request.leave()
         if problem is not None and request.is_answered:
@@ -265,7 +265,9 @@ class Router:
         certificate = request.connection.certificate
         if certificate and is_of_another_site(request.method, request.headers):
             raise ApiError(
-                "Forbidden", "a browser's certificate counts only for pages of this server, not another site's"
+                "Forbidden",
+                "cross-site request refused: a browser's client certificate is accepted only from this server's "
+                "own pages",
             )
         self._certificate_expiry.shown(certificate)
         caller = await self._authenticator.authenticate(certificate, request.headers)

@@ -151,13 +151,13 @@ class _Handler(RequestHandler):
     ) -> web.StreamResponse:
         """Respond with a Status instead of plain text."""
         if request.writer.output_size > 0:
-            raise ConnectionError("an answer was begun already")
+            raise ConnectionError("the response has already started")
         if status == 400:
-            reason = " ".join((message or "it cannot be read").split())
+            reason = " ".join((message or "cannot parse the request").split())
             error = ApiError("BadRequest", f"malformed HTTP request: {reason}")
         else:
             logging.getLogger("control.api").error("%s %s failed", request.method, request.raw_path, exc_info=exc)
-            error = ApiError("InternalError", "internal error: this member's log has the details")
+            error = ApiError("InternalError", "internal error: see this member's log for details")
         response = responses.of_error(error).response()
         response.force_close()
         return response

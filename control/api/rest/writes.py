@@ -259,7 +259,7 @@ def _delete_options(body: bytes) -> _DeleteOptions:
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise bad_request(f"the body is not a DeleteOptions: {error}") from None
     if found.kind not in ("DeleteOptions", ""):
-        raise bad_request(f"the body is a {found.kind}, but a deletion takes a DeleteOptions")
+        raise bad_request(f"the body is a {found.kind}, but a delete request expects DeleteOptions")
     return found
 
 

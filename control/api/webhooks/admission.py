@@ -48,16 +48,20 @@ PREFIX: Final = "/admissionregistration.k8s.io/"
 VOLATILE: Final = ("uid", "creationTimestamp", "managedFields", "resourceVersion")
 _LABELS: Final = ("name", "operation", "type")
 _METRIC: Final = "apiserver_admission_webhook"
-REQUESTS = Counter(f"{_METRIC}_request", "Questions to webhooks by the code of their answers", (*_LABELS, "code"))
-DURATION = Histogram(f"{_METRIC}_admission_duration_seconds", "Time of a webhook's answer", _LABELS)
+REQUESTS = Counter(f"{_METRIC}_request", "Admission webhook requests, by response code", (*_LABELS, "code"))
+DURATION = Histogram(f"{_METRIC}_admission_duration_seconds", "Admission webhook latency in seconds", _LABELS)
 # Kubernetes' names of these two end in _count, where prometheus-client makes every counter end in _total: a gauge that
 # only grows.
 REJECTED = Gauge(
     f"{_METRIC}_rejection_count",
-    "Requests refused by a webhook, or for want of its answer",
+    "Requests rejected by an admission webhook, or because calling it failed",
     (*_LABELS, "error_type", "rejection_code"),
 )
-FAILED_OPEN = Gauge(f"{_METRIC}_fail_open_count", "Questions passed over because nobody answered", ("name", "type"))
+FAILED_OPEN = Gauge(
+    f"{_METRIC}_fail_open_count",
+    "Failed admission webhook calls that were ignored (failurePolicy: Ignore)",
+    ("name", "type"),
+)
 Document = dict[str, Any]
 Answers = dict[bytes, Any]  # by a digest of the question
 
@@ -188,12 +192,12 @@ class WebhooksAndPolicies:
             operations = msgspec.json.decode(base64.b64decode(response["patch"], validate=True))
             patched = json_patch(registry.copy(seen.subject), operations)
             if not isinstance(patched, dict) or not isinstance(patched.get("metadata"), dict):
-                raise ValueError("the patch makes something of the object that is no object")
+                raise ValueError("the result of the patch is not a JSON object")
             await versions.change(request, seen, patched)
         except (ValueError, TypeError, msgspec.DecodeError, ApiError) as error:
             raise ApiError(
                 "InternalError",
-                f'Internal error occurred: admission webhook "{hook["name"]}" gave a wrong patch: {error}',
+                f'Internal error occurred: admission webhook "{hook["name"]}" returned an invalid patch: {error}',
             ) from None
         return True
 
@@ -299,7 +303,7 @@ def _response(answer: bytes, uid: str, version: str) -> Document:
     review = msgspec.json.decode(answer)
     response = review.get("response") if isinstance(review, dict) else None
     if not isinstance(response, dict):
-        raise WebhookError("the webhook's answer has no response")
+        raise WebhookError("the webhook's AdmissionReview has no response field")
     if version == "v1beta1":  # its responses need not name the request's uid or the patch type
         review = {"apiVersion": "admission.k8s.io/v1beta1", "kind": "AdmissionReview", **review}
         response = {"uid": uid, **response}
@@ -313,12 +317,12 @@ def _response(answer: bytes, uid: str, version: str) -> Document:
     if response.get("uid") != uid:
         raise WebhookError(f"expected response.uid={uid!r}, got {response.get('uid')!r}")
     if not isinstance(response.get("allowed"), bool):
-        raise WebhookError("the webhook's response does not say whether the request is allowed")
+        raise WebhookError("the webhook's response lacks the field allowed")
     for field, kind in (("warnings", list), ("auditAnnotations", dict), ("status", dict)):
         if response.get(field) is None:
             response.pop(field, None)
         elif not isinstance(response[field], kind):
-            raise WebhookError(f"the webhook's response has {field} of a wrong type")
+            raise WebhookError(f"the field {field} in the webhook's response has the wrong type")
     return response
 
 

@@ -150,7 +150,7 @@ class WebhookClient:
                 sock.close()
             return
         if self._dial is None:
-            raise WebhookError("pods can't be reached from here: give the webhook's url instead of its service")
+            raise WebhookError("pods are not reachable from this member: set the webhook's url instead of its service")
         duplex = await self._dial(service["namespace"], endpoint.pod, endpoint.port)
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
@@ -228,7 +228,7 @@ async def _post(session: aiohttp.ClientSession, url: str, body: bytes, tls: ssl.
     async with session.post(url, data=body, headers=headers, allow_redirects=False, **options) as answer:
         content = await body_of(answer, ANSWER_LIMIT)
         if answer.status != 200:
-            raise WebhookError(f"the server answered {answer.status}: {content[:200].decode(errors='replace')}")
+            raise WebhookError(f"the server returned status {answer.status}: {content[:200].decode(errors='replace')}")
         return content
 
 

@@ -49,18 +49,18 @@ def converter_of(definition: Mapping[str, Any], client: WebhookClient, entropy: 
 def _converted(answer: Any, uid: str, documents: list[Document], api_version: str) -> list[Document]:
     response = answer.get("response") if isinstance(answer, dict) else None
     if not isinstance(response, dict):
-        raise WebhookError("the response is no ConversionReview")
+        raise WebhookError("the response is not a ConversionReview")
     if response.get("uid") != uid:
         raise WebhookError(f"expected response.uid={uid!r}, got {response.get('uid')!r}")
     result = response.get("result") or {}
     if result.get("status") != "Success":
-        raise WebhookError(str(result.get("message") or "it gave no reason"))
+        raise WebhookError(str(result.get("message") or "no reason given"))
     found = response.get("convertedObjects")
     if not isinstance(found, list) or len(found) != len(documents):
         raise WebhookError(f"expected {len(documents)} converted objects, got {len(found or ())}")
     for index, (document, before) in enumerate(zip(found, documents, strict=True)):
         if not isinstance(document, dict) or document.get("apiVersion") != api_version:
-            raise WebhookError(f"invalid converted object at index {index}: it is not of {api_version}")
+            raise WebhookError(f"invalid converted object at index {index}: expected apiVersion {api_version}")
         if document.get("kind") != before.get("kind"):
             raise WebhookError(f"invalid converted object at index {index}: its kind changed")
         meta, old = document.get("metadata"), before["metadata"]

@@ -206,7 +206,7 @@ def _patched(request: Request, patch_type: str, patch: Any) -> Document:
         else:
             document = managedfields.merged(resource.shape, request.subject, patch)
         if not isinstance(document, dict) or not isinstance(document.get("metadata"), dict):
-            raise ValueError("the patch makes something of the object that is no object")
+            raise ValueError("the result of the patch is not a JSON object")
         document = registry.copy(document)
         resource.normalize_and_default(document, registry.IGNORE)
     except ApiError as error:

@@ -172,7 +172,9 @@ class Allocator:
             key = CLUSTER_IPS + str(ipaddress.IPv4Address(first + number))
             if not await self._is_held(key):
                 return key
-        raise _refused(document, "spec.clusterIPs", f"every address of {self._services} is allocated: delete a Service")
+        raise _refused(
+            document, "spec.clusterIPs", f"the Service CIDR {self._services} has no free addresses: delete a Service"
+        )
 
     async def _node_ports(self, old: Document, document: Document, allocation: Allocation) -> None:
         spec = document["spec"]
@@ -224,7 +226,7 @@ class Allocator:
             port = NODE_PORT_RANGE[number]
             if not await self._is_held(f"{NODE_PORTS}{protocol}-{port}"):
                 return port
-        raise _refused(document, path, "every node port is allocated: delete a Service")
+        raise _refused(document, path, "all node ports are allocated: delete a Service")
 
     # Nodes
 
@@ -238,7 +240,9 @@ class Allocator:
         (key,) = _pod_cidrs(document)
         if await self._is_held(key):
             raise _refused(
-                document, "spec.podCIDR", f'Invalid value: "{spec["podCIDR"]}": another node holds this range'
+                document,
+                "spec.podCIDR",
+                f'Invalid value: "{spec["podCIDR"]}": this range is already allocated to another node',
             )
         self._take(key, document, allocation)
 
@@ -254,8 +258,8 @@ class Allocator:
         raise _refused(
             document,
             "spec.podCIDR",
-            f"every /{self._context.network.node_cidr_mask} of {self._cluster} is allocated: remove a node, or start the "
-            "control plane with a larger --cluster-cidr",
+            f"all /{self._context.network.node_cidr_mask} ranges of {self._cluster} are allocated: remove a node, or "
+            "start the control plane with a larger --cluster-cidr",
         )
 
     # Both

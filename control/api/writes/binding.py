@@ -51,7 +51,7 @@ class Binding(Change):
         metadata = metadata if isinstance(metadata, dict) else {}
         namespace, name = posted_to(self._request, metadata)
         if not name:
-            raise bad_request("metadata.name: Required value: a Binding names its pod")
+            raise bad_request("metadata.name: Required value: must be the name of the pod to bind")
         return namespace, name
 
     def keys(self) -> Keys:

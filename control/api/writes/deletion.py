@@ -82,7 +82,7 @@ class Deletion(Write):
     async def plan(self) -> Plan:
         context, request, resource = self._context, self._request, self._resource
         if not request.name:
-            raise bad_request(f"name the {resource.singular} to delete")
+            raise bad_request(f"specify the name of the {resource.singular} to delete")
         check_namespace(resource, request.namespace)
         if request.HasField("grace_period_seconds") and request.grace_period_seconds < 0:
             raise bad_request(f"grace_period_seconds must not be negative: {request.grace_period_seconds}")

@@ -192,8 +192,8 @@ class _Run:
                     self.found[number] = from_store(error)
                     continue
                 except Exception as error:  # an internal error: the other writes in the round are still carried out
-                    log.exception("a write could not be planned")
-                    self.found[number] = ApiError("InternalError", f"the write could not be planned: {error!r}")
+                    log.exception("failed to prepare a write")
+                    self.found[number] = ApiError("InternalError", f"failed to prepare the write: {error!r}")
                     continue
                 if plan.ops:
                     plans.append((number, plan))
@@ -254,7 +254,8 @@ class _Run:
             elif self._plans[number] >= MAX_PLANS and not result.key.startswith(CROWDED):
                 self.found[number] = ApiError(
                     "Conflict",
-                    f"{result.key} changed under {MAX_PLANS} tries of this write: try again when it is quiet",
+                    f"{result.key} was modified concurrently during all {MAX_PLANS} attempts of this write: try again "
+                    "later",
                     retry_after=1,
                 )
             else:

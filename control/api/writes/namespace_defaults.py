@@ -44,7 +44,8 @@ def documents(namespace: str, root_ca: str) -> list[Document]:
                 "name": ROOT_CA,
                 "namespace": namespace,
                 "annotations": {
-                    DESCRIPTION: "The certificate of the cluster's CA: by it pods know the API behind kubernetes.default.svc."
+                    DESCRIPTION: "The cluster's CA certificate. Pods use it to verify the API server at "
+                    "kubernetes.default.svc."
                 },
             },
             "data": {"ca.crt": root_ca},

@@ -15,7 +15,7 @@ from steersman.v1 import objects_pb2 as pb
 
 MAX_INT64: Final = (1 << 63) - 1
 DEFAULT_NAMESPACE: Final = "default"
-UNNAMED: Final = "what is applied must have a name, not a generateName"
+UNNAMED: Final = "cannot use generateName with apply: set metadata.name"
 
 
 def posted_to(request: pb.CreateRequest, metadata: Mapping[str, Any]) -> tuple[str, str]:

@@ -136,9 +136,9 @@ class Patch(_Applying):
         request, resource = self._request, self._resource
         require_stored(resource)
         if "patch" not in resource.verbs:
-            raise ApiError("MethodNotAllowed", f"{resource.qualified} can't be patched")
+            raise ApiError("MethodNotAllowed", f"{resource.qualified} cannot be patched")
         if not request.name:
-            raise bad_request(f"name the {resource.singular} to patch")
+            raise bad_request(f"specify the name of the {resource.singular} to patch")
         check_namespace(resource, request.namespace)
         if request.subresource not in ("", *resource.subresources):
             raise unknown_subresource(resource, request.name, request.subresource)
@@ -172,10 +172,10 @@ def _patched_scale(scale: Document, patch: bytes, format_name: str, mode: str) -
     """A Scale with a patch applied: it has no lists to merge, so a strategic patch is a merge patch."""
     value, _ = registry.parse_value(patch, mode)
     if format_name != "json" and not isinstance(value, dict):
-        raise bad_request(f"a {format_name} patch is a JSON object")
+        raise bad_request(f"a {format_name} patch must be a JSON object")
     patched = json_patch(scale, value) if format_name == "json" else merge_patch(scale, value)
     if not isinstance(patched, dict):
-        raise bad_request("the patch makes something of the Scale that is no object")
+        raise bad_request("the result of patching the Scale is not a JSON object")
     if format_name == "strategic":
         # Such a patch is read as a Scale, whatever it calls itself; Ansible's k8s_scale relies on it.
         patched = {**patched, "apiVersion": scale["apiVersion"], "kind": scale["kind"]}
@@ -186,7 +186,7 @@ def _type_of(config: Document) -> tuple[str, str]:
     api_version, kind = config.get("apiVersion"), config.get("kind")
     for field, value in (("apiVersion", api_version), ("kind", kind)):
         if not isinstance(value, str) or not value:
-            raise bad_request(f"Object '{field}' is missing: every document says its apiVersion and kind")
+            raise bad_request(f"Object '{field}' is missing: every manifest must set apiVersion and kind")
     return str(api_version), str(kind)
 
 

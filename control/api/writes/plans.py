@@ -316,7 +316,10 @@ def _validate(request: admission.Request, view: admission.View) -> None:
 def require_stored(resource: Resource) -> None:
     """Raises ApiError MethodNotAllowed for a virtual resource: its requests are answered elsewhere, one at a time."""
     if resource.virtual:
-        raise ApiError("MethodNotAllowed", f"{resource.qualified} are not stored: create them by themselves")
+        raise ApiError(
+            "MethodNotAllowed",
+            f"{resource.qualified} are not stored, so they cannot be created in a batch: send a separate request",
+        )
 
 
 def _taken(resource: Resource, name: str, existing: KeyValue) -> ApiError:
@@ -471,10 +474,10 @@ class Update(Change):
             else:
                 kind, api_version = document.get("kind"), document.get("apiVersion")
                 if not isinstance(kind, str) or not isinstance(api_version, str) or not kind or not api_version:
-                    raise bad_request("the document must say its apiVersion and kind")
+                    raise bad_request("the manifest must set apiVersion and kind")
                 resource = self._context.registry.find(api_version=api_version, kind=kind)
             place = self._request.object.namespace
-            namespace, name = named_in(resource, metadata, place, "an update names its object")
+            namespace, name = named_in(resource, metadata, place, "an update requires metadata.name")
             if self._request.subresource not in ("", *resource.subresources):
                 raise unknown_subresource(resource, name, self._request.subresource)
             self._named = resource, namespace, name
@@ -545,11 +548,11 @@ class Apply(Change):
             kind, api_version = manifest.get("kind"), manifest.get("apiVersion")
             for field, value in (("apiVersion", api_version), ("kind", kind)):
                 if not isinstance(value, str) or not value:
-                    raise bad_request(f"Object '{field}' is missing: every document says its apiVersion and kind")
+                    raise bad_request(f"Object '{field}' is missing: every manifest must set apiVersion and kind")
             resource = self._context.registry.find(api_version=str(api_version), kind=str(kind))
             metadata = manifest.get("metadata")
             if not isinstance(metadata, dict):
-                raise bad_request("metadata: Required value: a manifest names its object in metadata.name")
+                raise bad_request("metadata: Required value: the manifest must set metadata.name")
             namespace, name = named_in(resource, metadata, self._request.namespace, UNNAMED)
             require_stored(resource)
             self._parsed = resource, namespace, name

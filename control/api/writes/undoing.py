@@ -30,7 +30,7 @@ async def undone(reasons: ReasonReader, request: pb.UndoRequest, caller: Caller,
     if view.hidden:
         kinds = ", ".join(view.hidden)
         raise ApiError(
-            "Forbidden", f"the change may concern {kinds}, which you may not read: it can't be taken back whole"
+            "Forbidden", f"cannot undo the whole change: it may involve {kinds}, which you are not allowed to read"
         )
     found = Undoing(
         revision=change.revision,

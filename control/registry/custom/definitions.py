@@ -294,7 +294,9 @@ def _path(text: str, path: str, errors: ErrorList) -> None:
         errors.invalid(path, text, str(error))
     else:
         if text.count("..") > DESCENT_LIMIT:
-            errors.invalid(path, text, f"may use recursive descent (..) at most {DESCENT_LIMIT} times: name the fields")
+            errors.invalid(
+                path, text, f"may use recursive descent (..) at most {DESCENT_LIMIT} times: use explicit field names"
+            )
 
 
 def _scale(scale: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -427,7 +429,7 @@ DEFINITIONS = Resource(
     before_delete=_before_delete,
     columns=(
         Column("Name", "string", "Name must be unique within a namespace.", format="name"),
-        Column("Created At", "date", "When it was created"),
+        Column("Created At", "date", "Creation time of the object"),
     ),
     row=_row,
     has_generation=True,

@@ -280,7 +280,8 @@ class _RuleCompiler:
             self.errors.invalid(
                 f"{path}.rule",
                 text,
-                "oldSelf cannot be used on the uncorrelatable portion of the schema: members of lists that are no maps",
+                "oldSelf cannot be used on the uncorrelatable portion of the schema: items of a list whose "
+                "x-kubernetes-list-type is not map",
             )
             return None
         if optional_old and not uses_old_self:
@@ -319,7 +320,7 @@ def _field_path(text: str, schema: StructuralSchema, path: str, errors: ErrorLis
         if place is None and not isinstance(place, StructuralSchema):
             break
     if not parts or not isinstance(place, StructuralSchema):
-        errors.invalid(path, text, "fieldPath must be a valid path of fields that the schema has")
+        errors.invalid(path, text, "fieldPath must be a valid path to a field in the schema")
         return ()
     return tuple(parts)
 

@@ -41,8 +41,8 @@ class _Filling:
         if self._size > DOCUMENT_LIMIT:
             self._undo()
             raise too_large(
-                f"with the defaults of its schema the object has more than {DOCUMENT_LIMIT} bytes: "
-                "use fewer list items, or smaller defaults in the CustomResourceDefinition"
+                f"after defaulting, the object is larger than {DOCUMENT_LIMIT} bytes: use fewer list items, or "
+                "smaller defaults in the CustomResourceDefinition"
             )
         self.replaced.append((holder, key, isinstance(key, int) or key in holder))
         holder[key] = msgspec.json.decode(default)

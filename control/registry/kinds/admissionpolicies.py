@@ -89,7 +89,11 @@ def _validate_mutating(document: Document, errors: ErrorList) -> None:
         errors.one_of(f"{at('spec.mutations', index)}.patchType", one.get("patchType"), tuple(PATCHES))
         for kind, name in PATCHES.items():
             if kind != one.get("patchType") and one.get(name) is not None:
-                errors.invalid(f"{at('spec.mutations', index)}.{name}", one[name], f"is for patchType {kind}")
+                errors.invalid(
+                    f"{at('spec.mutations', index)}.{name}",
+                    one[name],
+                    f"may be specified only when patchType is {kind}",
+                )
     errors.one_of("spec.reinvocationPolicy", spec["reinvocationPolicy"], ("IfNeeded", "Never"))
     _validate_common(spec, errors)
 
@@ -168,8 +172,8 @@ POLICIES: Final = Resource(
     validate=_validate_policy,
     columns=(
         NAME,
-        Column("Validations", "integer", "How many validations it has"),
-        Column("ParamKind", description="The kind of its parameters"),
+        Column("Validations", "integer", "Number of validations"),
+        Column("ParamKind", description="Kind of the policy's parameter resource"),
         AGE,
     ),
     row=partial(_policy_row, "validations"),
@@ -190,8 +194,8 @@ BINDINGS: Final = Resource(
     validate=_validate_binding,
     columns=(
         NAME,
-        Column("PolicyName", description="The policy it puts to use"),
-        Column("ParamRef", description="Its parameters"),
+        Column("PolicyName", description="Name of the bound policy"),
+        Column("ParamRef", description="Reference to the parameter resource"),
         AGE,
     ),
     row=_binding_row,
@@ -211,8 +215,8 @@ MUTATING_POLICIES: Final = Resource(
     validate=_validate_mutating,
     columns=(
         NAME,
-        Column("Mutations", "integer", "How many changes it makes"),
-        Column("ParamKind", description="The kind of its parameters"),
+        Column("Mutations", "integer", "Number of mutations"),
+        Column("ParamKind", description="Kind of the policy's parameter resource"),
         AGE,
     ),
     row=partial(_policy_row, "mutations"),

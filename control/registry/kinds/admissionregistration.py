@@ -126,7 +126,7 @@ def _webhooks(kind: str) -> Resource:
         namespaced=False,
         default=_default_webhooks,
         validate=_validate_webhooks,
-        columns=(NAME, Column("Webhooks", "integer", "How many webhooks it names"), AGE),
+        columns=(NAME, Column("Webhooks", "integer", "Number of webhooks"), AGE),
         row=_webhook_row,
         has_generation=True,
         unconditional_update=False,

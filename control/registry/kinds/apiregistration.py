@@ -88,8 +88,8 @@ API_SERVICES: Final = Resource(
     validate=_validate,
     columns=(
         NAME,
-        Column("Service", description="The Service that serves it, or Local"),
-        Column("Available", description="Whether it is"),
+        Column("Service", description="The Service that serves the API, or Local"),
+        Column("Available", description="Whether the API is available"),
         AGE,
     ),
     row=_row,

@@ -23,7 +23,7 @@ DEADLINE = 600  # seconds without progress after which a rollout counts as faile
 TEMPLATE_COLUMNS = (
     Column("Containers", priority=1, description="Names of the containers"),
     Column("Images", priority=1, description="Images of the containers"),
-    Column("Selector", priority=1, description="The labels of its pods"),
+    Column("Selector", priority=1, description="Label selector for the pods"),
 )
 
 
@@ -71,7 +71,9 @@ def validate_pod_owner(spec: Mapping[str, Any], kind: str, errors: ErrorList) ->
     if pod.get("restartPolicy") != "Always":
         errors.unsupported("spec.template.spec.restartPolicy", pod.get("restartPolicy"), ("Always",))
     if "activeDeadlineSeconds" in pod:
-        errors.forbidden("spec.template.spec.activeDeadlineSeconds", f"pods of a {kind} run until they are deleted")
+        errors.forbidden(
+            "spec.template.spec.activeDeadlineSeconds", f"pods of a {kind} must run until they are deleted"
+        )
 
 
 def immutable_selector(new: Document, old: Document, errors: ErrorList) -> None:
@@ -94,9 +96,9 @@ def _validate_replica_set(document: Document, errors: ErrorList) -> None:
 
 COPIES_COLUMNS = (
     NAME,
-    Column("Desired", "integer", "Pods that should be"),
-    Column("Current", "integer", "Pods that are"),
-    Column("Ready", "integer", "Pods that are ready"),
+    Column("Desired", "integer", "Desired number of pods"),
+    Column("Current", "integer", "Current number of pods"),
+    Column("Ready", "integer", "Number of ready pods"),
     AGE,
     *TEMPLATE_COLUMNS,
 )
@@ -186,7 +188,7 @@ def _validate_strategy(strategy: Mapping[str, Any], errors: ErrorList) -> None:
                 errors.invalid(
                     "spec.strategy.rollingUpdate.maxUnavailable",
                     unavailable,
-                    "may not be 0 when `maxSurge` is 0: nothing could ever be replaced",
+                    "may not be 0 when `maxSurge` is 0: the rollout could not replace any pod",
                 )
             if isinstance(unavailable, str) and formats.percentage(unavailable) is None and int(unavailable[:-1]) > 100:
                 errors.invalid(
@@ -235,9 +237,9 @@ DEPLOYMENTS = Resource(
     validate_update=immutable_selector,
     columns=(
         NAME,
-        Column("Ready", description="Pods that are ready, of all that should be"),
-        Column("Up-to-date", "integer", "Pods of the newest template"),
-        Column("Available", "integer", "Pods that have been ready for minReadySeconds"),
+        Column("Ready", description="Ready pods out of the desired number"),
+        Column("Up-to-date", "integer", "Number of pods with the latest template"),
+        Column("Available", "integer", "Number of pods that have been ready for minReadySeconds"),
         AGE,
         *TEMPLATE_COLUMNS,
     ),

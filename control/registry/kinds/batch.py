@@ -162,7 +162,7 @@ def _domain_path(value: str) -> str | None:
     if len(value) > formats.LABEL_MAX:
         return f"must have at most {formats.LABEL_MAX} characters"
     if not slash or not rest:
-        return "must be a domain-prefixed path, as 'acme.io/foo'"
+        return "must be a domain-prefixed path (e.g. 'acme.io/foo')"
     return formats.dns_subdomain(domain)
 
 
@@ -209,10 +209,10 @@ def _indexes_problem(text: str, completions: int) -> str | None:
     for part in text.split(","):
         first, dash, end = part.partition("-")
         if not first.isdecimal() or (dash and not end.isdecimal()):
-            return f"cannot read {part!r}: write indexes as 0,2-4"
+            return f"cannot parse {part!r}: write indexes in the form 0,2-4"
         low, high = int(first), int(end if dash else first)
         if low <= last or high < low or (dash and high == low):
-            return f"{part!r} does not come after what is before it"
+            return f"{part!r}: indexes must be in increasing order"
         if high >= completions:
             return f"{part!r}: too large index: there are {completions} completions"
         last = high
@@ -399,9 +399,9 @@ JOBS = Resource(
     validate_status=_validate_job_status,
     columns=(
         NAME,
-        Column("Status", description="Whether it runs, or how it ended"),
-        Column("Completions", description="Pods that ended well, of all that should"),
-        Column("Duration", description="How long it has run, or ran"),
+        Column("Status", description="Status of the Job"),
+        Column("Completions", description="Succeeded pods out of the desired number of completions"),
+        Column("Duration", description="Run time of the Job"),
         AGE,
         *TEMPLATE_COLUMNS,
     ),
@@ -491,11 +491,11 @@ CRON_JOBS = Resource(
     warn=_warn_of_cron_job,
     columns=(
         NAME,
-        Column("Schedule", description="When its Jobs are made"),
-        Column("Timezone", description="Whose clock that is"),
-        Column("Suspend", "boolean", "Whether it makes none for now"),
-        Column("Active", "integer", "Its Jobs that run"),
-        Column("Last Schedule", description="Time since it made the last one"),
+        Column("Schedule", description="The schedule in cron format"),
+        Column("Timezone", description="Time zone of the schedule"),
+        Column("Suspend", "boolean", "Whether creating new Jobs is suspended"),
+        Column("Active", "integer", "Number of running Jobs"),
+        Column("Last Schedule", description="Time since the last Job was scheduled"),
         AGE,
         *TEMPLATE_COLUMNS,
     ),

@@ -59,7 +59,7 @@ def _validate_bundle(text: str, errors: ErrorList) -> None:
         except (ValueError, x509.ExtensionNotFound):
             authority = False
         if not authority:
-            errors.invalid(path, "<value omitted>", f"entry {len(seen)} is not the certificate of an authority")
+            errors.invalid(path, "<value omitted>", f"entry {len(seen)} is not a CA certificate")
             return
         encoded = certificate.public_bytes(_der())
         if encoded in seen:
@@ -95,7 +95,7 @@ TRUST_BUNDLES = Resource(
     default=_default,
     validate=_validate,
     validate_update=_validate_update,
-    columns=(NAME, Column("SignerName", description="Who publishes it"), AGE),
+    columns=(NAME, Column("SignerName", description="The signer that the bundle belongs to"), AGE),
     row=_row,
     selectable={"spec.signerName": ""},
     unconditional_update=False,

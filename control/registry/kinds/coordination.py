@@ -26,7 +26,7 @@ LEASES = Resource(
     singular="lease",
     default=_default,
     validate=_validate,
-    columns=(NAME, Column("Holder", description="Who holds it"), AGE),
+    columns=(NAME, Column("Holder", description="Identity of the current holder"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],
         document.get("spec", {}).get("holderIdentity", ""),

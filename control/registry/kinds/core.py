@@ -22,7 +22,7 @@ from control.registry.resources import Column, Document, Resource
 from control.registry.tables import NONE, UNKNOWN, created
 
 NAME = Column("Name", format="name", description="Name of the object")
-AGE = Column("Age", description="Time since it was created")
+AGE = Column("Age", description="Time since the object was created")
 
 DATA_LIMIT: Final = 1 << 20  # bytes of all values of a ConfigMap or Secret: Kubernetes' limit
 
@@ -66,7 +66,7 @@ NAMESPACES = Resource(
     prepare_for_create=_prepare_namespace,
     prepare_for_update=_carry_namespace,
     initial_status=lambda _: {"phase": "Active"},
-    columns=(NAME, Column("Status", description="Active, or Terminating while it is emptied"), AGE),
+    columns=(NAME, Column("Status", description="Active, or Terminating while its contents are being deleted"), AGE),
     row=_namespace_row,
     selectable={"status.phase": ""},
 )
@@ -178,15 +178,15 @@ NODES = Resource(
     initial_status=lambda document: document.get("status", {}),  # an agent registers with what it found
     columns=(
         NAME,
-        Column("Status", description="Whether it is ready, and whether new pods may go there"),
-        Column("Roles", description="From its node-role labels"),
+        Column("Status", description="Whether the node is ready and schedulable"),
+        Column("Roles", description="Roles from the node-role labels"),
         AGE,
-        Column("Version", description="Of its agent"),
-        Column("Internal-IP", priority=1, description="Its address in the cluster's network"),
-        Column("External-IP", priority=1, description="Its address outside"),
-        Column("OS-Image", priority=1, description="Its operating system"),
-        Column("Kernel-Version", priority=1, description="Its kernel"),
-        Column("Container-Runtime", priority=1, description="What runs its containers"),
+        Column("Version", description="Version of the node's agent"),
+        Column("Internal-IP", priority=1, description="Internal IP address of the node"),
+        Column("External-IP", priority=1, description="External IP address of the node"),
+        Column("OS-Image", priority=1, description="Operating system of the node"),
+        Column("Kernel-Version", priority=1, description="Kernel version of the node"),
+        Column("Container-Runtime", priority=1, description="Container runtime and its version"),
     ),
     row=_node_row,
     selectable={"spec.unschedulable": "false"},
@@ -350,14 +350,14 @@ def _validate_secret(document: Document, errors: ErrorList) -> None:
         errors.too_long("data", DATA_LIMIT)
     for key in SECRET_KEYS.get(kind, ()):
         if key not in data:
-            errors.required(keyed("data", key), f"a secret of type {kind} has it")
+            errors.required(keyed("data", key), f"required in a secret of type {kind}")
         elif key.startswith(".docker"):
             try:
                 json.loads(base64.b64decode(data[key]))
             except ValueError as error:
                 errors.invalid(keyed("data", key), "<secret contents redacted>", f"is not JSON: {error}")
     if kind == "kubernetes.io/basic-auth" and not {"username", "password"} & data.keys():
-        errors.required("data[username]", f"a secret of type {kind} has username, password or both")
+        errors.required("data[username]", f"a secret of type {kind} must have username, password or both")
     if kind == SERVICE_ACCOUNT_TOKEN and not document["metadata"].get("annotations", {}).get(SERVICE_ACCOUNT_NAME):
         errors.required(keyed("metadata.annotations", SERVICE_ACCOUNT_NAME))
 
@@ -378,7 +378,7 @@ SECRETS = Resource(
     validate_update=_validate_secret_update,
     columns=(
         NAME,
-        Column("Type", description="What it is used for"),
+        Column("Type", description="Type of the secret"),
         Column("Data", "integer", "Number of entries"),
         AGE,
     ),

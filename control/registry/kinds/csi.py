@@ -87,12 +87,12 @@ CSI_DRIVERS = Resource(
     validate_update=_validate_driver_update,
     columns=(
         NAME,
-        Column("AttachRequired", "boolean", "Whether its volumes are attached before they are mounted"),
+        Column("AttachRequired", "boolean", "Whether volumes must be attached before they are mounted"),
         Column("PodInfoOnMount", "boolean", "Whether the driver is given pod information on mount"),
-        Column("StorageCapacity", "boolean", "Whether it tells how much room there is"),
-        Column("TokenRequests", description="Audiences of the tokens that it is given"),
-        Column("RequiresRepublish", "boolean", "Whether it is asked again while a pod runs"),
-        Column("Modes", description="Lives that its volumes may have"),
+        Column("StorageCapacity", "boolean", "Whether the driver reports storage capacity"),
+        Column("TokenRequests", description="Audiences of the service account tokens passed to the driver"),
+        Column("RequiresRepublish", "boolean", "Whether NodePublishVolume is called periodically"),
+        Column("Modes", description="Supported volume lifecycle modes"),
         AGE,
     ),
     row=_driver_row,
@@ -142,7 +142,7 @@ CSI_NODES = Resource(
     default=_default_csi_node,
     validate=_validate_csi_node,
     validate_update=_validate_csi_node_update,
-    columns=(NAME, Column("Drivers", "integer", "How many CSI drivers it has"), AGE),
+    columns=(NAME, Column("Drivers", "integer", "Number of CSI drivers on the node"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],
         len(document["spec"].get("drivers", ())),
@@ -182,9 +182,9 @@ CSI_CAPACITIES = Resource(
     validate_update=_validate_capacity_update,
     columns=(
         NAME,
-        Column("StorageClass", description="The class whose volumes there is room for"),
-        Column("MaximumVolumeSize", description="The largest volume that can be made"),
-        Column("Capacity", description="How much room there is"),
+        Column("StorageClass", description="The StorageClass that the capacity applies to"),
+        Column("MaximumVolumeSize", description="The largest volume that can be created"),
+        Column("Capacity", description="Available capacity"),
         AGE,
     ),
     row=lambda document, now: [
@@ -242,10 +242,10 @@ VOLUME_ATTACHMENTS = Resource(
     initial_status=lambda _: {"attached": False},
     columns=(
         NAME,
-        Column("Attacher", description="The driver that attaches it"),
-        Column("PV", description="What is attached"),
+        Column("Attacher", description="The driver that attaches the volume"),
+        Column("PV", description="The PersistentVolume to attach"),
         Column("Node", description="Where"),
-        Column("Attached", "boolean", "Whether it is"),
+        Column("Attached", "boolean", "Whether the API is available"),
         AGE,
     ),
     row=lambda document, now: [

@@ -196,7 +196,7 @@ RESOURCE_CLAIMS = Resource(
     default=_default_claim,
     validate=_validate_claim,
     validate_update=_fixed_spec,
-    columns=(NAME, Column("State", description="How far it is: pending, allocated, reserved"), AGE),
+    columns=(NAME, Column("State", description="State of the claim: pending, allocated or reserved"), AGE),
     row=_claim_row,
     status_metadata=(),
 )
@@ -285,9 +285,9 @@ RESOURCE_SLICES = Resource(
     validate_update=_validate_slice_update,
     columns=(
         NAME,
-        Column("Node", description="The node whose devices they are"),
-        Column("Driver", description="Who offers them"),
-        Column("Pool", description="The pool that they are of"),
+        Column("Node", description="The node that has the devices"),
+        Column("Driver", description="The driver that publishes the devices"),
+        Column("Pool", description="The pool that the devices belong to"),
         AGE,
     ),
     row=lambda document, now: [

@@ -56,7 +56,7 @@ def _validate(document: Document, errors: ErrorList) -> None:
 def _validate_endpoint(endpoint: dict[str, Any], kind: str, path: str, errors: ErrorList) -> None:
     addresses = endpoint.get("addresses", ())
     if not addresses:
-        errors.required(f"{path}.addresses", "an endpoint has at least one address")
+        errors.required(f"{path}.addresses", "must contain at least 1 address")
     if len(addresses) > ADDRESSES_MAX:
         errors.too_many(f"{path}.addresses", len(addresses), ADDRESSES_MAX)
     for index, address in enumerate(addresses):
@@ -72,7 +72,7 @@ def _address_problem(address: str, kind: str) -> str | None:
     if why := formats.ip_address(address):
         return why
     if kind in ("IPv4", "IPv6") and f"IPv{ipaddress.ip_address(address).version}" != kind:
-        return f"must be an {kind} address, as the slice's addressType says"
+        return f"must be an {kind} address, to match the slice's addressType"
     return None
 
 
@@ -110,9 +110,9 @@ ENDPOINT_SLICES = Resource(
     validate_update=_validate_update,
     columns=(
         NAME,
-        Column("AddressType", description="What its addresses are"),
-        Column("Ports", description="Ports of its endpoints"),
-        Column("Endpoints", description="Addresses of its endpoints"),
+        Column("AddressType", description="Type of the addresses"),
+        Column("Ports", description="Ports of the endpoints"),
+        Column("Endpoints", description="Addresses of the endpoints"),
         AGE,
     ),
     row=_row,

@@ -87,7 +87,7 @@ ENDPOINTS = Resource(
     short_names=("ep",),
     default=_default,
     validate=_validate,
-    columns=(NAME, Column("Endpoints", description="Addresses and ports that answer"), AGE),
+    columns=(NAME, Column("Endpoints", description="Addresses and ports of the ready endpoints"), AGE),
     row=_row,
     create_on_update=True,
     deprecation="v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",

@@ -31,7 +31,7 @@ def _validate_event(document: Document, errors: ErrorList) -> None:
         errors.invalid("involvedObject.namespace", about, "does not match event.namespace")
     if not about and namespace not in ("default", "kube-system", ""):
         errors.invalid(
-            "involvedObject.namespace", about, "events of cluster-scoped objects are kept in namespace default"
+            "involvedObject.namespace", about, "events of cluster-scoped objects must be in the namespace default"
         )
     if document.get("type"):
         errors.one_of("type", document["type"], ("Normal", "Warning"))
@@ -85,15 +85,15 @@ EVENTS = Resource(
     short_names=("ev",),
     validate=_validate_event,
     columns=(
-        Column("Last Seen", description="When it happened last"),
+        Column("Last Seen", description="Time since the event last occurred"),
         Column("Type", description="Normal or Warning"),
-        Column("Reason", description="What happened, in one word"),
-        Column("Object", description="What it is about"),
-        Column("Subobject", priority=1, description="Which part of it"),
-        Column("Source", priority=1, description="Who saw it"),
-        Column("Message", description="What happened, in a sentence"),
-        Column("First Seen", priority=1, description="When it happened first"),
-        Column("Count", "integer", "How often", 1),
+        Column("Reason", description="Short, machine-readable reason for the event"),
+        Column("Object", description="The object that the event is about"),
+        Column("Subobject", priority=1, description="The part of the object that the event is about"),
+        Column("Source", priority=1, description="The component that reported the event"),
+        Column("Message", description="Description of the event"),
+        Column("First Seen", priority=1, description="Time since the event first occurred"),
+        Column("Count", "integer", "Number of occurrences", 1),
         Column("Name", priority=1, format="name", description="Name of the object"),
     ),
     row=_event_row,
@@ -230,9 +230,9 @@ COMPONENT_STATUSES = Resource(
     deprecation="v1 ComponentStatus is deprecated in v1.19+",
     columns=(
         NAME,
-        Column("Status", description="Whether it does its work"),
-        Column("Message", description="What it says"),
-        Column("Error", description="What is wrong with it"),
+        Column("Status", description="Health of the component"),
+        Column("Message", description="Message from the health check"),
+        Column("Error", description="Error from the health check"),
     ),
     row=_component_row,
 )

@@ -63,7 +63,7 @@ IP_ADDRESSES = Resource(
     default=_default_spec,
     validate=_validate_address,
     validate_update=_validate_address_update,
-    columns=(NAME, Column("ParentRef", description="What holds it"), AGE),
+    columns=(NAME, Column("ParentRef", description="The object that the address is allocated to"), AGE),
     row=_address_row,
 )
 
@@ -106,7 +106,7 @@ SERVICE_RANGES = Resource(
     default=_default_spec,
     validate=_validate_range,
     validate_update=_validate_range_update,
-    columns=(NAME, Column("CIDRs", description="Where Services' addresses are taken from"), AGE),
+    columns=(NAME, Column("CIDRs", description="The ranges that Service cluster IPs are allocated from"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],
         ",".join(document["spec"]["cidrs"]),

@@ -27,12 +27,12 @@ _QUANTITIES: Final = {
     },
 }
 _MEASURED: Final = {
-    "timestamp": {"type": "string", "format": "date-time", "description": "When it was measured."},
-    "window": {"type": "string", "description": "The span before it that the CPU time is a mean of."},
+    "timestamp": {"type": "string", "format": "date-time", "description": "Time of the measurement."},
+    "window": {"type": "string", "description": "The interval over which CPU usage was averaged."},
 }
 _HISTORY: Final = {
     "type": "array",
-    "description": "The last hour, a sample a minute, the oldest first; only of what is asked for by name.",
+    "description": "One sample per minute for the last hour, oldest first. Returned only when the object is requested by name.",
     "items": {"type": "object", "properties": {"timestamp": _MEASURED["timestamp"], "usage": _QUANTITIES}},
 }
 _NODE: Final = {"type": "object", "properties": {**_MEASURED, "usage": _QUANTITIES, "history": _HISTORY}}
@@ -54,28 +54,28 @@ _CLAIM: Final = {
         **{
             name: {"type": "integer", "format": "int64", "description": description}
             for name, description in (
-                ("capacityBytes", "What the volume holds."),
-                ("usedBytes", "What is written to it."),
-                ("availableBytes", "What can still be written."),
+                ("capacityBytes", "Capacity of the volume."),
+                ("usedBytes", "Used space."),
+                ("availableBytes", "Available space."),
             )
         },
-        "enforced": {"type": "boolean", "description": "Whether more than the capacity can't be written."},
+        "enforced": {"type": "boolean", "description": "Whether the capacity is enforced as a limit."},
     },
 }
 COLUMNS: Final = (
-    Column("Name", format="name", description="Whose use it is"),
-    Column("CPU", description="In use, of all containers"),
-    Column("Memory", description="In use, of all containers"),
-    Column("Window", description="The span that the CPU time is a mean of"),
+    Column("Name", format="name", description="Name of the measured object"),
+    Column("CPU", description="Total usage of all containers"),
+    Column("Memory", description="Total usage of all containers"),
+    Column("Window", description="The interval over which CPU usage was averaged"),
 )
 
 
 CLAIM_COLUMNS: Final = (
-    Column("Name", format="name", description="Whose volume it is"),
-    Column("Capacity", description="What it holds"),
-    Column("Used", description="What is written to it"),
-    Column("Available", description="What can still be written"),
-    Column("Enforced", description="Whether more than the capacity can't be written"),
+    Column("Name", format="name", description="Name of the claim"),
+    Column("Capacity", description="Capacity of the volume"),
+    Column("Used", description="Used space"),
+    Column("Available", description="Available space"),
+    Column("Enforced", description="Whether the capacity is enforced as a limit"),
 )
 
 

@@ -32,7 +32,7 @@ _wildcard = re.compile(r"\*\.[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*
 def wildcard_subdomain(value: str) -> str | None:
     """A host that stands for all names one label below a domain."""
     if len(value) > formats.SUBDOMAIN_MAX or not _wildcard(value):
-        return "a wildcard host must be '*.' followed by a DNS name in lower case, as '*.example.com'"
+        return "a wildcard host must be '*.' followed by a lower-case DNS name (e.g. '*.example.com')"
     return None
 
 
@@ -190,10 +190,10 @@ INGRESSES = Resource(
     initial_status=lambda _: {"loadBalancer": {}},
     columns=(
         NAME,
-        Column("Class", description="What serves it"),
-        Column("Hosts", description="The names that it answers to"),
-        Column("Address", description="Where it is reached"),
-        Column("Ports", description="80, and 443 when it has certificates"),
+        Column("Class", description="Name of the IngressClass"),
+        Column("Hosts", description="Host names that the rules match"),
+        Column("Address", description="Addresses at which the Ingress is reachable"),
+        Column("Ports", description="80, and 443 if TLS is configured"),
         AGE,
     ),
     row=_ingress_row,
@@ -219,7 +219,7 @@ def _validate_class(document: Document, errors: ErrorList) -> None:
     else:
         domain, slash, rest = controller.partition("/")
         if not slash or not rest or formats.dns_subdomain(domain):
-            errors.invalid("spec.controller", controller, "must be a domain-prefixed path, as 'acme.io/foo'")
+            errors.invalid("spec.controller", controller, "must be a domain-prefixed path (e.g. 'acme.io/foo')")
     parameters = spec.get("parameters")
     if parameters is None:
         return
@@ -258,8 +258,8 @@ INGRESS_CLASSES = Resource(
     validate_update=_validate_class_update,
     columns=(
         NAME,
-        Column("Controller", description="Who serves its Ingresses"),
-        Column("Parameters", description="What configures it"),
+        Column("Controller", description="The controller that handles Ingresses of this class"),
+        Column("Parameters", description="Reference to the controller's parameters"),
         AGE,
     ),
     row=_class_row,
@@ -360,7 +360,7 @@ NETWORK_POLICIES = Resource(
     short_names=("netpol",),
     default=_default_policy,
     validate=_validate_policy,
-    columns=(NAME, Column("Pod-Selector", description="The pods that it is about"), AGE),
+    columns=(NAME, Column("Pod-Selector", description="The pods that the policy applies to"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],
         str(parsed(document["spec"].get("podSelector", {}))) or NONE,

@@ -69,9 +69,9 @@ POD_DISRUPTION_BUDGETS = Resource(
     initial_status=lambda _: dict.fromkeys(COUNTS, 0),
     columns=(
         NAME,
-        Column("Min Available", description="Pods that must stay"),
-        Column("Max Unavailable", description="Pods that may be missing"),
-        Column("Allowed Disruptions", "integer", "Pods that may be evicted now"),
+        Column("Min Available", description="Minimum number of pods that must be available"),
+        Column("Max Unavailable", description="Maximum number of pods that may be unavailable"),
+        Column("Allowed Disruptions", "integer", "Number of pods that may be evicted now"),
         AGE,
     ),
     row=_row,

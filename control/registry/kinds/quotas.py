@@ -167,8 +167,8 @@ RESOURCE_QUOTAS = Resource(
     validate_status=_validate_quota_status,
     columns=(
         NAME,
-        Column("Request", description="What is used of each request and count, and how much may be"),
-        Column("Limit", description="What is used of each limit, and how much may be"),
+        Column("Request", description="Usage and hard limit of each request and object count"),
+        Column("Limit", description="Usage and hard limit of each resource limit"),
         AGE,
     ),
     row=_quota_row,
@@ -261,7 +261,7 @@ LIMIT_RANGES = Resource(
     short_names=("limits",),
     default=_default_limits,
     validate=_validate_limits,
-    columns=(NAME, Column("Created At", description="When it was created")),
+    columns=(NAME, Column("Created At", description="Creation time of the object")),
     row=lambda document, _now: [document["metadata"]["name"], document["metadata"].get("creationTimestamp", "")],
     create_on_update=True,
 )

@@ -144,14 +144,14 @@ def _binding_row(document: Document, now: dt.datetime) -> list[Any]:
     ]
 
 
-_ROLE_COLUMNS: Final = (NAME, Column("Created At", "date", "When it was created"))
+_ROLE_COLUMNS: Final = (NAME, Column("Created At", "date", "Creation time of the object"))
 _BINDING_COLUMNS: Final = (
     NAME,
-    Column("Role", description="The role that is given"),
+    Column("Role", description="The role that is granted"),
     AGE,
-    Column("Users", description="The users it is given to", priority=1),
-    Column("Groups", description="The groups it is given to", priority=1),
-    Column("ServiceAccounts", description="The service accounts it is given to", priority=1),
+    Column("Users", description="Users who are granted the role", priority=1),
+    Column("Groups", description="Groups that are granted the role", priority=1),
+    Column("ServiceAccounts", description="Service accounts that are granted the role", priority=1),
 )
 
 ROLES = Resource(

@@ -50,7 +50,8 @@ def _validate_controller(document: Document, errors: ErrorList) -> None:
         errors.unsupported("spec.template.spec.restartPolicy", policy, ("Always",))
     if "activeDeadlineSeconds" in template["spec"]:
         errors.forbidden(
-            "spec.template.spec.activeDeadlineSeconds", "pods of a ReplicationController run until they are deleted"
+            "spec.template.spec.activeDeadlineSeconds",
+            "pods of a ReplicationController must run until they are deleted",
         )
 
 
@@ -117,7 +118,7 @@ POD_TEMPLATES = Resource(
         NAME,
         Column("Containers", description="Names of the containers"),
         Column("Images", description="Images of the containers"),
-        Column("Pod Labels", description="Labels of pods made from it"),
+        Column("Pod Labels", description="Labels of the pods created from the template"),
     ),
     row=_pod_template_row,
     has_generation=True,

@@ -70,10 +70,10 @@ PRIORITY_CLASSES = Resource(
     validate_update=_validate_priority_update,
     columns=(
         NAME,
-        Column("Value", "integer", "The number: the higher, the more important"),
-        Column("Global-Default", "boolean", "Whether pods that name no class are of this one"),
+        Column("Value", "integer", "The priority. Higher values are more important"),
+        Column("Global-Default", "boolean", "Whether this is the default for pods without a priorityClassName"),
         AGE,
-        Column("PreemptionPolicy", description="Whether its pods may push others off a node"),
+        Column("PreemptionPolicy", description="Whether pods of this class may preempt lower-priority pods"),
     ),
     row=lambda document, now: [
         document["metadata"]["name"],
@@ -123,7 +123,7 @@ RUNTIME_CLASSES = Resource(
     namespaced=False,
     validate=_validate_runtime,
     validate_update=_validate_runtime_update,
-    columns=(NAME, Column("Handler", description="What runs its pods' containers"), AGE),
+    columns=(NAME, Column("Handler", description="The runtime handler that runs the containers"), AGE),
     row=_runtime_row,
     create_on_update=True,
     unconditional_update=False,

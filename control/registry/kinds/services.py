@@ -34,12 +34,12 @@ HEADLESS = "None"  # spec.clusterIP of a Service without an address of its own
 
 COLUMNS = (
     Column("Name", format="name", description="Name of the object, unique in its namespace"),
-    Column("Type", description="How it is exposed"),
-    Column("Cluster-IP", description="Its address in the cluster"),
-    Column("External-IP", description="Its addresses outside the cluster"),
-    Column("Port(s)", description="The ports that it answers on"),
-    Column("Age", description="Time since it was created"),
-    Column("Selector", priority=1, description="The labels of the pods behind it"),
+    Column("Type", description="How the Service is exposed"),
+    Column("Cluster-IP", description="Cluster IP of the Service"),
+    Column("External-IP", description="External IP addresses of the Service"),
+    Column("Port(s)", description="Ports that the Service exposes"),
+    Column("Age", description="Time since the object was created"),
+    Column("Selector", priority=1, description="Label selector for the Service's pods"),
 )
 
 

@@ -95,10 +95,10 @@ STORAGE_CLASSES = Resource(
     validate_update=_validate_class_update,
     columns=(
         NAME,
-        Column("Provisioner", description="Who makes its volumes"),
-        Column("ReclaimPolicy", description="What becomes of a volume when its claim goes"),
-        Column("VolumeBindingMode", description="When a claim gets its volume"),
-        Column("AllowVolumeExpansion", "boolean", "Whether its volumes can grow"),
+        Column("Provisioner", description="The provisioner that creates the volumes"),
+        Column("ReclaimPolicy", description="What happens to a volume when its claim is deleted"),
+        Column("VolumeBindingMode", description="When volumes are provisioned and bound"),
+        Column("AllowVolumeExpansion", "boolean", "Whether volumes can be expanded"),
         AGE,
     ),
     row=lambda document, now: [
@@ -140,7 +140,7 @@ VOLUME_ATTRIBUTES_CLASSES = Resource(
     prepare_for_create=lambda document: protect(document, ATTRIBUTES_FINALIZER),
     validate=_validate_attributes,
     validate_update=_validate_attributes_update,
-    columns=(NAME, Column("DriverName", description="Whose volumes it is for"), AGE),
+    columns=(NAME, Column("DriverName", description="The CSI driver that the class applies to"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],
         document.get("driverName", ""),

@@ -50,14 +50,14 @@ def parse(url: str) -> EtcdAddress:
         if not host or not port.isdecimal() or not 0 < int(port) < 65536:
             raise ValueError(f"{endpoint!r} is not HOST:PORT")
     if not endpoints:
-        raise ValueError(f"{url!r} names no etcd member: etcd://HOST:PORT,…")
+        raise ValueError(f"{url!r} lists no etcd endpoints: use etcd://HOST:PORT,…")
     options = dict(parse_qsl(parts.query, keep_blank_values=True))
     prefix = options.pop("prefix", DEFAULT_PREFIX).rstrip("/")
     if not prefix.startswith("/"):
-        raise ValueError(f"prefix {prefix!r} must begin with '/' and name something")
+        raise ValueError(f"prefix {prefix!r} must be '/' followed by a name")
     compaction = options.pop("compaction", "on")
     if compaction not in ("on", "off"):
         raise ValueError(f"compaction={compaction}: use on or off")
     if options:
-        raise ValueError(f"unknown option {', '.join(options)}: there are prefix and compaction")
+        raise ValueError(f"unknown option {', '.join(options)}: the options are prefix and compaction")
     return EtcdAddress(endpoints, prefix, compaction == "on")

@@ -90,24 +90,28 @@ class EtcdAdministration:
     async def add_member(self, name: str, address: str) -> NoReturn:
         """Refused. Raises MembershipError."""
         raise MembershipError(
-            f"{name} at {address} needs no adding: the state is in etcd; start it with the same --store, and it is a member"
+            f"{name} at {address} does not need to be added, because the cluster uses etcd: start it with the same "
+            "--store, and it joins automatically"
         )
 
     async def promote_member(self, name: str) -> NoReturn:
         """Refused. Raises MembershipError."""
-        raise MembershipError(f"{name} needs no promotion: the state is in etcd, where members do not vote")
+        raise MembershipError(
+            f"{name} does not need to be promoted, because the cluster uses etcd and its members do not vote"
+        )
 
     async def remove_member(self, name: str) -> NoReturn:
         """Refused. Raises MembershipError."""
-        raise MembershipError(f"{name} needs no removal: the state is in etcd; stop it, and it is no member any more")
+        raise MembershipError(
+            f"{name} does not need to be removed, because the cluster uses etcd: stop it, and it leaves automatically"
+        )
 
     def snapshot(self) -> tuple[SnapshotMeta, Iterator[bytes]]:
         """Refused. Raises ElsewhereError."""
         raise ElsewhereError(
-            f"the state is in etcd: `{self._etcdctl} snapshot save FILE` saves it, on the host of {self._name}; "
-            "`etcdctl snapshot status FILE` verifies and `etcdctl snapshot restore FILE` restores it (`etcdutl` "
-            "since etcd 3.5). Keep "
-            "encryption-keys.json with it, elsewhere"
+            f"the cluster uses etcd: back it up with `{self._etcdctl} snapshot save FILE` on the host of "
+            f"{self._name}. Verify the file with `etcdctl snapshot status FILE` and restore it with `etcdctl snapshot "
+            "restore FILE` (`etcdutl` since etcd 3.5). Also back up encryption-keys.json, in a separate place"
         )
 
     async def purge(self) -> None:

@@ -173,7 +173,7 @@ class EtcdClient:
             finally:
                 call.cancel()
             if answer is grpc.aio.EOF:
-                raise EtcdUnsureError(f"etcd at {endpoint.address} ended the renewal of the lease")
+                raise EtcdUnsureError(f"etcd at {endpoint.address} closed the lease keep-alive stream")
             return answer
 
         return (await self._ask(once)).TTL
@@ -198,7 +198,9 @@ class EtcdClient:
             except asyncio.CancelledError:
                 if call in endpoint.watches or is_cancelled():
                     raise
-                raise EtcdUnsureError(f"etcd at {endpoint.address} is silent: its watches go on elsewhere") from None
+                raise EtcdUnsureError(
+                    f"etcd at {endpoint.address} is not responding: moving its watches to another endpoint"
+                ) from None
             except grpc.aio.AioRpcError as error:
                 self.mark_failed(endpoint)
                 raise _failure(error, endpoint) from error
@@ -207,7 +209,7 @@ class EtcdClient:
             response: Any = await asked(call.read())
             if response is grpc.aio.EOF:
                 self.mark_failed(endpoint)
-                raise EtcdUnsureError(f"etcd at {endpoint.address} ended a watch")
+                raise EtcdUnsureError(f"etcd at {endpoint.address} closed a watch")
             return response
 
         try:
@@ -217,7 +219,7 @@ class EtcdClient:
                     await asked(call.write(rpc.WatchRequest(create_request=create)))
             except TimeoutError:
                 self.mark_failed(endpoint)
-                raise EtcdUnsureError(f"etcd at {endpoint.address} takes no watch") from None
+                raise EtcdUnsureError(f"etcd at {endpoint.address} did not accept a watch") from None
             yield following
         finally:
             endpoint.watches.discard(call)

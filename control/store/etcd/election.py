@@ -92,7 +92,7 @@ class Election:
         self._changed = asyncio.Event()
         self.members: dict[str, Presence] = {}
         self.fence = 0  # while leading: what transactions compare
-        self.problem = "etcd has not answered yet"
+        self.problem = "etcd has not responded yet"
 
     # What is known
 
@@ -130,9 +130,9 @@ class Election:
                 await self._session()
             except StoreError as error:
                 self.problem = str(error)
-                log.info("%s: trying again", error)
+                log.info("%s: retrying", error)
             except Exception:
-                log.exception("the election failed: it is begun again")
+                log.exception("leader election failed: retrying")
             finally:
                 self._step_down()
             await asyncio.sleep(RETRY_S)
@@ -174,17 +174,17 @@ class Election:
             sent_at = self._clock.monotonic()
             left = self._alive_until - sent_at
             if left <= 0:
-                raise EtcdUnsureError("the lease ended: no member of etcd renewed it in time")
+                raise EtcdUnsureError("the etcd lease expired: it could not be renewed in time")
             try:
                 async with asyncio.timeout(left):
                     ttl = await self._client.keep_alive(lease)
             except (EtcdUnsureError, TimeoutError) as error:
-                self.problem = str(error) or "etcd is silent"
+                self.problem = str(error) or "etcd is not responding"
                 pause = RETRY_S
                 continue
             pause = RENEW_S
             if ttl <= 0:
-                raise EtcdUnsureError("the lease ended in etcd: this member was silent for too long")
+                raise EtcdUnsureError("the etcd lease expired: this member did not renew it in time")
             self._alive_until = sent_at + ttl
             self.problem = ""
 
@@ -313,17 +313,19 @@ class Election:
             TimeoutError: it was not seen to take over.
         """
         if not self.is_leader:
-            raise NotLeaderError("this member does not lead", leader=self._state.leader)
+            raise NotLeaderError("this member is not the leader", leader=self._state.leader)
         if to == self._name:
             return
         heir = self.members.get(to)
         if heir is None:
-            raise MembershipError(f"{to} does not run: start it first; running: {', '.join(sorted(self.members))}")
+            raise MembershipError(
+                f"{to} is not running: start it first. Running members: {', '.join(sorted(self.members))}"
+            )
         try:
             if not await self._write(self.fence, Leader(heir.name, heir.lease)):
-                raise NotLeaderError("this member no longer leads", leader=self._state.leader)
+                raise NotLeaderError("this member is no longer the leader", leader=self._state.leader)
         except EtcdRefusedError:
-            raise MembershipError(f"{to} has just ended: choose another member") from None
+            raise MembershipError(f"{to} has just stopped: choose another member") from None
         except EtcdError as error:
             raise TimeoutError(str(error)) from error
         async with asyncio.timeout(TRANSFER_S):

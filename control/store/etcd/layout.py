@@ -135,7 +135,8 @@ def decode_value(data: bytes) -> tuple[Header, bytes]:
     """Read what `encode_value` wrote. Raises LayoutError."""
     if data[:1] != bytes((FORMAT,)):
         raise LayoutError(
-            f"etcd holds a value of format {data[:1].hex() or 'none'}: upgrade this member, or choose another prefix"
+            f"etcd contains a value in the unsupported format {data[:1].hex() or 'none'}: upgrade this member, or "
+            "choose another prefix"
         )
     end = _PREAMBLE + int.from_bytes(data[1:_PREAMBLE], "big")
     try:
@@ -154,9 +155,9 @@ def decode_record(data: bytes) -> TxnRecord:
     try:
         record = _record.decode(data)
     except msgspec.DecodeError as error:
-        raise LayoutError(f"a transaction's record in etcd cannot be decoded: {error}") from error
+        raise LayoutError(f"cannot decode a transaction record in etcd: {error}") from error
     if record.format != FORMAT:
-        raise LayoutError(f"etcd holds a transaction of format {record.format}: upgrade this member")
+        raise LayoutError(f"etcd contains a transaction in the unsupported format {record.format}: upgrade this member")
     return record
 
 

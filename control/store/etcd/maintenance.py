@@ -113,7 +113,11 @@ class EtcdMaintenance:
                 await self._commit(txns[first : first + REWRITTEN_AT_ONCE])
             written += len(txns)
         if not self._may_compact:
-            log.info("%d values are encrypted with key %s now; etcd is compacted by others", written, cipher.primary)
+            log.info(
+                "re-encrypted %d values with key %s; etcd was not compacted, because compaction is managed externally",
+                written,
+                cipher.primary,
+            )
             return
         head = await self._client.range(rpc.RangeRequest(key=self._layout.record))
         try:
@@ -123,7 +127,7 @@ class EtcdMaintenance:
                 raise
         if self._leads():
             await self.defragment()
-            log.info("%d values are encrypted with key %s now, and etcd is defragmented", written, cipher.primary)
+            log.info("re-encrypted %d values with key %s and defragmented etcd", written, cipher.primary)
 
     async def defragment(self) -> None:
         """Have every member of etcd rewrite its file, one after the other: each serves nobody meanwhile."""
@@ -200,5 +204,5 @@ def _server(member: rpc.Member, states: dict[str, tuple[rpc.StatusResponse | Non
             )
         if state is None and address in urls:
             return EtcdServer(identity, name, address, learner=member.isLearner, problem=problem)
-    unknown = "it is not in this member's --store, so it was not asked"
+    unknown = "not checked: the endpoint is not listed in this member's --store"
     return EtcdServer(identity, name, urls[0] if urls else "", learner=member.isLearner, problem=unknown)

@@ -219,19 +219,19 @@ class Follower:
                     self._following.result()
                 continue
             except CompactedAway as error:
-                log.warning("etcd was compacted to revision %d meanwhile: reloading the state", error.revision)
+                log.warning("etcd was compacted to revision %d: reloading the state", error.revision)
                 self.loaded.clear()
                 continue
             except EtcdUnsureError as error:
                 self.problem = str(error)
                 pause = RETRY_S
             except StoreError as error:
-                log.error("the state in etcd cannot be followed: %s", error)  # noqa: TRY400 - the message says it all
+                log.error("cannot watch etcd: %s", error)  # noqa: TRY400 - the message says it all
                 self.problem = str(error)
                 pause = BROKEN_S
             except Exception as error:
-                log.exception("following etcd failed")
-                self.problem = f"following etcd failed: {error!r}"
+                log.exception("the etcd watch failed")
+                self.problem = f"the etcd watch failed: {error!r}"
                 self.loaded.clear()
                 pause = BROKEN_S
             finally:
@@ -388,5 +388,5 @@ def _checked(response: rpc.WatchResponse) -> rpc.WatchResponse:
     if response.compact_revision:
         raise CompactedAway(response.compact_revision)
     if response.canceled:
-        raise EtcdUnsureError(f"etcd ended a watch: {response.cancel_reason or 'no reason given'}")
+        raise EtcdUnsureError(f"etcd cancelled a watch: {response.cancel_reason or 'no reason given'}")
     return response

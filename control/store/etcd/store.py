@@ -217,7 +217,7 @@ class EtcdStore(Store):
                 await self._follower.reached(newest)
         except (EtcdError, TimeoutError) as error:
             raise NoLeaderError(
-                f"etcd confirms no read: {error or 'it does not answer'}", leader=self.leader
+                f"cannot confirm a read with etcd: {error or 'no response'}", leader=self.leader
             ) from error
         self._follower.complete_to(newest, now)
         return self.revision
@@ -329,7 +329,7 @@ class EtcdStore(Store):
                 async with asyncio.timeout(PATIENCE_S):
                     await self._follower.reached(result.revision)
             except TimeoutError:
-                message = f"revision {result.revision} was committed, but etcd's watch does not bring it"
+                message = f"revision {result.revision} was committed, but the etcd watch has not delivered it"
                 raise NoLeaderError(message, leader=self.leader, uncertain=True) from None
             # Before the first transaction of all, the state is as it was loaded.
             return result if result.revision else msgspec.structs.replace(result, revision=self.revision)
@@ -354,7 +354,7 @@ class EtcdStore(Store):
                 if committed is not None:
                     return committed
                 if self._clock.monotonic() > deadline:
-                    raise NoLeaderError(f"etcd did not take the write: {error}", leader=self.leader) from error
+                    raise NoLeaderError(f"etcd did not accept the write: {error}", leader=self.leader) from error
                 await asyncio.sleep(RETRY_S)
                 continue
             if isinstance(outcome, Stale):
@@ -384,7 +384,7 @@ class EtcdStore(Store):
         if revision:
             return planned.committed(revision)
         if self._follower.losses != losses:
-            message = f"{error}; and etcd's history of that moment was compacted"
+            message = f"{error}; the outcome cannot be checked, because etcd has compacted that revision"
             raise NoLeaderError(message, leader=self.leader, uncertain=True) from error
         return None
 
@@ -407,7 +407,7 @@ class EtcdStore(Store):
 
     def _not_leader(self) -> NoLeaderError:
         problem = self._election.problem
-        message = "this member is stopping" if self._stopped else "this member does not lead"
+        message = "this member is stopping" if self._stopped else "this member is not the leader"
         return NoLeaderError(f"{message}: {problem}" if problem else message, leader=self.leader)
 
     def _admit(self, txn: Txn) -> None:
@@ -415,11 +415,12 @@ class EtcdStore(Store):
         validate(txn)
         size = commands.weight(txn)
         if size > MAX_TXN_BYTES:
-            raise ValueError(f"a transaction of {size} bytes is too large: at most {MAX_TXN_BYTES} fit")
+            raise ValueError(f"a transaction of {size} bytes is too large: the limit is {MAX_TXN_BYTES} bytes")
         live = self._applied.state.live_bytes + size
         if live > self._quota and any(isinstance(op, Put) and self._applied.get(op.key) is None for op in txn.ops):
             raise StoreFullError(
-                f"the store holds {self._applied.state.live_bytes} bytes, its quota is {self._quota}: delete objects"
+                f"the store holds {self._applied.state.live_bytes} bytes and its quota is {self._quota} bytes: delete "
+                "objects"
             )
 
     # Housekeeping
@@ -459,6 +460,6 @@ class EtcdStore(Store):
             await self._client.compact(revision)
         except StoreError as error:
             if "compacted" not in str(error):
-                log.info("etcd was not compacted: %s", error)
+                log.info("cannot compact etcd: %s", error)
                 return 0
         return revision

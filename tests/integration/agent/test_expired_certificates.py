@@ -86,7 +86,7 @@ async def test_only_the_newest_key_counts_even_if_the_answer_was_lost(plane: Any
 
 
 async def test_a_certificate_without_its_key_or_of_another_ca_is_refused(plane: Any, stopped: Any) -> None:
-    with pytest.raises(JoinError, match="does not hold the key"):
+    with pytest.raises(JoinError, match="does not have the private key"):
         await credentials.renew_expired(
             replace(stopped.identity, key=credentials.new_key(NAME)[0]), plane.address, NAME
         )

@@ -46,8 +46,8 @@ async def test_a_node_joins_and_is_ready_with_labels_and_a_range(plane: Any, hos
 @pytest.mark.parametrize(
     ("token", "pin", "words"),
     [
-        ("aaaaaa.0123456789abcdef", "", "the join token is not known"),
-        ("nonsense", "", "has not the form"),
+        ("aaaaaa.0123456789abcdef", "", "unknown join token"),
+        ("nonsense", "", "must have the format"),
         ("", "sha256:" + "0" * 64, "--ca-hash is wrong"),
     ],
 )

@@ -4,6 +4,8 @@ import base64
 import hashlib
 import io
 import json
+import ssl
+import urllib.error
 import urllib.request
 
 import pytest
@@ -79,7 +81,7 @@ def test_an_image_outlives_the_member_that_took_it(three):
     three.start()
     with registry(three, three.members[1]) as back:
         back.remove(WEB)
-        with pytest.raises(ApiError, match=r"no image is named docker\.io/library/web:v1"):
+        with pytest.raises(ApiError, match=r"image docker\.io/library/web:v1 not found"):
             back.manifest(WEB)
 
 
@@ -110,14 +112,42 @@ def test_an_unauthorized_push_is_refused(control):
 
 def test_docker_login_is_any_user_with_a_token(control):
     """Docker asks without credentials first, and sends Basic ones when a challenge says so."""
-    tls = registry(control)._client.endpoint.tls()
-    url = f"https://{control.members[0].rest}/v2/"
-    status, _ = control.members[0].ask("/v2/")
-    assert status == 401
-    wrong = base64.b64encode(b"me:no-token").decode()
-    request = urllib.request.Request(url, headers={"Authorization": f"Basic {wrong}"})
-    with urllib.request.urlopen(request, context=tls) as answer:  # the certificate counts first
-        assert answer.headers["Docker-Distribution-Api-Version"] == "registry/2.0"
+    server = f"https://{control.members[0].rest}"
+    without_certificate = ssl.create_default_context(cafile=control.folder / "ca" / "ca.crt")
+
+    def post_as_admin(path, body):
+        request = urllib.request.Request(server + path, json.dumps(body).encode(), {"Content-Type": "application/json"})
+        with urllib.request.urlopen(request, context=registry(control)._client.endpoint.tls()) as response:
+            return json.load(response)
+
+    def login(credentials=""):
+        headers = {"Authorization": f"Basic {base64.b64encode(credentials.encode()).decode()}"} if credentials else {}
+        request = urllib.request.Request(f"{server}/v2/", headers=headers)
+        try:
+            with urllib.request.urlopen(request, context=without_certificate) as response:
+                return response.status, response.headers
+        except urllib.error.HTTPError as error:
+            return error.code, error.headers
+
+    accounts = "/api/v1/namespaces/default/serviceaccounts"
+    post_as_admin(accounts, {"metadata": {"name": "pusher"}})
+    token = post_as_admin(f"{accounts}/pusher/token", {"spec": {}})["status"]["token"]
+    status, headers = login()
+    assert (status, headers["WWW-Authenticate"].split()[0]) == (401, "Basic")
+    assert login("me:not-a-token")[0] == 401
+    assert login(f"{token}:")[0] == 401
+    assert login(f"me:{token}")[0] == 403  # authenticated, but without permission
+    post_as_admin(
+        "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
+        {
+            "metadata": {"name": "pusher"},
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"},
+            "subjects": [{"kind": "ServiceAccount", "namespace": "default", "name": "pusher"}],
+        },
+    )
+    for user in ("me", "anyone-else"):
+        status, headers = login(f"{user}:{token}")
+        assert (status, headers["Docker-Distribution-Api-Version"]) == (200, "registry/2.0")
 
 
 # --- copies from and to other registries ---
@@ -165,7 +195,7 @@ def test_removing_an_image_with_absent_platforms_frees_its_layers(control, publi
         _copying.pull(public.image, images, [ARM64], print)
         images.remove(public.image)
         assert not images.has_blob(public.image, public.platforms[1].layers[0].digest)
-        with pytest.raises(ApiError, match="no member has the content"):
+        with pytest.raises(ApiError, match="was not found on any member"):
             images.put_manifest(public.image, public.index.media_type, public.index.data)
 
 

@@ -108,7 +108,7 @@ async def test_nobody_but_a_member_may_speak_for_others(control):
     async with AsyncClient(transport) as client:
         with pytest.raises(ApiError) as refused:
             await client.list("nodes", "")
-        assert "cannot speak for others" in refused.value.message
+        assert "cannot forward requests" in refused.value.message
 
 
 def foreign_user(folder: Path, control, kind: str) -> grpc.ChannelCredentials:
@@ -273,7 +273,7 @@ async def test_a_token_is_traded_for_a_nodes_certificate(control):
     caller = SubjectCache().caller(answer.certificate_pem)
     assert caller.node == "node-1"
     assert list(answer.members) == [control.members[0].grpc]
-    with pytest.raises(ApiError, match="is used up") as refused:
+    with pytest.raises(ApiError, match="has no uses left") as refused:
         await join(control, token.token, "node-2")
     assert refused.value.code == 401
 
@@ -361,7 +361,7 @@ def test_pki_commands_make_what_run_needs(tmp_path):
     assert steer_control("pki", "user", "--dir", member, "--ca-dir", ca, "--name", "me").returncode == 0
     again = steer_control("pki", "init", "--dir", ca)
     assert again.returncode == 1
-    assert "never overwritten" in again.stderr
+    assert "refusing to overwrite" in again.stderr
 
 
 def test_memory_at_rest_is_in_its_budget(control):

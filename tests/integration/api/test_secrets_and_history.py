@@ -66,7 +66,7 @@ async def test_secrets_are_on_no_disk_and_keys_rotate_without_a_stop(three: Cont
 
         new, _ = files.change_keys(ca, copies[:1], rotate=True)
         await until(client, lambda status: any(new.id in member.keys for member in status.members))
-        with pytest.raises(ApiError, match="do not begin with the same key"):
+        with pytest.raises(ApiError, match="have different active encryption keys"):
             await client.transport.unary("Encryption", "RotateEncryption", encryption_pb2.RotateEncryptionRequest())
         assert (await client.get("secrets", "db"))["data"]["password"] == KNOWN
         files.change_keys(ca, copies)
@@ -118,7 +118,7 @@ def test_a_member_without_keys_does_not_start_and_says_what_to_do(tmp_path: Path
     (tmp_path / "control-1" / "encryption-keys.json").unlink()
     done = steer_control(*plane.members[0].argv())
     assert done.returncode == 1
-    assert "`steer-control pki encryption-key --dir P` makes the first, --encrypt none does without" in done.stderr
+    assert "`steer-control pki encryption-key --dir DIR`, or disable encryption with --encrypt none" in done.stderr
 
 
 async def test_with_encryption_off_the_disk_shows_the_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -127,7 +127,7 @@ async def test_a_change_that_would_cost_the_majority_is_refused_with_numbers(wor
         with pytest.raises(ApiError) as refused:
             await client.remove_member(other)
         assert refused.value.reason == "BadRequest"
-        assert f"without {other} there would be 2 voters, and a majority of 2 must be well, but only 1" in str(
+        assert f"without {other} the cluster would lose quorum: it would need 2 of 2 voters, but only 1" in str(
             refused.value
         )
         assert f"remove {lost} first" in str(refused.value)
@@ -163,5 +163,5 @@ async def test_a_voter_with_an_empty_folder_is_turned_away(world):
     shutil.rmtree(member.data)
     member.start("--join", f"{world.member(other).grpc},{world.member(leader).grpc}")
     await world.until(lambda: member.ended is not None)
-    assert f"{lost} votes in cluster" in member.text()
+    assert f"{lost} is already a voter in cluster" in member.text()
     assert f"steer cluster remove {lost}" in member.text()

@@ -102,11 +102,17 @@ async def test_a_lost_majority_is_survived_and_stays_lost(world):
     dry = world.steer_control("recover", "--data-dir", data)
     assert dry.returncode == 0, dry.stderr
     assert f"cluster {old}" in dry.stdout
-    assert re.search(r"May be lost: every write acknowledged after entry \d+ of term \d+, proposed at", dry.stdout)
-    assert "Find 1 more of them, and nothing is lost" in dry.stdout
+    assert re.search(
+        r"May be lost: every write acknowledged after the last entry in this log \(entry \d+ of term \d+, proposed at",
+        dry.stdout,
+    )
+    assert "To lose nothing, find 1 more of those logs" in dry.stdout
     both = world.steer_control("recover", "--data-dir", data, "--data-dir", str(world.member(others[0]).data))
-    assert "Lost: nothing that was acknowledged: that is on at least 2 voters, so one of these 2 has it" in both.stdout
-    assert "no recovery is needed" in both.stdout
+    assert (
+        "Lost: no acknowledged writes. Each is stored on at least 2 voters, so it is in one of these 2 logs"
+        in both.stdout
+    )
+    assert "No recovery is needed" in both.stdout
     assert sorted((path.name, path.read_bytes()) for path in (world.member(leader).data / "raft").iterdir()) == before
 
     address = world.member(leader).raft
@@ -115,7 +121,7 @@ async def test_a_lost_majority_is_survived_and_stays_lost(world):
     world.member(leader).start("--initial-cluster", world.initial(*NAMES))
     await world.led(leader)
     running = world.steer_control("recover", "--data-dir", data)
-    assert (running.returncode, "a member runs" in running.stderr) == (1, True)
+    assert (running.returncode, "a member is running" in running.stderr) == (1, True)
 
     # One of the lost comes back with its old disk: it cannot join, disturb, or bring the old cluster back with the first's vote.
     world.member(others[0]).start("--initial-cluster", world.initial(*NAMES))

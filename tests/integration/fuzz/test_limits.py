@@ -76,7 +76,7 @@ PROTOBUF_POD = b"k8s\0" + field(1, field(1, b"v1") + field(2, b"Pod")) + field(2
 LONG_RULES = {"type": "object", "x-kubernetes-validations": [{"rule": "true" + " " * 10_000}] * 30}
 LONG_KEY = b'{"' + b"x" * 1_000_000 + b'":[' + b'{"a":1,"a":1},' * 15_000 + b"1]}"
 REFUSALS = {
-    "CEL text": (DEFINITIONS, definition("a", LONG_RULES), JSON, 422, "300120 characters together"),
+    "CEL text": (DEFINITIONS, definition("a", LONG_RULES), JSON, 422, "total 300120 characters"),
     "a long key": (f"{CONFIG_MAPS}?fieldValidation=Strict", LONG_KEY, JSON, 400, "strict decoding error"),
     "300,000 containers": (PODS, pod(300_000), JSON, 413, "more than 200000 fields"),
     "30,000 containers": (PODS, pod(30_000), JSON, 413, "'containers' has 30000 objects"),
@@ -137,7 +137,7 @@ def test_defaults_that_multiply_are_refused_and_stored_objects_stay_deletable(me
     changed = definition("widget", schema(default="x" * 10_000))
     assert send(member, "PATCH", f"{DEFINITIONS}/widgets.x.test", changed, merge)[0] == 200
     wait_until(
-        lambda: "defaults of its schema" in send(member, "POST", f"{widgets}?dryRun=All", widget("new"))[1],
+        lambda: "after defaulting" in send(member, "POST", f"{widgets}?dryRun=All", widget("new"))[1],
         member.process.text,
     )
     assert member.get(f"{widgets}/old")["spec"] == [{}] * 1000

@@ -117,7 +117,7 @@ async def test_only_members_of_this_cluster_are_heard(raft_lab: Lab) -> None:
     node = raft_lab.authority.issue("system:node:node-1", "node-1")
     error = await refused(raft_lab, node, forged)
     assert error.code() is grpc.StatusCode.PERMISSION_DENIED
-    assert "members only" in (error.details() or "")
+    assert "only members may connect" in (error.details() or "")
 
     other_member = raft_lab.authority.issue("system:member:control-3", "control-3-again")
     error = await refused(raft_lab, other_member, forged)
@@ -138,7 +138,7 @@ async def test_only_members_of_this_cluster_are_heard(raft_lab: Lab) -> None:
 async def test_two_processes_cannot_share_a_folder(raft_lab: Lab) -> None:
     await raft_lab.start("control-1")
     second = RaftNode(raft_lab.nodes["control-1"].config, Register(), SystemClock(), SystemEntropy())
-    with pytest.raises(OSError, match="two members cannot share a data folder"):
+    with pytest.raises(OSError, match="two members cannot share a data directory"):
         await second.start()
     await second.stop()
 
@@ -146,11 +146,11 @@ async def test_two_processes_cannot_share_a_folder(raft_lab: Lab) -> None:
 async def test_an_address_in_use_is_said_plainly(raft_lab: Lab) -> None:
     raft_lab.addresses["control-2"] = raft_lab.addresses["control-1"]
     await raft_lab.start("control-1")
-    with pytest.raises(OSError, match=f"cannot listen for members on {raft_lab.addresses['control-1']}"):
+    with pytest.raises(OSError, match=f"cannot listen for Raft connections on {raft_lab.addresses['control-1']}"):
         await raft_lab.start("control-2")
 
 
 def test_members_speak_tls_only(tmp_path: Path) -> None:
     config = RaftConfig(name="a", data_dir=tmp_path, members={"a": "127.0.0.1:1"})
-    with pytest.raises(ValueError, match="mutual TLS only"):
+    with pytest.raises(ValueError, match="require mutual TLS"):
         RaftNode(config, Register(), SystemClock(), SystemEntropy())

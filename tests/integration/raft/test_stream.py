@@ -32,7 +32,7 @@ async def refusal(lab: Lab, tls, batch: pb.Batch) -> str:
 async def test_only_members_of_this_cluster_are_heard(raft_lab: Lab) -> None:
     await start_all(raft_lab)
     forged, issue = pb.Batch(sender="control-2", messages=[VOTE]), raft_lab.authority.issue
-    assert "members only" in await refusal(raft_lab, issue("system:node:node-1", "node-1"), forged)
+    assert "only members may connect" in await refusal(raft_lab, issue("system:node:node-1", "node-1"), forged)
     another = issue("system:member:control-3", "control-3-again")
     assert "must have the common name system:member:control-2" in await refusal(raft_lab, another, forged)
     elsewhere = pb.Batch(sender="control-2", cluster_id="another", messages=[VOTE])
@@ -113,7 +113,7 @@ async def test_a_connection_lasts_while_the_other_end_lives_and_no_longer(raft_l
     try:
         (await accepted.get())._timer.cancel()  # as in a process that is stopped: its kernel keeps the connection
         answer = asyncio.ensure_future(living.read())
-        with pytest.raises(ConnectionError, match="nothing was heard"):
+        with pytest.raises(ConnectionError, match="no data received"):
             await frozen.read()
         large = os.urandom(5 << 20)
         await living.write(large)

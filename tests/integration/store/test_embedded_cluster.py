@@ -246,7 +246,7 @@ async def test_on_full_disks_everything_can_be_removed_and_writes_go_on_when_the
             written += 1
         except StoreFullError as error:
             refusal = str(error)
-    assert "no majority of the members has room" in refusal
+    assert "too few members have free disk space" in refusal
     assert written > 25  # until the segments that were reserved are full
     problems = [member.problem for member in (await cluster.leader()).status().members]
     assert sum("disk full" in problem and "room" in problem for problem in problems) >= 2

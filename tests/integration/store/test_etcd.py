@@ -220,7 +220,7 @@ async def test_leadership_is_taken_over_when_the_lease_of_a_dead_leader_is_over(
 
 
 async def test_leadership_can_be_given_to_a_member_that_runs(store: EtcdStore, other: EtcdStore) -> None:
-    with pytest.raises(MembershipError, match="m7 does not run"):
+    with pytest.raises(MembershipError, match="m7 is not running"):
         await store.raft.transfer_leadership("m7")
     await store.raft.transfer_leadership("m1")
     await until(lambda: other.is_leader)

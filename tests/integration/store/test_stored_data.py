@@ -47,7 +47,7 @@ async def test_data_of_a_newer_format_is_refused_and_not_changed(tmp_path):
     folder = tmp_path / "now" / "control-1-data"
     (folder / "raft" / "format").write_text(f"{FORMAT + 1}\n")
     before = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
-    with pytest.raises(NewerFormatError, match="a newer version wrote this folder"):
+    with pytest.raises(NewerFormatError, match="a newer version wrote this directory"):
         await cluster.start()
     await cluster.stop()
     after = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file() and path.name != "LOCK"}

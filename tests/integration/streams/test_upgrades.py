@@ -321,7 +321,7 @@ async def test_port_forward_over_channels_names_each_port_first(served: Served) 
 @pytest.mark.parametrize(
     ("path", "headers", "status", "words"),
     [
-        ("/exec", {}, 400, "needs a WebSocket or a SPDY/3.1 connection"),
+        ("/exec", {}, 400, "a WebSocket or SPDY/3.1 connection is required"),
         ("/exec", {"Connection": "Upgrade", "Upgrade": "h2c"}, 400, "unable to upgrade"),
         ("/exec", {"Connection": "Upgrade", "Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": "v9"}, 403, "v9"),
         (
@@ -334,7 +334,7 @@ async def test_port_forward_over_channels_names_each_port_first(served: Served) 
                 "Sec-WebSocket-Protocol": "chat",
             },
             400,
-            "none is served",
+            "client supports the subprotocols",
         ),
         (
             "/portforward?ports=x",

@@ -119,12 +119,12 @@ def test_a_bad_policy_is_named_and_switched_off(cluster: SimulatedCluster) -> No
         metadata = {"name": f"s{number}"}
         (result,) = cluster.client.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}, check=True)
         warnings = " ".join(result.warnings)
-        assert ("policy 'bad' was not heeded, because slow failed: it did not answer within 1 s" in warnings) == (
-            number < 3
-        )
+        assert (
+            "policy 'bad' was not heeded, because slow failed: the policy did not respond within 1 s" in warnings
+        ) == (number < 3)
     cluster.settle()
     (condition,) = cluster.client.get("pythonpolicies", "bad", "")["status"]["conditions"]
     assert (condition["type"], condition["status"]) == ("Working", "False")
-    assert "slow: it did not answer within 1 s" in condition["message"]
+    assert "slow: the policy did not respond within 1 s" in condition["message"]
     with pytest.raises(ApiError, match="policy 'good'"):  # which goes on
         cluster.client.create(pod("nobodys"))

@@ -87,7 +87,9 @@ class SimTransport:
 
     def announce(self, problem: str) -> None:
         self._member.problem = problem
-        self._member.world.check(not problem.startswith("stopped for good"), f"{self._member.name} {problem}")
+        self._member.world.check(
+            not problem.startswith("stopped after a fatal error"), f"{self._member.name} {problem}"
+        )
 
     def reachable(self, name: str) -> bool:
         return self._member.world.is_up(name)

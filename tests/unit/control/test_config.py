@@ -28,7 +28,7 @@ def test_what_is_encrypted_and_how_much_past_is_kept_are_read_as_people_write_th
 @pytest.mark.parametrize(
     ("wrong", "message"),
     [
-        ({"encrypt": ("Secrets/x",)}, "--encrypt 'Secrets/x': name resources as"),
+        ({"encrypt": ("Secrets/x",)}, "--encrypt 'Secrets/x' is not a resource name"),
         ({"history_age_s": 5.0}, "--history-age 5s is too short"),
         ({"history_bytes": 10}, "--history-size 10 is too small"),
     ],

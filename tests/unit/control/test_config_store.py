@@ -32,11 +32,11 @@ def test_on_etcd_a_member_needs_no_raft_address() -> None:
     [
         ({}, "--raft-listen '' is not HOST:PORT"),
         ({**ETCD}, "--advertise-grpc"),
-        ({**ETCD, "store": "etcd://x"}, "'x' is not HOST:PORT; or leave it embedded"),
+        ({**ETCD, "store": "etcd://x"}, "'x' is not HOST:PORT; the default is --store embedded"),
         ({**ETCD, "store": "file:///x"}, "is not etcd://"),
-        ({**ETCD, "store_key": None}, "needs --store-ca, --store-cert and --store-key"),
-        ({**ETCD, "raft_listen": "a:1", "join": ("b:1",)}, "--join is for the embedded store"),
-        ({"raft_listen": "a:1", "store_ca": Path("ca")}, "are for --store etcd://"),
+        ({**ETCD, "store_key": None}, "requires --store-ca, --store-cert and --store-key"),
+        ({**ETCD, "raft_listen": "a:1", "join": ("b:1",)}, "--join applies only to the embedded store"),
+        ({"raft_listen": "a:1", "store_ca": Path("ca")}, "require --store etcd://"),
     ],
 )
 def test_what_does_not_fit_is_reported(more: dict, message: str) -> None:

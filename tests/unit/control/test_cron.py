@@ -48,10 +48,10 @@ def test_the_next_time_of_a_line(line: str, next_one: str) -> None:
         ("* * * * 7", "day of week"),
         ("*/0 * * * *", "step"),
         ("10-5 * * * *", "after its end"),
-        ("a * * * *", "no number"),
+        ("a * * * *", "not a number"),
         ("@never", "unrecognized descriptor"),
         ("@every soon", "duration"),
-        ("9999999999 * * * *", "no number"),
+        ("9999999999 * * * *", "not a number"),
     ],
 )
 def test_a_line_that_is_none_is_refused_with_its_field(line: str, why: str) -> None:

@@ -21,5 +21,5 @@ def answer(*pieces: bytes) -> Any:
 
 async def test_an_answer_is_read_whole_or_given_up_as_soon_as_it_is_too_long() -> None:
     assert await body_of(answer(b"ab", b"cd"), 4) == b"abcd"
-    with pytest.raises(OSError, match="longer than 2 MiB"):
+    with pytest.raises(OSError, match="larger than 2 MiB"):
         await body_of(answer(*([bytes(1 << 20)] * 4)), 2 << 20)

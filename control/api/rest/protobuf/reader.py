@@ -48,7 +48,7 @@ def to_json(data: bytes) -> bytes:
         ApiError: 400, it is not one; 415, it is of a kind that has no protobuf encoding.
     """
     if not data.startswith(MAGIC):
-        raise bad_request("the body does not begin as a protobuf-encoded object does (k8s and a zero byte)")
+        raise bad_request('the body lacks the Kubernetes protobuf prefix ("k8s" and a zero byte)')
     try:
         about, raw = {1: b"", 2: b""}, b""
         for number, value in fields(data[len(MAGIC) :]):
@@ -59,7 +59,7 @@ def to_json(data: bytes) -> bytes:
         api_version, kind = about[1].decode(), about[2].decode()
         name = message_of(api_version, kind)
         if name is None:
-            message = f'the protobuf encoding of kind "{kind}" in version "{api_version}" is not known: send JSON'
+            message = f'protobuf is not supported for kind "{kind}" in version "{api_version}": send JSON'
             raise ApiError("UnsupportedMediaType", message)
         return msgspec.json.encode({"apiVersion": api_version, "kind": kind, **_message(name, raw, _Room())})
     except (MalformedError, UnicodeDecodeError, OverflowError) as error:
@@ -68,7 +68,7 @@ def to_json(data: bytes) -> bytes:
 
 def _message(name: str, data: bytes, room: _Room) -> dict[str, Any]:
     if not room.levels:
-        raise MalformedError("it is nested too deep")
+        raise MalformedError("the message is nested too deeply")
     room.levels -= 1
     known = messages()[name]
     document: dict[str, Any] = {}
@@ -131,22 +131,22 @@ def _value(kind: str, raw: int | bytes, room: _Room) -> Any:
 
 def _bytes(raw: int | bytes) -> bytes:
     if not isinstance(raw, bytes):
-        raise MalformedError("bytes were expected where a number is")
+        raise MalformedError("expected a length-delimited field, found a number")
     return raw
 
 
 def _int(raw: int | bytes) -> int:
     if not isinstance(raw, int):
-        raise MalformedError("a number was expected")
+        raise MalformedError("expected a number")
     return raw - (1 << 64) if raw >= 1 << 63 else raw
 
 
 def _double(raw: int | bytes) -> float:
     if not isinstance(raw, int):
-        raise MalformedError("a number was expected")
+        raise MalformedError("expected a number")
     value: float = struct.unpack("<d", raw.to_bytes(8, "little"))[0]
     if not math.isfinite(value):
-        raise MalformedError("a number that JSON does not have")
+        raise MalformedError("the number cannot be represented in JSON")
     return int(value) if value.is_integer() else value
 
 
@@ -171,7 +171,7 @@ def _time_of(raw: int | bytes) -> dt.datetime | None:
     try:
         timestamp = _EPOCH + dt.timedelta(seconds=parts.get(1, 0), microseconds=parts.get(2, 0) // 1000)
     except OverflowError:
-        raise MalformedError("a time out of range") from None
+        raise MalformedError("the timestamp is out of range") from None
     return timestamp if timestamp != _NO_TIME else None
 
 
@@ -191,7 +191,7 @@ def _json(raw: int | bytes) -> Any:
     try:
         return msgspec.json.decode(held) if held else None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise MalformedError(f"the JSON in it: {error}") from None
+        raise MalformedError(f"invalid embedded JSON: {error}") from None
 
 
 def _names(raw: int | bytes) -> list[str]:

@@ -21,31 +21,31 @@ def fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
         elif wire == 2:
             length, at = _read_varint(data, at)
             if at + length > end:
-                raise MalformedError("it is cut short")
+                raise MalformedError("the message is truncated")
             yield number, data[at : at + length]
             at += length
         elif wire in (1, 5):
             width = 8 if wire == 1 else 4
             if at + width > end:
-                raise MalformedError("it is cut short")
+                raise MalformedError("the message is truncated")
             yield number, int.from_bytes(data[at : at + width], "little")
             at += width
         else:
-            raise MalformedError(f"wire type {wire} at byte {at}")
+            raise MalformedError(f"unsupported wire type {wire} at byte {at}")
 
 
 def _read_varint(data: bytes, at: int) -> tuple[int, int]:
     value = shift = 0
     while shift < 64:
         if at >= len(data):
-            raise MalformedError("it is cut short")
+            raise MalformedError("the message is truncated")
         byte = data[at]
         at += 1
         value |= (byte & 0x7F) << shift
         if byte < 0x80:
             return value & ((1 << 64) - 1), at
         shift += 7
-    raise MalformedError("a number is longer than 64 bits")
+    raise MalformedError("a varint is longer than 64 bits")
 
 
 def integer(number: int, value: int) -> bytes:

@@ -30,9 +30,7 @@ def from_json(document: bytes) -> bytes:
     api_version, kind = value.get("apiVersion", ""), value.get("kind", "")
     name = message_of(api_version, kind)
     if name is None:
-        message = (
-            f'the protobuf encoding of kind "{kind}" in version "{api_version}" is not known: accept application/json'
-        )
+        message = f'protobuf is not supported for kind "{kind}" in version "{api_version}": accept application/json'
         raise ApiError("NotAcceptable", message)
     about = block(1, api_version.encode()) + block(2, kind.encode())
     return MAGIC + block(1, about) + block(2, _message(name, value))

@@ -66,17 +66,17 @@ class Channels:
     def decode(self, message: bytes | str) -> tuple[int, bytes]:
         """The channel and the data of a client's message. Raises ChannelError."""
         if not message:
-            raise ChannelError("a message without a channel")
+            raise ChannelError("the message has no channel number")
         # Clients send text in binary protocols too (the official Python one does): its bytes are what counts.
         data = message.encode() if isinstance(message, str) else message
         if not self.textual:
             return data[0], data[1:]
         if not data[:1].isdigit():
-            raise ChannelError(f"{data[:1]!r} is not a channel")
+            raise ChannelError(f"{data[:1]!r} is not a valid channel number")
         try:
             return int(data[:1]), base64.b64decode(data[1:], validate=True)
         except (binascii.Error, ValueError) as error:
-            raise ChannelError(f"not Base64: {error}") from None
+            raise ChannelError(f"invalid Base64: {error}") from None
 
     def frames(self, message: bytes | str) -> list[StreamFrame]:
         """What a client's message means for the container. Raises ChannelError."""
@@ -87,7 +87,9 @@ class Channels:
             return sizes(data)
         if channel == CLOSE and self.closes:
             if len(data) != 1:
-                raise ChannelError(f"a close names one stream, in one byte, not in {len(data)}")
+                raise ChannelError(
+                    f"a close message must contain one byte with the stream number, not {len(data)} bytes"
+                )
             return [StreamFrame(close_stdin=True)] if data[0] == STDIN else []
         return []
 

@@ -271,7 +271,7 @@ async def _streams_of(session: SpdySession, reader: asyncio.Task[None], wanted: 
         while not wanted <= found.keys():
             stream = await session.accept()
             if stream is None or reader.done():
-                raise ConnectionResetError("the client went away before it had opened its streams")
+                raise ConnectionResetError("the client disconnected before opening its streams")
             kind = stream.headers.get("streamtype", "")
             if kind in wanted:
                 found[kind] = stream
@@ -308,7 +308,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
             await asyncio.gather(*beside, return_exceptions=True)
         return websocket
     if not wants(request, "spdy/3.1"):
-        raise bad_request("unable to upgrade: this needs a WebSocket or a SPDY/3.1 connection")
+        raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
     protocol = negotiated(request, SPDY_PROTOCOLS)
     response, transport = await UpgradedConnection.take_over(
         request, {"Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": protocol}

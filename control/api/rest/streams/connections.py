@@ -115,7 +115,7 @@ class UpgradedConnection:
     async def write(self, data: bytes) -> None:
         transport = self._protocol.transport
         if transport is None or transport.is_closing():
-            raise ConnectionResetError(f"the {self._peer} is gone")
+            raise ConnectionResetError(f"the {self._peer} disconnected")
         transport.write(data)
         await self._protocol._drain_helper()  # noqa: SLF001 - as aiohttp's own writers do
 
@@ -141,7 +141,7 @@ class WebSocketConnection:
 
     async def write(self, data: bytes) -> None:
         if self._websocket.closed:
-            raise ConnectionResetError("the client is gone")
+            raise ConnectionResetError("the client disconnected")
         await self._websocket.send_bytes(data)
 
     async def close(self) -> None:
@@ -186,7 +186,8 @@ async def accept_websocket(request: web.Request, served: tuple[str, ...]) -> web
     offered = subprotocols(request)
     if offered and not set(offered) & set(served):
         raise bad_request(
-            f"unable to upgrade: of the subprotocols {', '.join(offered)} none is served; served are {', '.join(served)}"
+            f"unable to upgrade: client supports the subprotocols {', '.join(offered)}, server accepts "
+            f"{', '.join(served)}"
         )
     websocket = web.WebSocketResponse(protocols=served, max_msg_size=MAX_MESSAGE, compress=False, timeout=1.0)
     try:

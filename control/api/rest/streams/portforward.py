@@ -52,7 +52,7 @@ async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResp
         await _serve_channels(websocket, ports, dial)
         return websocket
     if not wants(request, "spdy/3.1"):
-        raise bad_request("unable to upgrade: this needs a WebSocket or a SPDY/3.1 connection")
+        raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
     protocol = negotiated(request, (SPDY_PROTOCOL,))
     response, transport = await UpgradedConnection.take_over(
         request, {"Upgrade": "SPDY/3.1", "X-Stream-Protocol-Version": protocol}
@@ -162,7 +162,7 @@ def _ports(request: web.Request) -> list[int]:
     if not words:
         raise bad_request('query parameter "ports" is required')
     if len(words) > MAX_PORTS:
-        raise bad_request(f"at most {MAX_PORTS} ports, not {len(words)}")
+        raise bad_request(f"at most {MAX_PORTS} ports can be forwarded, not {len(words)}")
     for word in words:
         if not (word.isascii() and word.isdecimal() and len(word) < 6 and 0 < int(word) < 65536):
             raise bad_request(f'query parameter "ports" cannot be parsed: {word!r} is not a port')

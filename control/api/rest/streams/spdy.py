@@ -131,9 +131,9 @@ class Spdy:
             return self._more_data(events)
         version, kind = int.from_bytes(self._in[:2], "big") & 0x7FFF, int.from_bytes(self._in[2:4], "big")
         if version != VERSION:
-            raise SpdyError(f"a frame of SPDY version {version}: this server speaks {VERSION}")
+            raise SpdyError(f"unsupported SPDY version {version}: this server supports version {VERSION}")
         if length > MAX_CONTROL:
-            raise SpdyError(f"a control frame of {length} bytes: at most {MAX_CONTROL} are accepted")
+            raise SpdyError(f"a control frame of {length} bytes exceeds the limit of {MAX_CONTROL}")
         if len(self._in) < 8 + length:
             return False
         body = bytes(self._in[8 : 8 + length])
@@ -208,9 +208,9 @@ class Spdy:
         try:
             data = self._inflate.decompress(block, MAX_HEADERS + 1)
         except zlib.error as error:
-            raise SpdyError(f"the headers cannot be unpacked: {error}") from None
+            raise SpdyError(f"cannot decompress the headers: {error}") from None
         if len(data) > MAX_HEADERS or self._inflate.unconsumed_tail:
-            raise SpdyError(f"headers of more than {MAX_HEADERS} bytes")
+            raise SpdyError(f"the headers are larger than {MAX_HEADERS} bytes")
         at = 0
 
         def field() -> bytes:
@@ -222,17 +222,17 @@ class Spdy:
             return data[at - length : at]
 
         if len(data) < 4:
-            raise SpdyError("a header block without a count")
+            raise SpdyError("the header block has no header count")
         count, at = int.from_bytes(data[:4], "big"), 4
         if count > len(data) // 8:
-            raise SpdyError(f"{count} headers in {len(data)} bytes")
+            raise SpdyError(f"{count} headers do not fit into {len(data)} bytes")
         return {field().decode("latin-1").lower(): field().decode("latin-1") for _ in range(count)}
 
     def _settings(self, body: bytes, events: list[Event]) -> None:
         _at_least(body, 4)
         count = int.from_bytes(body[:4], "big")
         if len(body) != 4 + 8 * count:
-            raise SpdyError(f"{count} settings in {len(body)} bytes")
+            raise SpdyError(f"{count} settings do not fit into {len(body)} bytes")
         for at in range(4, len(body), 8):
             if int.from_bytes(body[at + 1 : at + 4], "big") == INITIAL_WINDOW_SETTING:
                 size = int.from_bytes(body[at + 4 : at + 8], "big") & 0x7FFFFFFF
@@ -337,7 +337,7 @@ def _control_frame(kind: int, flags: int, body: bytes) -> bytes:
 
 def _at_least(body: bytes, count: int) -> None:
     if len(body) < count:
-        raise SpdyError(f"a control frame of {len(body)} bytes where {count} are needed")
+        raise SpdyError(f"the control frame has {len(body)} bytes, expected {count}")
 
 
 def _number(body: bytes) -> int:

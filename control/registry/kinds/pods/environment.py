@@ -154,5 +154,7 @@ def validate_resource_ref(
         divisors = _CPU_DIVISORS if named.endswith(".cpu") else _DIVISORS
         if divisor not in divisors:
             errors.invalid(
-                f"{path}.divisor", named, f"only divisor's values {', '.join(divisors[1:])} are supported with it"
+                f"{path}.divisor",
+                named,
+                f"only divisor's values {', '.join(divisors[1:])} are supported with this resource",
             )

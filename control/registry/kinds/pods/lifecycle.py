@@ -128,7 +128,7 @@ def validate_status(new: Mapping[str, Any], old: Mapping[str, Any], errors: Erro
     """A finished pod stays finished, and its class is what its spec makes it."""
     before, after = old.get("status", {}).get("phase"), new.get("status", {}).get("phase")
     if before in FINISHED and after != before:
-        errors.forbidden("status.phase", f"a pod that {before.lower()} can't become {after}")
+        errors.forbidden("status.phase", f"the phase of a {before.lower()} pod cannot change to {after}")
     if "qosClass" in old.get("status", {}):
         new["status"].setdefault("qosClass", old["status"]["qosClass"])
         errors.immutable("status.qosClass", new["status"]["qosClass"], old["status"]["qosClass"])
@@ -153,7 +153,9 @@ def bind(pod: Mapping[str, Any], binding: Mapping[str, Any], context: Context) -
     metadata, spec = pod["metadata"], pod["spec"]
     name, target = metadata["name"], binding.get("target") or {}
     if not isinstance(target, dict) or not target.get("name"):
-        raise invalid("Binding", name, [Cause("FieldValueRequired", "Required value: name the node", "target.name")])
+        raise invalid(
+            "Binding", name, [Cause("FieldValueRequired", "Required value: must be the name of a node", "target.name")]
+        )
     if target.get("kind", "Node") not in ("", "Node"):
         raise invalid(
             "Binding",

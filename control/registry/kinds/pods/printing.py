@@ -17,14 +17,14 @@ from control.registry.tables import NONE, age, created
 
 COLUMNS = (
     Column("Name", format="name", description="Name of the object, unique in its namespace"),
-    Column("Ready", description="Containers that are ready, of all that should be"),
-    Column("Status", description="What the pod does, or what keeps it from it"),
-    Column("Restarts", description="Restarts of its containers, and when the last one was"),
-    Column("Age", description="Time since it was created"),
-    Column("IP", priority=1, description="The pod's address"),
-    Column("Node", priority=1, description="The node that it runs on"),
-    Column("Nominated Node", priority=1, description="The node on which room is being made for it"),
-    Column("Readiness Gates", priority=1, description="Conditions asked for beyond its containers, and how many hold"),
+    Column("Ready", description="Ready containers out of the total"),
+    Column("Status", description="Summary of the state of the pod and its containers"),
+    Column("Restarts", description="Number of container restarts, and the time since the last"),
+    Column("Age", description="Time since the object was created"),
+    Column("IP", priority=1, description="IP address of the pod"),
+    Column("Node", priority=1, description="The node that the pod is bound to"),
+    Column("Nominated Node", priority=1, description="The node on which pods are being preempted for this pod"),
+    Column("Readiness Gates", priority=1, description="Satisfied readiness gates out of the total"),
 )
 
 

@@ -36,7 +36,7 @@ def _taken(document: Document, old: Document, _now: str) -> Document:
 def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     requested, given = new["spec"], old["spec"]
     if old.get("status", {}).get("phase") in FINISHED:
-        errors.forbidden("", "a pod that has finished can't be resized")
+        errors.forbidden("", "a pod that has finished cannot be resized")
         return
     if (
         given.get("nodeSelector", {}).get("kubernetes.io/os") == "windows"
@@ -48,9 +48,7 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     same = copy({"spec": requested})["spec"]
     for kind in LISTS:
         if [one.get("name") for one in requested.get(kind, ())] != [one.get("name") for one in given.get(kind, ())]:
-            errors.forbidden(
-                f"spec.{kind}", "containers may not be added, removed, renamed or put in another order by a resize"
-            )
+            errors.forbidden(f"spec.{kind}", "containers may not be added, removed, renamed or reordered by a resize")
             return
         for index, (ours, theirs) in enumerate(zip(requested.get(kind, ()), given.get(kind, ()), strict=True)):
             where = f"{at(f'spec.{kind}', index)}.resources"

@@ -232,9 +232,10 @@ def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: 
     if differing:
         errors.forbidden(
             "spec",
-            "pod updates may not change fields other than `spec.containers[*].image`, `spec.initContainers[*].image`, "
-            "`spec.activeDeadlineSeconds` (down), `spec.tolerations` (more) and `spec.schedulingGates` (fewer), but these "
-            f"differ: {', '.join(differing)}. Delete the pod and create it again",
+            "pod updates may not change fields other than `spec.containers[*].image`, "
+            "`spec.initContainers[*].image`, `spec.activeDeadlineSeconds` (only lowering), `spec.tolerations` (only "
+            f"additions) and `spec.schedulingGates` (only removals), but these differ: {', '.join(differing)}. Delete "
+            "the pod and create it again",
         )
 
 

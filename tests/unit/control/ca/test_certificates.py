@@ -86,17 +86,17 @@ def test_a_certificate_is_renewed_at_half_its_life(authority, clock):
 
 
 def test_a_user_cannot_be_a_member(authority):
-    with pytest.raises(CertificateError, match="not a user's name"):
+    with pytest.raises(CertificateError, match="reserved for members and nodes"):
         authority.issue_user("system:member:control-1", [])
 
 
 @pytest.mark.parametrize(
     ("csr", "why"),
     [
-        (b"", "not PKCS#10"),
+        (b"", "not PEM-encoded PKCS#10"),
         (b"nonsense" * 3_000, "at most"),
-        (b"-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n", "not PKCS#10"),
-        (request(rsa.generate_private_key(65537, 1024)), "need 2048"),
+        (b"-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n", "not PEM-encoded PKCS#10"),
+        (request(rsa.generate_private_key(65537, 1024)), "need at least 2048"),
         (request(ed25519.Ed25519PrivateKey.generate(), algorithm=None), "EC or RSA"),
     ],
 )
@@ -138,5 +138,5 @@ def test_the_hash_is_of_the_der(authority):
 
 def test_another_cas_key_is_noticed(authority, clock):
     _, other = CertificateAuthority.create(clock)
-    with pytest.raises(CertificateError, match="does not belong"):
+    with pytest.raises(CertificateError, match="does not match"):
         CertificateAuthority(authority.certificate_pem, other.key, clock)

@@ -35,24 +35,24 @@ def test_the_chain_shows_the_ca_to_joining_nodes(tmp_path):
 def test_nothing_is_overwritten_and_nothing_half_written(tmp_path):
     files.create_ca(tmp_path, ManualClock())
     before = (tmp_path / "ca.key").read_bytes()
-    with pytest.raises(CertificateError, match="never overwritten"):
+    with pytest.raises(CertificateError, match="refusing to overwrite"):
         files.create_ca(tmp_path, ManualClock())
     (tmp_path / "ca.crt").rename(tmp_path / "old.crt")
-    with pytest.raises(CertificateError, match="never overwritten"):
+    with pytest.raises(CertificateError, match="refusing to overwrite"):
         files.create_ca(tmp_path, ManualClock())
     assert not (tmp_path / "ca.crt").exists()
     assert (tmp_path / "ca.key").read_bytes() == before
 
 
 def test_a_missing_ca_is_reported_with_its_remedy(tmp_path):
-    with pytest.raises(CertificateError, match="`steer-control pki` makes these files"):
+    with pytest.raises(CertificateError, match="create these files with `steer-control pki`"):
         files.create_user(tmp_path, tmp_path, "admin", [], ManualClock())
 
 
 @pytest.mark.parametrize("name", ["", "../x", ".hidden"])
 def test_a_users_name_cannot_leave_the_folder(tmp_path, name):
     files.create_ca(tmp_path, ManualClock())
-    with pytest.raises(CertificateError, match="cannot be a user's name"):
+    with pytest.raises(CertificateError, match="not a valid user name"):
         files.create_user(tmp_path, tmp_path, name, [], ManualClock())
 
 
@@ -75,7 +75,7 @@ def test_a_rotation_adds_a_key_everywhere_and_only_an_old_one_can_be_dropped(tmp
     assert kept == first != second
     assert files.PkiFolder(tmp_path / "m").keys() == [second, first]
     assert (tmp_path / "m" / "encryption-keys.json").stat().st_mode & 0o777 == 0o600
-    with pytest.raises(CertificateError, match="is the key that encrypts"):
+    with pytest.raises(CertificateError, match="is the active encryption key"):
         files.change_keys(tmp_path / "ca", [], drop=second.id)
     assert files.change_keys(tmp_path / "ca", [], drop=first.id) == [second]
     damaged = tmp_path / "m" / "encryption-keys.json"

@@ -28,7 +28,7 @@ async def test_a_token_lets_in_until_it_ends(held):
     await held.tokens.use(token, "n1")
     await held.tokens.use(token, "n2")
     held.clock.advance(61)
-    with pytest.raises(TokenError, match="ended at"):
+    with pytest.raises(TokenError, match="expired at"):
         await held.tokens.use(token, "n3")
     assert await held.tokens.list() == []
     assert await held.tokens.forget_ended() == 1
@@ -39,7 +39,7 @@ async def test_a_used_up_token_is_refused(held):
     token = (await held.tokens.create(uses=2)).token
     await held.tokens.use(token, "n1")
     await held.tokens.use(token, "n2")
-    with pytest.raises(TokenError, match="is used up: `steer token create`"):
+    with pytest.raises(TokenError, match=r"has no uses left: .* `steer token create`"):
         await held.tokens.use(token, "n3")
 
 
@@ -59,7 +59,7 @@ async def test_the_secret_is_not_kept(held):
 
 @pytest.mark.parametrize("wrong", ["", "abc", "abcdef.0123456789abcdeg.x", "ABCDEF.0123456789ABCDEF"])
 async def test_the_error_for_a_malformed_token_gives_the_format(held, wrong):
-    with pytest.raises(TokenError, match="has not the form"):
+    with pytest.raises(TokenError, match="must have the format"):
         await held.tokens.use(wrong, "n1")
 
 
@@ -77,7 +77,7 @@ async def test_a_revoked_token_is_unknown(held):
     made = await held.tokens.create()
     assert await held.tokens.revoke(made.id)
     assert not await held.tokens.revoke(made.id)
-    with pytest.raises(TokenError, match="not known"):
+    with pytest.raises(TokenError, match="unknown join token"):
         await held.tokens.use(made.token, "n1")
 
 

@@ -105,7 +105,7 @@ def test_rules_that_hold(source: str) -> None:
         ("self.name.contain('a')", "undeclared reference to 'contain'"),
         ("self.name.all(x, x == 1)", "cannot be range of a comprehension"),
         ("self.replicas >", "Syntax error"),
-        ("self.name == 'abc", "the string is not closed"),
+        ("self.name == 'abc", "unterminated string"),
         ("1 +* 2", "Syntax error"),
         ("(" * 200 + "1" + ")" * 200, "recursion limit"),
         ("9223372036854775808", "invalid int literal"),

@@ -50,7 +50,7 @@ async def test_a_full_registry_refuses_before_and_while_contents_come(tmp_path):
 
 async def test_the_disk_keeps_room_for_the_log(tmp_path, monkeypatch):
     monkeypatch.setattr(module, "RESERVE", 1 << 60)
-    with pytest.raises(NoRoomError, match="its log needs them"):
+    with pytest.raises(NoRoomError, match="reserved for the Raft log"):
         await contents(tmp_path).arrival(1)
 
 

@@ -54,7 +54,7 @@ def test_a_time_stands_for_the_newest_revision_at_it() -> None:
     state.compact(1)
     with pytest.raises(point_in_time.TooEarlyError):
         point_in_time.resolve(history, NOW)
-    with pytest.raises(CompactedError, match=r"revisions from 2 \(2026-01-31T12:01:00Z\) on"):
+    with pytest.raises(CompactedError, match=r"oldest available revision is 2 \(2026-01-31T12:01:00Z\)"):
         point_in_time.resolve(history, 1)
     with pytest.raises(KeyError):
         point_in_time.resolve(history, 4)

@@ -26,12 +26,12 @@ def test_it_waits_until_it_was_added() -> None:
 
 
 def test_a_voter_without_its_log_is_turned_away() -> None:
-    with pytest.raises(ConfigError, match="b votes in cluster c1 already, but /d is empty"):
+    with pytest.raises(ConfigError, match="b is already a voter in cluster c1, but /d is empty"):
         reason_to_wait(CONFIG, members(("b", "b:7444", pb.Member.FOLLOWER)))
 
 
 def test_an_address_that_the_others_cannot_find_is_refused() -> None:
-    with pytest.raises(ConfigError, match="b was added at b:1, but listens on b:7444"):
+    with pytest.raises(ConfigError, match="b was added with the address b:1, but listens on b:7444"):
         reason_to_wait(CONFIG, members(("b", "b:1", pb.Member.LEARNER)))
 
 

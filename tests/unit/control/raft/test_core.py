@@ -271,7 +271,7 @@ def test_5_4_2_figure_8_finds_a_core_that_does_it() -> None:
 def test_a_member_whose_disk_lost_what_it_acknowledged_refuses_to_go_on() -> None:
     net = Fabric()
     net.elect("a")
-    with pytest.raises(LostEntriesError, match="acknowledged here, but the log ends at"):
+    with pytest.raises(LostEntriesError, match="acknowledged by this member, but the log ends at"):
         net["b"].step(Heartbeat("a", "b", net["a"].term, 99))
 
 
@@ -327,7 +327,7 @@ def test_3_10_leadership_moves_without_an_election_time_out() -> None:
     leader = net.elect("a")
     leader.propose([b"x"])
     leader.transfer("c")
-    with pytest.raises(NotLeaderError, match="handing leadership over to c"):
+    with pytest.raises(NotLeaderError, match="transferring leadership to c"):
         leader.propose([b"y"])
     net.settle()
     assert net.leaders() == ["c"]
@@ -343,7 +343,7 @@ def test_3_10_a_transfer_to_a_member_that_is_away_is_given_up() -> None:
     net.tick(12)
     assert leader.role is Role.LEADER
     leader.propose([b"y"])
-    with pytest.raises(MembershipError, match="not another voter"):
+    with pytest.raises(MembershipError, match="choose another of the voters"):
         leader.transfer("nobody")
 
 
@@ -368,7 +368,7 @@ def test_4_1_one_change_at_a_time() -> None:
     leader = net.elect("a")
     net.isolate("a")
     leader.change_membership(lambda current: changes.add_learner(current, "d", "d:1"))
-    with pytest.raises(MembershipError, match="previous change"):
+    with pytest.raises(MembershipError, match="previous membership change"):
         leader.change_membership(lambda current: changes.remove(current, "c"))
 
 
@@ -559,7 +559,7 @@ def test_flow_control_refuses_proposals_when_too_much_is_uncommitted() -> None:
     leader = net.elect("a")
     net.isolate("a")
     leader.propose([bytes(900)])
-    with pytest.raises(BusyError, match="wait to be committed"):
+    with pytest.raises(BusyError, match="waiting to be committed"):
         leader.propose([bytes(900)])
     net.heal()
     net.tick(4)

@@ -34,7 +34,7 @@ def test_a_folder_of_a_newer_format_is_refused_and_not_changed():
     mark_format(disk, FORMAT + 1)
     disk.open("writing-1-1").write(0, b"half a snapshot")  # what opening would remove
     before = contents(disk)
-    with pytest.raises(NewerFormatError, match=f"format {FORMAT + 1}.*up to {FORMAT}.*Start that version again"):
+    with pytest.raises(NewerFormatError, match=f"format {FORMAT + 1}.*up to {FORMAT}.*Run the newer version again"):
         Wal(disk, 1 << 12).open(Membership())
     assert contents(disk) == before
 

@@ -43,7 +43,7 @@ async def test_a_job_that_nobody_waits_for_any_more_is_done_all_the_same() -> No
 async def test_nothing_can_be_asked_for_once_it_has_ended() -> None:
     thread = JobThread("jobs")
     thread.end()
-    with pytest.raises(RuntimeError, match="jobs has ended"):
+    with pytest.raises(RuntimeError, match="jobs has stopped"):
         thread.do(int, "7")
 
 

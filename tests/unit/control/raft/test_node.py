@@ -284,7 +284,7 @@ async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_
             acknowledged += 1
     except NotLeaderError as error:
         assert not error.uncertain  # handed over in order: everything that was taken is there
-        assert leader.status().problem.startswith("disk full: the log in memory: lives on its reserve")
+        assert leader.status().problem.startswith("disk full: the log in memory: is using its reserved space")
     others = [other for other in "abc" if other != name]
     successor = await cluster.leader(*others)
     assert leader.status().role == "follower"  # it goes on, on what it had in reserve
@@ -295,7 +295,7 @@ async def test_a_leader_whose_disk_is_full_hands_over_says_so_and_is_well_again_
         await successor.propose(bytes(1000))
         problems.update(member.problem[:9] for member in successor.status().members)
     assert "disk full" in problems
-    assert "takes part again when there is room" in leader.status().problem
+    assert "resumes when disk space is available" in leader.status().problem
     disk.capacity = None
     await cluster.until(lambda: leader.status().problem == "" and leader.status().role == "follower")
     await leader.barrier()
@@ -327,7 +327,7 @@ async def test_when_no_majority_has_room_the_leader_says_so_until_there_is(
     async with asyncio.timeout(PATIENCE_S):
         while not (problem := crowded()):
             await written(bytes(1000))
-    assert "no majority of the members has room" in problem
+    assert "too few members have free disk space" in problem
     for _ in range(3):  # removals, as far as the store is concerned: they still go through
         await written(b"small")
     for disk in cluster.disks.values():
@@ -401,7 +401,7 @@ async def test_a_failed_fsync_never_acknowledges(cluster: Cluster, monkeypatch: 
     with pytest.raises(NotLeaderError) as refused:
         await node.propose(b"lost")
     assert refused.value.uncertain
-    assert "the disk failed" in node.status().problem
+    assert "disk error" in node.status().problem
     assert cluster.machines["a"].values == [b"kept"]
     cluster.disks["a"].fail_sync = None
     await cluster.leader()
@@ -413,7 +413,7 @@ async def test_a_state_machine_that_raises_stops_the_member_for_good(cluster: Cl
     node = await cluster.leader()
     with pytest.raises(NotLeaderError):
         await node.propose(b"poison")
-    assert node.status().problem == "stopped for good: ZeroDivisionError: poison"
+    assert node.status().problem == "stopped after a fatal error: ZeroDivisionError: poison"
     with pytest.raises(NotLeaderError, match="poison"):
         await node.barrier()
 
@@ -443,7 +443,7 @@ async def test_nobody_waits_for_a_member_that_cannot_take_over(cluster: Cluster)
     leader = await cluster.leader()
     target = next(name for name in "abc" if name != leader.config.name)
     cluster.wire.cut.add(target)
-    with pytest.raises(TimeoutError, match="cannot be reached"):
+    with pytest.raises(TimeoutError, match="is unreachable"):
         await leader.transfer_leadership(target)
     await leader.propose(b"1")
 
@@ -473,7 +473,7 @@ async def test_members_are_added_promoted_and_removed_under_load(cluster: Cluste
 
     loading = asyncio.create_task(load())
     await leader.add_member("d", "d:1")
-    with pytest.raises(MembershipError, match="member already"):
+    with pytest.raises(MembershipError, match="already a member"):
         await leader.add_member("d", "d:2")
     await cluster.start("d", members="")
     await cluster.nodes["d"].barrier()

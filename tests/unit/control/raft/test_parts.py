@@ -73,10 +73,10 @@ def test_progress_never_goes_back_behind_what_is_durable() -> None:
 def test_membership_changes_say_why_they_are_refused() -> None:
     current = Membership(VOTERS, frozenset("d"), {name: f"{name}:1" for name in "abcd"})
     for change, why in (
-        (lambda: changes.add_learner(current, "a", "x:1"), "a is a member already"),
-        (lambda: changes.add_learner(current, "e", "b:1"), "belongs to b"),
+        (lambda: changes.add_learner(current, "a", "x:1"), "a is already a member"),
+        (lambda: changes.add_learner(current, "e", "b:1"), "already used by b"),
         (lambda: changes.add_learner(current, "e", ""), "needs a name and an address"),
-        (lambda: changes.promote(current, "a"), "votes already"),
+        (lambda: changes.promote(current, "a"), "already a voter"),
         (lambda: changes.promote(current, "z"), "not a member"),
         (lambda: changes.remove(current, "z"), "members are a, b, c, d"),
         (lambda: changes.remove(Membership(frozenset("a")), "a"), "last voter"),

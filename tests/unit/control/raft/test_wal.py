@@ -101,7 +101,7 @@ def test_a_flipped_bit_in_the_middle_is_refused_with_what_to_do(disk: MemoryFile
         try:
             _, stored = reopened(disk)
         except LogDamagedError as error:
-            assert "cannot be trusted any more" in str(error)
+            assert "log is corrupt" in str(error)
             assert "remove the member from the cluster and add it again" in str(error)
         else:  # padding between frames is the only thing that no checksum covers
             assert len(stored.entries) == 5
@@ -124,7 +124,7 @@ def test_a_missing_segment_is_refused(disk: MemoryFiles) -> None:
         wal.save(batch(*run_of(index, 1)))
     segments = sorted(name for name in disk.names() if name.startswith("wal-"))
     disk.remove(segments[1])
-    with pytest.raises(LogDamagedError, match="should come first"):
+    with pytest.raises(LogDamagedError, match="expected to start with frame"):
         reopened(disk)
 
 
@@ -133,7 +133,7 @@ def test_a_log_without_its_snapshot_is_refused(disk: MemoryFiles) -> None:
     for name in disk.names():
         if name.startswith("snapshot-"):
             disk.remove(name)
-    with pytest.raises(LogDamagedError, match="no snapshot beside it"):
+    with pytest.raises(LogDamagedError, match="its snapshot is missing"):
         reopened(disk)
 
 

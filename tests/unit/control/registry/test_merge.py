@@ -271,10 +271,10 @@ def test_an_object_that_was_not_applied_is_merged_into_with_a_warning(client: An
     document, warnings = three_way_apply(client.resource(current), current, copy.deepcopy(config_map))
     assert document["data"] == {"theirs": "1", "a": "1"}
     assert len(warnings) == 1
-    assert "was not made by apply" in warnings[0]
+    assert "was not created by apply" in warnings[0]
     current["metadata"]["annotations"] = {LAST_APPLIED: "{"}
     _, warnings = three_way_apply(client.resource(current), current, copy.deepcopy(config_map))
-    assert "is not a manifest" in warnings[0]
+    assert "is not a valid manifest" in warnings[0]
 
 
 def test_null_in_a_manifest_removes(client: Any, config_map: Any) -> None:

@@ -125,7 +125,7 @@ def test_deleting_objects_take_no_new_finalizers(client: Any, config_map: Any) -
     resource, old = client.resource(config_map), client.create(config_map)
     held = prepare_delete(resource, old, client.context)
     assert not held.remove
-    assert held.reason == "held by finalizers a.b/c"
+    assert held.reason == "waiting for finalizers a.b/c"
     more = copy.deepcopy(held.document)
     more["metadata"]["finalizers"].append("d.e/f")
     with pytest.raises(ApiError, match="no new finalizers"):
@@ -169,7 +169,7 @@ def test_a_bound_pod_is_stopped_before_it_goes(client: Any, pod: Any) -> None:
     pod["spec"]["terminationGracePeriodSeconds"] = 20
     document = bound(client, pod, phase="Running")
     deletion = prepare_delete(PODS, document, client.context)
-    assert deletion.reason == "stopping within 20 s"
+    assert deletion.reason == "terminating within 20 s"
     metadata = deletion.document["metadata"]
     assert metadata["deletionTimestamp"] == "2026-03-01T12:00:20Z"
     assert metadata["deletionGracePeriodSeconds"] == 20
@@ -287,7 +287,7 @@ def test_a_finished_pod_stays_finished(client: Any, pod: Any) -> None:
     old = bound(client, pod, phase="Failed")
     new = copy.deepcopy(old)
     new["status"]["phase"] = "Running"
-    with pytest.raises(ApiError, match="can't become Running"):
+    with pytest.raises(ApiError, match="cannot change to Running"):
         prepare_update(PODS, new, old, client.context, "status")
 
 
@@ -322,8 +322,8 @@ def test_fields_that_nobody_acts_on_get_a_warning(client: Any, pod: Any) -> None
     resource, document, _ = client.decode(pod)
     warnings = prepare_create(resource, document, client.context)
     assert warnings == [
-        "spec.securityContext.appArmorProfile is kept but not acted on yet",
-        "spec.volumes[*].fc is kept but not acted on yet",
+        "spec.securityContext.appArmorProfile is stored but has no effect: Steersman does not implement it yet",
+        "spec.volumes[*].fc is stored but has no effect: Steersman does not implement it yet",
     ]
     assert document["spec"]["volumes"] == [{"name": "a", "fc": {"targetWWNs": ["5"], "lun": 0}}]
 

@@ -110,7 +110,7 @@ def test_kinds_are_found_by_group_and_version() -> None:
         with pytest.raises(ApiError) as refused:
             REGISTRY.find(**wanted)
         assert refused.value.code == 404
-    with pytest.raises(ApiError, match="name a kind"):
+    with pytest.raises(ApiError, match="specify a kind"):
         REGISTRY.find()
 
 

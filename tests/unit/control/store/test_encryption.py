@@ -33,7 +33,7 @@ def test_another_process_with_the_key_decrypts_a_value_and_no_byte_of_it_shows()
 def test_a_value_moved_to_another_key_or_changed_anywhere_does_not_open() -> None:
     box = cipher(OLD)
     envelope = box.encrypt(KEY, SECRET)
-    with pytest.raises(DecryptionError, match="moved here from another key"):
+    with pytest.raises(DecryptionError, match="copied from another object"):
         box.decrypt("/core/secrets/default/other", envelope)
     for at in range(len(envelope)):
         damaged = bytearray(envelope)

@@ -41,7 +41,7 @@ def test_the_most_advanced_log_is_the_one_that_would_be_elected(log):
     found = [recovery.inspect(log("a", [1, 1, 1, 1], commit=2)), recovery.inspect(log("b", [1, 1, 2], commit=3))]
     assert recovery.most_advanced(found) is found[1]
     other = recovery.inspect(log("c", [1], commit=1, cluster="another"))
-    with pytest.raises(recovery.RecoveryError, match="of several clusters"):
+    with pytest.raises(recovery.RecoveryError, match="belong to different clusters"):
         recovery.most_advanced([*found, other])
 
 
@@ -52,10 +52,11 @@ def test_what_is_certain_and_what_is_not_is_told_apart(log):
     assert [(write.index, write.keys) for write in found.uncommitted] == [(4, ("/k2",)), (5, ("/k3",))]
     alone = "\n".join(recovery.assess(found, 1))
     assert "Safe: everything up to revision 2 (entry 3)" in alone
-    assert "Kept: 2 writes after it, up to revision 4 (entry 5)" in alone
-    assert "May be lost: every write acknowledged after entry 5 of term 1, proposed at 2023-11-14T22:13:20Z" in alone
-    assert "Find 1 more" in alone
-    assert "Lost: nothing that was acknowledged" in "\n".join(recovery.assess(found, 2))
+    assert "Kept: 2 later writes, up to revision 4 (entry 5)" in alone
+    assert "May be lost: every write acknowledged after the last entry in this log" in alone
+    assert "(entry 5 of term 1, proposed at 2023-11-14T22:13:20Z)" in alone
+    assert "find 1 more" in alone
+    assert "Lost: no acknowledged writes" in "\n".join(recovery.assess(found, 2))
 
 
 def test_looking_changes_nothing_not_even_a_torn_tail(log):
@@ -100,5 +101,5 @@ def test_an_interrupted_recovery_leaves_the_old_log_and_can_be_repeated(log):
 
 
 def test_a_folder_without_a_log_is_refused(tmp_path):
-    with pytest.raises(recovery.RecoveryError, match="holds no member's log"):
+    with pytest.raises(recovery.RecoveryError, match="contains no Raft log"):
         recovery.inspect(tmp_path)

@@ -89,7 +89,7 @@ def test_secrets_are_logged_whole_only_by_their_name() -> None:
     ("text", "why"),
     [
         ("kind: Policy", "apiVersion"),
-        ("{apiVersion: audit.k8s.io/v1, kind: Other}", "kind Policy"),
+        ("{apiVersion: audit.k8s.io/v1, kind: Other}", "kind must be Policy"),
         ("{apiVersion: audit.k8s.io/v1, kind: Policy}", "at least one"),
         ("{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: All}]}", r"rules\[0\].level"),
         ("{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None, user: [a]}]}", "unknown user"),
@@ -98,7 +98,7 @@ def test_secrets_are_logged_whole_only_by_their_name() -> None:
             "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None, nonResourceURLs: [a*b]}]}",
             "must begin with /",
         ),
-        ("[", "not YAML"),
+        ("[", "invalid YAML"),
     ],
 )
 def test_a_policy_that_cannot_be_meant_is_refused(text: str, why: str) -> None:

@@ -60,10 +60,10 @@ async def test_user_and_groups_come_from_claims_with_their_prefixes():
 @pytest.mark.parametrize(
     ("claims", "words"),
     [
-        ({"aud": "other"}, "not for the client"),
+        ({"aud": "other"}, "not issued for the client"),
         ({"exp": 1}, "expired"),
         ({"nbf": 9_999_999_999}, "not valid yet"),
-        ({"sub": ""}, "no claim sub"),
+        ({"sub": ""}, "lacks the username claim sub"),
         ({"hd": "elsewhere"}, "claim hd is not"),
     ],
 )
@@ -80,7 +80,7 @@ async def test_an_unverified_address_names_nobody():
 async def test_other_issuers_tokens_are_not_looked_at():
     login = Login()
     assert await login.oidc.caller(login.token(iss="https://other")) is None
-    assert await login.oidc.caller("no token") is None
+    assert await login.oidc.caller("not recognized") is None
     assert login.issuer.requests == 0
 
 
@@ -98,7 +98,7 @@ async def test_keys_are_fetched_once_and_again_for_an_unknown_one_but_not_for_ev
     await login.caller(SECOND)
     login.issuer.away = True
     login.clock.advance(REFETCH_S)
-    with pytest.raises(OidcError, match="could not be fetched"):
+    with pytest.raises(OidcError, match="cannot fetch the signing keys"):
         await login.caller(ServiceAccountKeys(rsa.generate_private_key(65537, 2048)))
     await login.caller(SECOND)  # known keys stay valid
 
@@ -107,10 +107,10 @@ async def test_a_forged_signature_and_an_algorithm_that_is_not_allowed_are_refus
     login = Login()
     header, body, _ = login.token().split(".")
     _, _, other = login.token(sub="eve").split(".")
-    with pytest.raises(OidcError, match="does not verify"):
+    with pytest.raises(OidcError, match="signature is invalid"):
         await login.oidc.caller(f"{header}.{body}.{other}")
     claims = jwt.decode(login.token(), options={"verify_signature": False})
-    with pytest.raises(OidcError, match="signed by HS256"):
+    with pytest.raises(OidcError, match="signing algorithm HS256"):
         await login.oidc.caller(jwt.encode(claims, "x" * 32, algorithm="HS256"))
 
 

@@ -104,9 +104,9 @@ async def test_a_token_ends_with_its_account_and_with_its_pod(world, gone):
     token = world.token(bound=(Reference("pod", "p", "pod-1"),))
     await world.authenticator.token(token)
     await world.remove(gone)
-    assert "is gone" in await world.refused(token)
+    assert "no longer exists" in await world.refused(token)
     await world.put(gone, "another")
-    assert "replaced by another" in await world.refused(token)
+    assert "deleted and recreated" in await world.refused(token)
 
 
 async def test_a_pod_that_stops_keeps_its_token_for_a_minute_more(world):
@@ -127,10 +127,10 @@ async def test_a_member_that_is_behind_looks_again_before_it_refuses(world):
 
 async def test_a_token_is_for_its_audiences_only(world):
     token = world.token(audiences=("vault", "bank"))
-    assert "not for" in await world.refused(token)
+    assert "audiences are" in await world.refused(token)
     assert (await world.authenticator.token(token, ("bank", "post")))[1] == ("bank",)
     assert (await world.authenticator.token(world.token()))[1] == (ISSUER,)
-    assert "not for bank" in await world.refused("hush", "bank")
+    assert "not bank" in await world.refused("hush", "bank")
 
 
 async def test_only_tokens_of_our_keys_and_issuers_count(world):
@@ -158,11 +158,11 @@ async def test_a_legacy_token_counts_while_its_secret_holds_it(world):
         document = {"metadata": {"uid": "x"}, "data": {"token": base64.b64encode(value.encode()).decode()}}
         await world.store.commit([Txn((Put("/core/secrets/shop/s", msgspec.json.encode(document)),))])
 
-    assert "is gone" in await world.refused(token)
+    assert "no longer exists" in await world.refused(token)
     await hold(token)
     assert (await world.authenticator.token(token))[0].user == "system:serviceaccount:shop:cart"
     await hold("another")
-    assert "another token" in await world.refused(token)
+    assert "a different token" in await world.refused(token)
 
 
 async def test_join_tokens_and_static_tokens_name_their_holders(world):
@@ -181,7 +181,7 @@ async def test_join_tokens_and_static_tokens_name_their_holders(world):
     [
         ("a,b", "line 1: needs at least three"),
         (",u,1", "must not be empty"),
-        ("a,b,c\na,d,e", "line 2: the same token"),
+        ("a,b,c\na,d,e", "line 2: duplicate token"),
     ],
 )
 def test_a_wrong_line_of_the_token_file_is_named(text, words):
@@ -227,7 +227,7 @@ def test_every_member_derives_the_same_key_and_a_rotation_ends_no_token(tmp_path
     assert newest.verified(after.sign({"a": "b"})) == {"a": "b"}
     assert len(newest.jwks()["keys"]) == 3
     assert ring.keys.verified(newest.sign({"c": "d"})) == {"c": "d"}  # read again when it changed
-    (tmp_path / service_account_keys.FILE).write_text("no key")
+    (tmp_path / service_account_keys.FILE).write_text("no PEM-encoded key")
     assert ring.keys.verified(newest.sign({"c": "d"})) == {"c": "d"}  # what cannot be read changes nothing
 
 

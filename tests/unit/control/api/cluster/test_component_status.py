@@ -36,6 +36,6 @@ async def test_a_store_without_a_leader_says_so(api: Any, monkeypatch: pytest.Mo
     components = ComponentStatuses(api.context)
     store = await components.get("", "etcd-0", api.admin)
     assert store["conditions"] == [{"type": "Healthy", "status": "False", "error": "no leader is known"}]
-    assert (await components.get("", "scheduler", api.admin))["conditions"][0]["error"] == "no member leads"
+    assert (await components.get("", "scheduler", api.admin))["conditions"][0]["error"] == "there is no leader"
     with pytest.raises(ApiError, match='"dns" not found'):
         await components.get("", "dns", api.admin)

@@ -142,7 +142,7 @@ async def test_a_rotation_is_refused_until_all_files_agree_and_members_speak_for
     with pytest.raises(ApiError, match=f"m1: {NEW.id}, m2: none"):
         await handlers.rotate(pb.RotateEncryptionRequest(), api.admin)
     for caller in (member("m2"), api.admin):
-        with pytest.raises(ApiError, match="tell their own state"):
+        with pytest.raises(ApiError, match="only members can report their state"):
             await handlers.report(pb.ReportEncryptionRequest(member=status), caller)
     with pytest.raises(ApiError, match="cannot get"):
         await handlers.status(pb.EncryptionStatusRequest(), Caller("eve"))

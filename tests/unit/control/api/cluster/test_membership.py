@@ -38,12 +38,11 @@ LEADER = one("a", "leader")
     [
         ((LEADER, one("b"), one("c")), "c", None),
         ((LEADER, one("b"), one("c", reachable=False)), "c", None),
-        ((LEADER, one("b"), one("c", reachable=False)), "b", ("without b there would be 2 voters, and a majority of 2 must be "
-        "well, but only 1")),
-        ((LEADER, one("b"), one("c", problem="disk full")), "b", "mend or remove c first"),
+        ((LEADER, one("b"), one("c", reachable=False)), "b", "need 2 of 2 voters, but only 1"),
+        ((LEADER, one("b"), one("c", problem="disk full")), "b", "Repair or remove c first"),
         ((LEADER, one("b", "learner", reachable=False)), "b", None),
         ((LEADER, one("b", "learner")), "a", "a is the last voter: add and promote another member first"),
-        ((LEADER, *map(one, "bc"), one("d", reachable=False), one("e", reachable=False)), "b", "4 voters, and a majority of 3"),
+        ((LEADER, *map(one, "bc"), one("d", reachable=False), one("e", reachable=False)), "b", "need 3 of 4 voters"),
         ((LEADER, *map(one, "bc"), one("d", reachable=False), one("e", reachable=False)), "e", None),
     ],
 )  # fmt: skip
@@ -62,7 +61,7 @@ def test_a_member_may_go_when_a_majority_stays_well(members, name, refusal):
         ((LEADER, one("b", "learner", problem="disk full")), "b reports a problem: disk full"),
         ((LEADER, one("c", reachable=False), one("b", "learner")), None),
         ((LEADER, one("c", reachable=False), one("d", reachable=False), one("b", "learner")),
-         "with b voting there would be 4 voters"),
+         "with b voting the cluster would lose quorum: it would need 3 of 4 voters"),
     ],
 )  # fmt: skip
 def test_a_learner_may_vote_when_it_is_there_and_a_majority_is_well(members, refusal):

@@ -101,7 +101,7 @@ async def test_what_may_have_happened_and_would_harm_twice_is_not_repeated(leade
     with pytest.raises(ApiError) as refused:
         await call(link, method, request_)
     assert refused.value.reason == "Timeout"
-    assert "may or may not be done" in refused.value.message
+    assert "may or may not have completed" in refused.value.message
 
 
 async def test_a_repeated_creation_says_that_it_is_one(leadership):

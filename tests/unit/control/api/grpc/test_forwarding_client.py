@@ -166,7 +166,7 @@ async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(en
 async def test_a_write_that_outlasts_its_deadline_is_reported_as_uncertain(ends):
     _, leader, _, _, client = ends
     leader.go.clear()
-    with pytest.raises(ApiError, match="may or may not be done") as late:
+    with pytest.raises(ApiError, match="may or may not have completed") as late:
         await create(client, "slow", timeout=0.01)
     assert late.value.reason == "Timeout"
     assert (await create(client, "next")).object.name == "next"
@@ -230,5 +230,5 @@ async def test_only_members_may_speak_for_others(peer):
         async def abort(self, code, message, _details):
             raise PermissionError(f"{code.name}: {message}")
 
-    with pytest.raises(PermissionError, match=r'PERMISSION_DENIED.*"mallory" cannot speak for others'):
+    with pytest.raises(PermissionError, match=r'PERMISSION_DENIED.*"mallory" cannot forward requests'):
         await ForwardingServicer(Leader(), Gate(peer), SystemClock()).Carry(None, Context())

@@ -71,7 +71,7 @@ async def test_a_list_is_gone_on_with_for_minutes_not_for_an_hour(api):
     api.clock.advance(paging.LIFE_S)
     again = await api.client.list("configmaps", limit=1, continue_token=page.continue_token)
     api.clock.advance(1)
-    with pytest.raises(ApiError, match="the list was begun 301 s ago"):
+    with pytest.raises(ApiError, match="the list was started 301 s ago"):
         await api.client.list("configmaps", limit=1, continue_token=again.continue_token)
 
 

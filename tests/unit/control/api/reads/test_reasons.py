@@ -80,5 +80,5 @@ async def test_the_last_change_of_an_object_is_meant_by_its_name_and_conflicts_s
     assert not refused.done
     assert "bob has changed it since" in refused.steps[0].conflicts[0]
     assert (await api.client.get("configmaps", "c", "default"))["metadata"]["labels"] == {"colour": "green"}
-    with pytest.raises(ApiError, match="no change of a person's"):
+    with pytest.raises(ApiError, match="cannot be traced to a user's change"):
         await api.client.undo(pb.ChangeName(revision=99_999))

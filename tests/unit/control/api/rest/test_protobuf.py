@@ -263,11 +263,11 @@ def test_events_of_watches_follow_their_length() -> None:
 @pytest.mark.parametrize(
     ("data", "message"),
     [
-        (b"{}", "does not begin"),
-        (MAGIC + b"\xff", "cut short"),
-        (MAGIC + b"\x0a\x05ab", "cut short"),
-        (body("v1", "Pod", b"\x0a\xff\x01x"), "cut short"),
-        (body("v1", "Pod", message((1, 7))), "bytes were expected"),
+        (b"{}", "lacks the Kubernetes protobuf prefix"),
+        (MAGIC + b"\xff", "truncated"),
+        (MAGIC + b"\x0a\x05ab", "truncated"),
+        (body("v1", "Pod", b"\x0a\xff\x01x"), "truncated"),
+        (body("v1", "Pod", message((1, 7))), "expected a length-delimited field"),
         (body("v1", "ConfigMap", message((1, message((1, b"\xff"))))), "not a protobuf-encoded object"),
     ],
 )
@@ -278,7 +278,7 @@ def test_what_is_no_object_is_refused(data: bytes, message: str) -> None:
 
 
 def test_clients_learn_that_a_kind_takes_json_alone() -> None:
-    with pytest.raises(ApiError, match="not known: send JSON") as refused:
+    with pytest.raises(ApiError, match=r"not supported for kind .*: send JSON") as refused:
         to_json(body("example.com/v1", "Thing", b""))
     assert refused.value.code == 415  # upon which Go's clients send it again as JSON
 

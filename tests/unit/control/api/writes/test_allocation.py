@@ -59,7 +59,7 @@ async def test_every_address_of_the_range_can_be_had_and_then_none(api):
     assert len({one["spec"]["clusterIP"] for one in made}) == 14
     with pytest.raises(ApiError) as refused:
         await client.create(service("more"))
-    assert "every address of 10.9.0.0/28 is allocated" in refused.value.message
+    assert "10.9.0.0/28 has no free addresses" in refused.value.message
 
 
 async def test_a_wish_is_granted_once(api):
@@ -167,7 +167,7 @@ async def test_a_range_that_is_taken_is_refused(api):
     await api.client.create(node("a", podCIDR="10.244.7.0/24"))
     with pytest.raises(ApiError) as refused:
         await api.client.create(node("b", podCIDR="10.244.7.0/24"))
-    assert "another node holds this range" in refused.value.message
+    assert "already allocated to another node" in refused.value.message
 
 
 async def test_without_a_free_range_the_error_gives_the_remedy(api):

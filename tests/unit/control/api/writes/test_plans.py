@@ -303,7 +303,7 @@ async def test_a_write_of_which_nobody_knows_is_never_called_repeatable(api):
     api.store.commit = overtaken_then_lost
     error = await refusal(api.client.patch("configmaps", "a", {"data": {"k": "v"}}))
     assert error.reason == "Timeout"
-    assert "may or may not be applied" in error.message
+    assert "may or may not have been applied" in error.message
 
 
 async def test_a_refusal_made_on_an_old_state_is_not_returned(api):

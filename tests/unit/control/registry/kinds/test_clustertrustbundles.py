@@ -35,7 +35,7 @@ def test_certificates_of_authorities_are_taken_with_words_between_them(client: A
         (FIRST + ROOT.key.decode(), "must be certificates, found"),
         (
             FIRST + AUTHORITY.issue_user("jane", ()).certificate.decode(),
-            "entry 1 is not the certificate of an authority",
+            "entry 1 is not a CA certificate",
         ),
     ],
 )
