@@ -1,4 +1,4 @@
-"""How a member runs: the flags of `steer-control run`, checked against each other before anything starts."""
+"""A member's configuration: the flags of `steer-control run`, validated before anything starts."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class OidcConfig:
     required_claims: Mapping[str, str] = field(default_factory=dict)
 
     def check(self) -> None:
-        """Raises ConfigError, naming the flag."""
+        """Validate the flags. Raises ConfigError, naming the flag."""
         if not self.issuer_url.startswith("https://"):
             raise ConfigError(f"--oidc-issuer-url {self.issuer_url!r} must begin with https://")
         if not self.client_id:
@@ -137,7 +137,7 @@ class MemberConfig:
         return self.bootstrap_listen or f"{_host(self.grpc_listen)}:{self.grpc_port + BOOTSTRAP_PORT_OFFSET}"
 
     def check(self) -> None:
-        """Raises ConfigError for the first thing that is wrong."""
+        """Validate the flags. Raises ConfigError for the first thing that is wrong."""
         check_name("--name", self.name)
         self._check_store()
         if self.raft_listen or self.store == EMBEDDED:
@@ -303,7 +303,7 @@ def _port(address: str) -> int:
 
 
 def check_name(what: str, name: str) -> None:
-    """Raises ConfigError unless this is a valid member name."""
+    """Validate a member name. Raises ConfigError unless this is a valid member name."""
     if not _NAME.fullmatch(name):
         raise ConfigError(
             f"{what} {name!r}: a member name must consist of 1 to 52 lowercase letters, digits and '-', and must "
@@ -312,7 +312,7 @@ def check_name(what: str, name: str) -> None:
 
 
 def check_address(flag: str, address: str) -> None:
-    """Raises ConfigError unless the address is host:port."""
+    """Validate an address. Raises ConfigError unless the address is host:port."""
     host, _, port = address.rpartition(":")
     if not host or not port.isdecimal() or not 0 <= int(port) <= 65535:
         raise ConfigError(f"{flag} {address!r} is not HOST:PORT")

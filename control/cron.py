@@ -1,4 +1,4 @@
-"""Cron lines: their grammar, and the times that they name.
+"""Parses cron schedules and computes their run times.
 
 Five fields (minute, hour, day of month, month, day of week), the @-names, and `@every DURATION`, as robfig/cron's
 standard parser reads them. A day matches when both day fields allow it, or, when neither is `*`, when either does

@@ -1,4 +1,4 @@
-"""A client's stream to a pod, the same for gRPC (in the session service) and REST (in the API)."""
+"""A client's bidirectional stream to a pod, shared by gRPC and REST."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-REMEMBERED = 4096  # series kept in memory; a forgotten one begins again with count 1
+SERIES_CACHE_SIZE = 4096  # series kept in memory; a forgotten one begins again with count 1
 SIMILAR = 10  # different messages per object and reason before they are combined (client-go's figure)
 SIMILAR_WINDOW_S = 600.0
 BURST = 25  # events about one object at once, then one per REFILL_S (client-go's figures)
@@ -249,6 +249,6 @@ def _recent(cache: OrderedDict[Any, Any], key: Any) -> Any:
     found = cache.get(key)
     if found is not None:
         cache.move_to_end(key)
-    elif len(cache) >= REMEMBERED:
+    elif len(cache) >= SERIES_CACHE_SIZE:
         cache.popitem(last=False)
     return found

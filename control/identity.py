@@ -34,7 +34,9 @@ REQUEST_KEY: Final = "steersman-request"  # a fresh uid per forwarded creation, 
 
 
 class Caller(msgspec.Struct, frozen=True):
-    """Attributes:
+    """The authenticated user of a request.
+
+    Attributes:
     user: the name; `system:anonymous` when no certificate was shown.
     groups: what the user belongs to.
     via: the member that forwarded the call, if one did.

@@ -1,4 +1,4 @@
-"""`steer-control`: run a member of the control plane, make its certificates."""
+"""The `steer-control` command: runs a control plane member and manages its certificates."""
 
 from __future__ import annotations
 

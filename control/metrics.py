@@ -1,4 +1,4 @@
-"""What Prometheus sees of a control-plane member.
+"""The Prometheus metrics of a control plane member.
 
 What concerns the whole process (gRPC's calls, scheduler, controllers) is on prometheus-client's default registry;
 what belongs to one member (Raft, store, REST's requests: `api/rest/metrics`) is on a registry of the member's, so that

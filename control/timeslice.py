@@ -1,4 +1,4 @@
-"""Work in slices: heartbeats, consensus and health share the event loop with everything else, and never wait for long work.
+"""Splits long work into time slices, so that it does not delay heartbeats, Raft and health checks on the event loop.
 
 A task with much to do gives the loop back after a slice, and waits until it is resumed: one such task in each
 turn of the loop, however many there are. So a turn takes a slice and what short work there is.

@@ -1,4 +1,4 @@
-"""Admission: what every write passes between decoding and preparation.
+"""Admission control: the plug-ins that mutate and validate every write after it is decoded.
 
     request = Request(operation, resource, document, old, subresource, caller)
     admit(request, view)        # completes request.document in place, or raises the first refusal
@@ -73,7 +73,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
 # need few steps.
 _PODS = ("pods", "")
 _CLAIMS = ("persistentvolumeclaims", "")
-ABOUT: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
+RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     nodetaint.admit: frozenset((("nodes", ""),)),
     serviceaccount.admit: frozenset((_PODS,)),
     serviceaccount.validate: frozenset((_PODS,)),
@@ -102,10 +102,14 @@ def _about(
     idle = set() if by_agent else {noderestriction.admit}
     if operation == UPDATE:
         idle.add(namespacelifecycle.admit)
-    return tuple(step for step in steps if step not in idle and (step not in ABOUT or (plural, group) in ABOUT[step]))
+    return tuple(
+        step
+        for step in steps
+        if step not in idle and (step not in RESOURCES_BY_STEP or (plural, group) in RESOURCES_BY_STEP[step])
+    )
 
 
-def concerned(
+def applicable_steps(
     steps: tuple[Step, ...], operation: str, resource: Resource, user: str, subresource: str = ""
 ) -> tuple[Step, ...]:
     """The steps of `MUTATING` or `VALIDATING` that apply to a user's request: for most writes, one or none."""
@@ -119,7 +123,7 @@ def admit(request: Request, view: View) -> None:
         ApiError: the first refusal.
     """
     run(
-        concerned(MUTATING, request.operation, request.resource, request.caller.user, request.subresource),
+        applicable_steps(MUTATING, request.operation, request.resource, request.caller.user, request.subresource),
         request,
         view,
     )
@@ -132,7 +136,7 @@ def validate(request: Request, view: View) -> None:
         ApiError: the first refusal.
     """
     run(
-        concerned(VALIDATING, request.operation, request.resource, request.caller.user, request.subresource),
+        applicable_steps(VALIDATING, request.operation, request.resource, request.caller.user, request.subresource),
         request,
         view,
     )
@@ -151,7 +155,7 @@ __all__ = [
     "Step",
     "View",
     "admit",
-    "concerned",
+    "applicable_steps",
     "run",
     "validate",
 ]

@@ -1,4 +1,4 @@
-"""The steps that every write passes: small functions that complete a document or refuse the request with a reason.
+"""The admission chain: small functions that each mutate a document or reject the request with a reason.
 
 A step is a pure function `(request, view) -> ApiError | None`. It may complete `request.document` in place; it reads
 nothing but its arguments. The API reads beforehand what `View` holds, in the state that the write is planned on, and lets

@@ -1,6 +1,4 @@
-"""The ingress class of an Ingress that names none: the newest one that is marked as the default. Source: Kubernetes'
-DefaultIngressClass.
-"""
+"""DefaultIngressClass admission: an Ingress without a class gets the newest class that is marked as the default."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""LimitRanger: default resources for containers, and the least and most that a pod, container or claim may request.
+"""LimitRanger admission: default container resources, and minimum and maximum resources of pods, containers and claims.
 
 Defaults go in at creation; bounds hold at creation, and at changes of a claim's size or a pod's resources. What was filled
 in is recorded in the pod's annotation. Source: Kubernetes' LimitRanger.
@@ -11,7 +11,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, Request, View
-from control.registry.kinds.pods.amounts import Amounts, of_pod, parsed, shown
+from control.registry.kinds.pods.amounts import Amounts, format_quantity, of_pod, parsed
 from steersman.errors import ApiError
 
 ANNOTATION: Final = "kubernetes.io/limit-ranger"
@@ -118,4 +118,4 @@ def _above(value: Decimal, bound: Decimal) -> bool:
 
 
 def _plain(value: Decimal) -> str:
-    return shown(value, "Ki" if value >= 1024 and value % 1024 == 0 else "")
+    return format_quantity(value, "Ki" if value >= 1024 and value % 1024 == 0 else "")

@@ -1,4 +1,6 @@
-"""Namespace life cycle: nothing new in a namespace that is missing or terminating; some namespaces cannot be deleted."""
+"""NamespaceLifecycle admission: rejects objects in missing or terminating namespaces, and protects system
+namespaces.
+"""
 
 from __future__ import annotations
 

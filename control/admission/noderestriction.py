@@ -1,4 +1,4 @@
-"""NodeRestriction: an agent writes what is its own, and nothing else.
+"""NodeRestriction admission: a node agent may modify only its own Node and the objects bound to it.
 
 The node authorizer let the request through by its resource; here its content is checked. An agent's own are: its Node
 (not the taints and labels that keep pods away from it), the status, removal and eviction of pods bound to it, mirror

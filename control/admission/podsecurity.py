@@ -12,7 +12,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
-from control.admission.podsecuritystandards.policy import PREFIX, LevelVersion, PodSecurityConfig, Policy, policy_of
+from control.admission.podsecuritystandards.policy import (
+    PREFIX,
+    LevelVersion,
+    PodSecurityConfig,
+    PodSecurityLevels,
+    policy_of,
+)
 from control.admission.podsecuritystandards.standards import PRIVILEGED, violations
 from control.registry.fielderrors import ErrorList, keyed
 from steersman.errors import ApiError, invalid
@@ -154,7 +160,7 @@ def _refuses_more(new: LevelVersion, old: LevelVersion) -> bool:
     return not (new.rank <= old.rank and new.version == old.version)
 
 
-def _ignored(name: str, policy: Policy, labels: Mapping[str, str]) -> str:
+def _ignored(name: str, policy: PodSecurityLevels, labels: Mapping[str, str]) -> str:
     levels = {mode: getattr(policy, mode) for mode in ("enforce", "audit", "warn")}
     message = ", ".join(
         f"{mode}={demand}"

@@ -1,4 +1,4 @@
-"""Priority: the number behind a pod's priority class, and whether the pod may push others off a node.
+"""Priority admission: sets a pod's priority and preemption policy from its PriorityClass.
 
 A pod that names no class is of the one that is marked as the default (of several the lowest); without any it has 0. Source:
 Kubernetes' Priority admission.

@@ -1,4 +1,4 @@
-"""ResourceQuota: what objects count for, and whether a namespace has room for them.
+"""ResourceQuota admission: computes an object's usage and checks it against the namespace's quotas.
 
 Pure: the API (`control.api.writes.quota`) keeps each quota's `status.used` in the very transaction that writes what
 it counts, so that concurrent creations never use more than there is, and what is removed is given back at once. The
@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from control.registry import Document, Resource
 from control.registry.kinds.persistentvolumes import class_of
-from control.registry.kinds.pods.amounts import Amounts, of_pod, shown
+from control.registry.kinds.pods.amounts import Amounts, format_quantity, of_pod
 from control.registry.kinds.pods.lifecycle import FINISHED, qos_class
 from control.registry.kinds.quotas import COMPUTE, STORAGE, STORAGE_CLASS_SUFFIX
 from steersman import quantity
@@ -163,7 +163,7 @@ def counted(quota: Mapping[str, Any], resources: Iterable[Resource], objects: Ob
                 for name, amount in usage(resource, document).items():
                     if name in total:
                         total[name] += amount
-    return {"hard": dict(hard), "used": {name: shown(total[name], hard[name]) for name in hard}}
+    return {"hard": dict(hard), "used": {name: format_quantity(total[name], hard[name]) for name in hard}}
 
 
 def _may_count(resource: Resource, hard: Mapping[str, Any]) -> bool:
@@ -209,13 +209,16 @@ def charged(
     over = [name for name in names if delta[name] > 0 and held[name] + delta[name] > quantity.parse(hard[name])]
     if over and after is not None and not force:
         amounts = {
-            "requested": {name: shown(delta[name], hard[name]) for name in over},
+            "requested": {name: format_quantity(delta[name], hard[name]) for name in over},
             "used": {name: used.get(name, "0") for name in over},
             "limited": {name: hard[name] for name in over},
         }
         text = ", ".join(f"{key}: {','.join(f'{n}={v}' for n, v in values.items())}" for key, values in amounts.items())
         return _refused(resource, after, f"exceeded quota: {quota['metadata']['name']}, {text}")
-    new_used = {**used, **{name: shown(max(held[name] + delta[name], Decimal(0)), hard[name]) for name in names}}
+    new_used = {
+        **used,
+        **{name: format_quantity(max(held[name] + delta[name], Decimal(0)), hard[name]) for name in names},
+    }
     return {**quota, "status": {**status, "used": new_used}}
 
 

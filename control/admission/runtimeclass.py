@@ -1,4 +1,4 @@
-"""Runtime classes: what a pod's runtime itself uses, and which nodes have it. Source: Kubernetes' RuntimeClass admission."""
+"""RuntimeClass admission: adds the overhead and scheduling constraints of its RuntimeClass to a pod."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Service accounts: whom a pod runs as, and the token with which it authenticates.
+"""ServiceAccount admission: sets a pod's service account and mounts its token.
 
 A pod that names no account runs as its namespace's `default`; the account must exist. Unless pod or account say no, every
 container gets, at the path where clients look for it, a projected volume of a token (fetched and renewed by the

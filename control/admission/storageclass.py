@@ -1,6 +1,4 @@
-"""Claims: the storage class of one that names none, and which may grow. Source: Kubernetes' DefaultStorageClass and
-PersistentVolumeClaimResize.
-"""
+"""DefaultStorageClass and PersistentVolumeClaimResize admission: defaults a claim's class, and checks its expansion."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Linearizable reads at the price of one round among the members for many readers.
+"""Linearizable reads: concurrent readers share one round trip between the members.
 
 A reader must not share a barrier that began before it came: a write acknowledged in between might be missed. So readers
 that arrive while one is under way wait for the next one, together.

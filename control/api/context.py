@@ -1,4 +1,4 @@
-"""What every handler works with."""
+"""The dependencies that all API handlers share."""
 
 from __future__ import annotations
 
@@ -26,7 +26,9 @@ if TYPE_CHECKING:
     from control.api.selection import Selection
     from control.api.virtual import SubresourceAction, Virtual
 
-GRANTING: Final = frozenset((certificates.GROUP, rbac.GROUP))  # groups with kinds that hand out rights
+PERMISSION_GRANTING_GROUPS: Final = frozenset(
+    (certificates.GROUP, rbac.GROUP)
+)  # groups with kinds that hand out rights
 CACHED_NAMESPACES: Final = 10_000  # above this the cache is cleared, which also drops deleted ones
 
 INDEXED_AT_ONCE = 200  # objects: about 2 ms
@@ -139,7 +141,9 @@ class ApiContext:
         subresource: str = "",
         selection: Selection | None = None,
     ) -> None:
-        """Raises ApiError Forbidden when the caller may not. A list or a watch says what it selects: agents may read
+        """Authorize a request.
+
+        Raises ApiError Forbidden when the caller may not. A list or a watch says what it selects: agents may read
         their pods.
         """
         scope = namespace if resource.namespaced else name if resource is NAMESPACES else ""
@@ -151,8 +155,11 @@ class ApiContext:
     def require_grant(
         self, caller: Caller, resource: Resource, document: Document, old: Document | None, subresource: str = ""
     ) -> None:
-        """Raises ApiError Forbidden when a write would hand out rights that the caller does not hold."""
-        if resource.group not in GRANTING:
+        """Prevent privilege escalation.
+
+        Raises ApiError Forbidden when a write would hand out rights that the caller does not hold.
+        """
+        if resource.group not in PERMISSION_GRANTING_GROUPS:
             return
         authorizer = self.authorizer
         refused = signers.refusal(authorizer, caller, resource, document, old, subresource)
@@ -166,7 +173,9 @@ class ApiContext:
     def require_own(
         self, caller: Caller, resource: Resource, namespace: str, name: str, subresource: str, body: Document
     ) -> None:
-        """Raises ApiError Forbidden when an agent acts through a subresource on what is not its own: on a token for
+        """Apply the node restriction to a subresource.
+
+        Raises ApiError Forbidden when an agent acts through a subresource on what is not its own: on a token for
         others' pods.
         """
         if caller.node:

@@ -1,4 +1,4 @@
-"""Between stored bytes and the documents of a version.
+"""Converts between stored bytes and the documents of an API version.
 
 Most kinds have one version, whose bytes are stored and shown as they are: for them everything here returns its argument
 after checking `Resource.served_as_stored`. For the others (further versions of a built-in kind, custom resources) a
@@ -95,7 +95,7 @@ async def to_stored(resource: Resource, document: Document) -> Encoded:
     return Encoded(*registry.encode(await resource.conversion.to_storage(registry.copy(document))), shown)
 
 
-async def between(document: Document, source: Resource, target: Resource) -> Document:
+async def convert_version(document: Document, source: Resource, target: Resource) -> Document:
     """A document of one version of its kind in another one; the argument stays as it is. Raises ApiError."""
     document = registry.copy(document)
     if source is target:

@@ -35,8 +35,8 @@ def from_store(error: StoreError) -> ApiError:
             return no_leader(error.leader, str(error))
         case CompactedError():
             return expired(
-                f"too old resource version: {error.revision} (revisions {error.oldest}{since(error)} and newer are "
-                f"available): list again"
+                f"too old resource version: {error.revision} (revisions {error.oldest}{oldest_revision_time(error)} "
+                "and newer are available): list again"
             )
         case FutureRevisionError():
             # Clients' caches recognize it by its cause, and list again without a revision.
@@ -57,7 +57,7 @@ def from_store(error: StoreError) -> ApiError:
     return ApiError("InternalError", f"the store failed: {error}")
 
 
-def since(error: CompactedError) -> str:
+def oldest_revision_time(error: CompactedError) -> str:
     """Write the oldest revision's time as ` of TIME`; nothing when it is not known."""
     return f" of {rfc3339(error.since)}" if error.since is not None else ""
 

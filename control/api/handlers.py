@@ -184,7 +184,7 @@ class Handlers:
         self, request: pb.UndoRequest, caller: Caller, write: undoing.Write | None = None
     ) -> pb.UndoResponse:
         """Take a change back. `write` carries writes to the leader; None: that is this member."""
-        return await undoing.undone(self.reasons, request, caller, write or partial(self.batch, caller=caller))
+        return await undoing.undo_change(self.reasons, request, caller, write or partial(self.batch, caller=caller))
 
     async def batch(self, request: pb.BatchRequest, caller: Caller) -> pb.BatchResponse:
         """Carry out many independent writes; each has its own outcome."""

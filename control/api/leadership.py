@@ -1,4 +1,4 @@
-"""Who leads, as the API sees it: writes are decided by the leader only."""
+"""Tracks the current leader for the API. Only the leader handles writes."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The SDK's transport without a wire: straight to the handlers of the same member.
+"""An in-process SDK transport that calls the handlers of the same member directly.
 
-Controllers, scheduler and gateway use the ordinary client over this, so they could run in another process with no
+Controllers, scheduler and sessions use the ordinary client over this, so they could run in another process with no
 change. Writes fail with ServiceUnavailable when this member does not lead: they are never forwarded, because only the
 leader may make these decisions.
 """

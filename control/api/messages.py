@@ -1,4 +1,4 @@
-"""Stored bytes as wire messages, without decoding them.
+"""Wraps stored bytes in gRPC messages without decoding them.
 
 Stored documents begin with `{"metadata":{"resourceVersion":"REVISION","uid":"UID"` (the codec sees to it), so what the
 typed fields repeat is cut out of the bytes; the document itself is never touched.

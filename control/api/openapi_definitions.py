@@ -19,9 +19,9 @@ GVK: Final = "x-kubernetes-group-version-kind"
 QUANTITY: Final = "io.k8s.apimachinery.pkg.api.resource.Quantity"
 # a definition with the standard descriptions of apiVersion, kind and metadata
 ANY_KIND: Final = "io.k8s.api.core.v1.ConfigMap"
-PRESERVES: Final = "x-kubernetes-preserve-unknown-fields"
+PRESERVE_UNKNOWN_FIELDS: Final = "x-kubernetes-preserve-unknown-fields"
 NOT_IN_V2: Final = ("oneOf", "anyOf", "allOf", "not", "nullable", "default")
-BELOW: Final = ("properties", "items")
+NESTED_KEYWORDS: Final = ("properties", "items")
 INT_OR_STRING: Final = "io.k8s.apimachinery.pkg.util.intstr.IntOrString"
 
 
@@ -106,7 +106,7 @@ class Definitions:
         else:
             self._found[name] = self._clean(self._published.raw(name))
             for key, place in self._found[name].get("properties", {}).items() if self._v3 else ():
-                if values := enums.known().get((name, key)):
+                if values := enums.enum_values().get((name, key)):
                     place["enum"] = list(values)
 
     def _int_or_string(self) -> Document:
@@ -158,7 +158,7 @@ class Definitions:
 
     def _custom(self, schema: Mapping[str, Any]) -> Document:
         """A custom kind's schema, with what every object has beside it."""
-        if not self._v3 and schema.get(PRESERVES):
+        if not self._v3 and schema.get(PRESERVE_UNKNOWN_FIELDS):
             return {"type": "object"}  # kubectl would treat any listed properties as the complete list
         converted = self._place(schema)
         if converted.get("type", "object") != "object":
@@ -195,7 +195,7 @@ def _in_v2(schema: Mapping[str, Any]) -> Document:
     """
     kept = {key: value for key, value in schema.items() if key not in NOT_IN_V2}
     if _is_open(schema):
-        kept = {key: value for key, value in kept.items() if key not in BELOW}
+        kept = {key: value for key, value in kept.items() if key not in NESTED_KEYWORDS}
         if schema.get("nullable") or schema.get("type") in ("object", "array"):
             kept.pop("type", None)
     if "required" in kept:  # to kubectl a null is a field that is missing
@@ -209,7 +209,7 @@ def _in_v2(schema: Mapping[str, Any]) -> Document:
 
 def _is_open(schema: Mapping[str, Any]) -> bool:
     """Whether listing a schema node's fields in OpenAPI v2 would make kubectl refuse values that the node allows."""
-    return bool(schema.get(PRESERVES) or schema.get("nullable"))
+    return bool(schema.get(PRESERVE_UNKNOWN_FIELDS) or schema.get("nullable"))
 
 
 def definition_name(resource: Resource) -> str:
@@ -219,7 +219,7 @@ def definition_name(resource: Resource) -> str:
     return ".".join([*reversed(resource.group.split(".")), resource.version, resource.kind])
 
 
-def described(resource: Resource) -> bytes:
+def component_schemas(resource: Resource) -> bytes:
     """The components/schemas of an OpenAPI 3.0 document, as JSON, as far as one kind refers to them."""
     definitions = Definitions("#/components/schemas/", v3=True)
     definitions.of(resource)

@@ -1,4 +1,4 @@
-"""Bug reports: what happened lately, as one file that decisions can be replayed from (`control.simulation.replay`).
+"""Bug reports: recent history as one file, from which `control.simulation.replay` replays decisions.
 
 The file holds the state at a point in time and every write since, with who made it and why, just as the log has them.
 Values of Secrets are replaced by a marker that is the same for the same value, so that a change can be seen, but
@@ -33,7 +33,7 @@ from steersman.errors import ApiError
 from steersman.frames import framed
 
 FORMAT: Final = 1
-USUAL: Final = "10m"
+DEFAULT_SINCE: Final = "10m"
 SECRETS: Final = "/core/secrets/"
 
 
@@ -65,7 +65,7 @@ class Reports:
         if kept is None:
             raise ApiError("MethodNotAllowed", "this cluster's store does not keep history: there is nothing to report")
         try:
-            after = (await HistoryReader(context).at(since or USUAL)).revision
+            after = (await HistoryReader(context).at(since or DEFAULT_SINCE)).revision
         except ApiError as error:
             if since or error.reason != "Expired":
                 raise

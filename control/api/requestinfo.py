@@ -1,4 +1,4 @@
-"""Paths: what a URL addresses, following Kubernetes' rules for request info. No I/O.
+"""Parses a URL path into the resource that it addresses, following Kubernetes' RequestInfo rules. No I/O.
 
     /api/v1/…                             the core group
     /apis/GROUP/VERSION/…                 all others

@@ -1,4 +1,4 @@
-"""What other schedulers ask of the leader: pods that wait for them, room, bindings.
+"""The API for external schedulers: pending pods, free node capacity and bindings.
 
 They need the rights of any scheduler: to list pods and nodes, and to create pods/binding.
 """

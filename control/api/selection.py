@@ -43,7 +43,7 @@ class Selection:
     """
 
     def __init__(self, resource: Resource, labels: str, field_selector: str) -> None:
-        """Raises ApiError 400 for a selector that cannot be parsed or names an unknown field."""
+        """Parse the selectors. Raises ApiError 400 for a selector that cannot be parsed or names an unknown field."""
         try:
             self.labels = selectors.parse(labels)
             parsed = selectors.parse_fields(field_selector)

@@ -33,9 +33,9 @@ from steersman.frames import read_frame, write_frame
 from steersman.v1 import simulation_pb2 as pb
 
 AT_ONCE: Final = 2  # concurrent simulations per member; further callers are asked to retry
-ANSWER_S: Final = 60.0  # for one answer
+RESPONSE_TIMEOUT_S: Final = 60.0  # for one answer
 LIFETIME_S: Final = 300.0  # for all answers together, including the caller's own pauses
-PROCESSOR_S: Final = 120  # that a process may compute
+CPU_LIMIT_S: Final = 120  # that a process may compute
 MEMORY: Final = 1 << 30  # bytes that it may take, and
 MEMORY_PER_BYTE: Final = 12  # so many times what is stored: views, indexes and a second state beside the copy
 PAGE: Final = 1_000  # objects read in one turn of the event loop: about a millisecond
@@ -59,7 +59,7 @@ class Start(msgspec.Struct, frozen=True):
     revision: int
     settings: Settings = Settings()
     seed: int = 1
-    processor_s: int = PROCESSOR_S
+    processor_s: int = CPU_LIMIT_S
     memory: int = MEMORY
     nodes: int = 0  # that a cluster without any state begins with
 
@@ -137,11 +137,13 @@ class Simulations:
     async def _bounded(self, process: _Process, ask: Callable[..., bytes], *arguments: Any) -> bytes:
         """An answer of the process, which is ended when it takes too long. Raises ApiError."""
         try:
-            async with asyncio.timeout(ANSWER_S):
+            async with asyncio.timeout(RESPONSE_TIMEOUT_S):
                 return await self._in_thread(ask, *arguments)
         except TimeoutError:
             process.kill()
-            raise ApiError("Timeout", f"the simulation was stopped: it did not respond within {ANSWER_S:g} s") from None
+            raise ApiError(
+                "Timeout", f"the simulation was stopped: it did not respond within {RESPONSE_TIMEOUT_S:g} s"
+            ) from None
         except (OSError, EOFError):
             raise ApiError("InternalError", f"the simulation exited: {process.end()}") from None
 
@@ -180,7 +182,7 @@ class _Process:
             if code == OUT_OF_MEMORY:
                 return "it exceeded its memory limit"
             if code < 0:
-                return f"signal {-code}, possibly for exceeding the CPU time limit of {PROCESSOR_S} s"
+                return f"signal {-code}, possibly for exceeding the CPU time limit of {CPU_LIMIT_S} s"
         return "see this member's log for details"
 
     def kill(self) -> None:

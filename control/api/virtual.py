@@ -1,4 +1,4 @@
-"""What is answered without being stored: virtual resources, and subresources that act.
+"""Virtual resources and action subresources, whose responses are computed and never stored.
 
 A virtual resource (a review, a component's status, a metric) has no keys: each request is answered by a `Virtual`,
 which the member registers in `ApiContext.virtuals` under the resource's prefix. A subresource that does more than

@@ -54,7 +54,7 @@ class CertificateAuthority:
     """Signs certificates. Holds the CA's private key in memory."""
 
     def __init__(self, certificate_pem: bytes, key_pem: bytes, clock: Clock) -> None:
-        """Raises CertificateError when the two are not a CA's."""
+        """Load a CA from its certificate and key. Raises CertificateError when the two are not a CA's."""
         self._clock = clock
         self.certificate_pem = certificate_pem
         self._certificate = load_certificate(certificate_pem, "the CA's certificate")

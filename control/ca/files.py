@@ -1,4 +1,4 @@
-"""Where keys and certificates are kept: a folder of a host, readable by its owner only.
+"""The PKI directory: keys and certificates on a host, readable only by their owner.
 
     ca.crt ca.key            the CA; members hold its key too, so that any leader can sign for nodes
     member.crt member.key    of a control-plane member; member.crt is followed by the CA's certificate, so that the chain
@@ -56,7 +56,7 @@ class PkiFolder:
         return encryption_keys.decode(self.read(self.encryption_keys), str(self.encryption_keys))
 
     def read(self, path: Path) -> bytes:
-        """Raises CertificateError, saying how the file is made."""
+        """Read a certificate or key file. Raises CertificateError, saying how the file is made."""
         try:
             return path.read_bytes()
         except OSError as error:

@@ -73,7 +73,7 @@ class NodeKeys:
         self._store = store
 
     async def get(self, node: str) -> KeyRecord | None:
-        """Raises StoreError."""
+        """Read the record of a node's key. Raises StoreError."""
         stored = await self._store.get(PREFIX + node)
         return msgspec.json.decode(stored.value, type=KeyRecord) if stored else None
 

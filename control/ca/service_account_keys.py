@@ -104,7 +104,7 @@ class KeyRing:
     """The keys of a PKI folder, read again when the file changes. What cannot be read leaves the keys as they were."""
 
     def __init__(self, folder: Path) -> None:
-        """Raises CertificateError."""
+        """Load the signing keys. Raises CertificateError."""
         self._folder = folder
         self._stamp = self._file_stamp()
         self._keys = load(folder)

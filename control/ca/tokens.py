@@ -1,4 +1,4 @@
-"""Join tokens, by which a host becomes a node.
+"""Join tokens, with which new nodes authenticate to get their certificates.
 
 A token is `ID.SECRET`. The store keeps, at `/bootstrap/tokens/ID`, the secret's SHA-256, when it expires, and how many
 uses are left; the secret is shown once, to its creator, and has 80 random bits, so a plain hash is enough. A use
@@ -31,7 +31,7 @@ MAX_TTL_S: Final = 10 * 365 * 24 * 3600
 INSTALLERS_TTL_S: Final = 365 * 24 * 3600
 UNLIMITED: Final = -1
 ID_LENGTH, SECRET_LENGTH = 6, 16
-RACES: Final = 16  # lost compare-and-puts before giving up: so many nodes at once with one token
+MAX_CONFLICT_RETRIES: Final = 16  # lost compare-and-puts before giving up: so many nodes at once with one token
 
 _PATTERN = re.compile(rf"([a-z0-9]{{{ID_LENGTH}}})\.([a-z0-9]{{{SECRET_LENGTH}}})")
 
@@ -52,7 +52,9 @@ _decoder = msgspec.json.Decoder(_Stored)
 
 @dataclass(frozen=True, slots=True)
 class TokenInfo:
-    """Attributes:
+    """A join token as clients see it.
+
+    Attributes:
     id: the public half.
     token: the whole token; only known when it was just made, else the id.
     uses_left: UNLIMITED, or how often it may still be used.
@@ -142,12 +144,12 @@ class JoinTokens:
         return len(ended)
 
     async def check(self, token: str) -> None:
-        """Raises TokenError when a use of the token would be refused now."""
+        """Validate a token without using it. Raises TokenError when a use of the token would be refused now."""
         await self._present(token)
 
     async def use(self, token: str, user: str) -> None:
         """Count one use of a token for `user`. Raises TokenError: it is unknown, wrong, expired or used up."""
-        for _ in range(RACES):
+        for _ in range(MAX_CONFLICT_RETRIES):
             kv, stored = await self._present(token)
             if stored.uses_left == UNLIMITED:
                 return

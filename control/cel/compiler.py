@@ -39,7 +39,7 @@ from control.cel.syntax import (
     parse,
     qualified,
 )
-from control.cel.types import BOOL, DYN, INT, NULL, Type, fits, joined, kind_of, list_of, map_of
+from control.cel.types import BOOL, DYN, INT, NULL, Type, is_assignable, joined, kind_of, list_of, map_of
 from control.cel.values import NONE, CostError, EvaluationError, Optional, UInt
 
 BUDGET: Final = 1_000_000  # steps of one program's run: about half a second on one core at the very worst
@@ -144,7 +144,7 @@ def compile_expression(
     except RecursionError:
         raise CompileError(source, 0, "the expression is nested too deeply") from None
     wanted = (result,) if isinstance(result, Type) else tuple(result)
-    if not any(fits(one, found, {}) for one in wanted):
+    if not any(is_assignable(one, found, {}) for one in wanted):
         raise ResultTypeError(source, f"must evaluate to {' or '.join(map(str, wanted))}")
     cost = estimate(tree, compiler.types, size_of) if size_of is not None else 0
     return Program(source, found, frozenset(compiler.used), tuple(variables), compiler.size, code, cost)
@@ -323,7 +323,7 @@ class _Compiler:
             if optional:
                 kind = kind.args[0] if kind.kind == "optional" else DYN
             wanted = root.fields.get(name, DYN)
-            if not fits(wanted, kind, {}):
+            if not is_assignable(wanted, kind, {}):
                 raise self.error(value, f"expected type of field '{name}' is '{wanted}' but provided type is '{kind}'")
             inner = kind.item if kind.kind == "list" else kind
             if not root.fields and inner.kind == "object" and inner.name != f"{tree.name}.{name}":
@@ -428,7 +428,7 @@ class _Compiler:
     def equality(self, tree: Call) -> tuple[Type, Code]:
         left_type, left = self.of(tree.args[0])
         right_type, right = self.of(tree.args[1])
-        if not fits(left_type, right_type, {}) and not fits(right_type, left_type, {}):
+        if not is_assignable(left_type, right_type, {}) and not is_assignable(right_type, left_type, {}):
             raise self.error(tree, _no_overload(tree.function, (left_type, right_type)))
         negated = tree.function == "_!=_"
         declared = left_type.list_type or right_type.list_type
@@ -453,7 +453,7 @@ class _Compiler:
                 good, item = key_type.kind in ("int", "uint", "double", "dyn"), holder.item
             case "map":
                 good, item = (
-                    fits(holder.args[0], key_type, {}) or key_type.kind in ("int", "uint", "double"),
+                    is_assignable(holder.args[0], key_type, {}) or key_type.kind in ("int", "uint", "double"),
                     holder.item,
                 )
             case "dyn":
@@ -499,7 +499,7 @@ class _Compiler:
         for overload in overloads:
             bound: dict[str, Type] = {}
             if len(overload.params) == len(given) and all(
-                fits(wanted, kind, bound) for wanted, kind in zip(overload.params, given, strict=True)
+                is_assignable(wanted, kind, bound) for wanted, kind in zip(overload.params, given, strict=True)
             ):
                 result = overload.result
                 fitting.append((overload, types.bind(result, bound)))

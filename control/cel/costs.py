@@ -1,4 +1,4 @@
-"""How much an expression may cost at the very most, known before it ever runs.
+"""Estimates the worst-case cost of an expression before it runs.
 
 Kubernetes refuses definitions whose rules might take too long, by an estimate that cel-go makes (checker/cost.go) with costs
 for Kubernetes' own functions (k8s.io/apiserver, cel/library/cost.go). This is the upper half of that estimate: steps for

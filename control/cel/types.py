@@ -18,7 +18,9 @@ from control.cel.values import EvaluationError, UInt, parse_duration_format, par
 
 @dataclass(frozen=True, eq=False, slots=True)
 class Type:
-    """Attributes:
+    """A CEL type.
+
+    Attributes:
     kind: "int", "string", …, "list", "map", "object", "optional", "dyn", "type", or a type parameter ("T", "K", "V").
     args: of a list or an optional the item's type; of a map the key's and the value's.
     name: what messages call a type of objects.
@@ -71,14 +73,14 @@ def optional_of(item: Type) -> Type:
     return Type("optional", (item,))
 
 
-def fits(wanted: Type, given: Type, bound: dict[str, Type]) -> bool:
+def is_assignable(wanted: Type, given: Type, bound: dict[str, Type]) -> bool:
     """Whether a value of type `given` may be used where `wanted` is expected; binds type parameters."""
     if wanted.kind in PARAMETERS:
         known = bound.get(wanted.kind)
         if known is None or known.kind == "dyn":
             bound[wanted.kind] = given
             return True
-        return fits(known, given, bound)
+        return is_assignable(known, given, bound)
     if wanted.kind == "dyn" or given.kind == "dyn":
         return True
     if wanted.kind != given.kind:
@@ -86,7 +88,7 @@ def fits(wanted: Type, given: Type, bound: dict[str, Type]) -> bool:
         return given.kind == "null" and wanted.kind in ("object", "timestamp", "duration", "optional")
     if wanted.kind == "object":
         return wanted is given or not wanted.name or wanted.name == given.name
-    return all(fits(one, other, bound) for one, other in zip(wanted.args, given.args, strict=True))
+    return all(is_assignable(one, other, bound) for one, other in zip(wanted.args, given.args, strict=True))
 
 
 def bind(result: Type, bound: Mapping[str, Type]) -> Type:
@@ -100,7 +102,7 @@ def bind(result: Type, bound: Mapping[str, Type]) -> Type:
 
 def joined(one: Type, other: Type) -> Type:
     """The type of a value that has either of two types."""
-    if one.kind == "dyn" or other.kind == "dyn" or not fits(one, other, {}):
+    if one.kind == "dyn" or other.kind == "dyn" or not is_assignable(one, other, {}):
         return other if one.kind == "null" else one if other.kind == "null" else DYN
     return one
 

@@ -1,4 +1,4 @@
-"""What values CEL knows beyond JSON's, and how values compare.
+"""The CEL value types that JSON lacks, and the equality of values.
 
 Booleans are not numbers in CEL (in Python they are), numbers of different types compare by value, and values of types
 that have nothing to do with each other are unequal, never an error.

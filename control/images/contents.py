@@ -1,4 +1,4 @@
-"""Contents by their digests: files in the member's data folder.
+"""Content-addressed blobs, stored as files in the member's data directory.
 
     sha256/HEX       whole and checked
     arriving/ID      uploads in progress; removed when the member starts
@@ -20,7 +20,7 @@ from typing import Final
 
 from steersman.clock import Clock, Entropy
 
-PIECE: Final = 256 << 10  # bytes: TLS encrypts one in a fraction of a millisecond
+CHUNK_BYTES: Final = 256 << 10  # bytes: TLS encrypts one in a fraction of a millisecond
 RESERVE: Final = 1 << 30  # bytes of the disk that stay free: the member's log is on it
 YOUNG_S: Final = 3600.0  # contents arrive before the name that keeps them, and may wait this long for it
 
@@ -31,7 +31,7 @@ class ContentError(Exception):
     """Contents can't be accepted; the message says why."""
 
 
-class NoRoomError(ContentError):
+class RegistryFullError(ContentError):
     """The registry is full, or the disk is."""
 
 
@@ -86,7 +86,7 @@ class Contents:
         file = await asyncio.to_thread(self._path(digest).open, "rb")
         try:
             await asyncio.to_thread(file.seek, offset)
-            while piece := await asyncio.to_thread(file.read, PIECE):
+            while piece := await asyncio.to_thread(file.read, CHUNK_BYTES):
                 yield piece
         finally:
             file.close()
@@ -110,17 +110,17 @@ class Contents:
         return self._coming.get(identity)
 
     async def check_room(self, more: int) -> None:
-        """Raises NoRoomError unless there is room for this many more bytes."""
+        """Check the available space. Raises NoRoomError unless there is room for this many more bytes."""
         used = await self.used()
         if used + more > self._limit:
-            raise NoRoomError(
+            raise RegistryFullError(
                 f"the cluster's image registry is full: {_gib(used)} of {_gib(self._limit)} GiB are used, and "
                 f"{_gib(more)} GiB more are needed. Delete images with `steer image remove`, or raise "
                 "`--image-storage` on the members"
             )
         free = shutil.disk_usage(self._whole).free
         if free - more < RESERVE:
-            raise NoRoomError(
+            raise RegistryFullError(
                 f"the disk of this member is nearly full: the remaining {_gib(free)} GiB are reserved for the Raft log"
             )
 

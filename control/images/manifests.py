@@ -1,4 +1,4 @@
-"""What a manifest names: an image's configuration and layers, or the manifests of several platforms."""
+"""Parses image manifests and indexes for the digests that they refer to."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ class ManifestError(Exception):
 
 
 class Manifest(NamedTuple):
-    """Attributes:
+    """The digests that an image manifest or index refers to.
+
+    Attributes:
     media_type: one of KNOWN.
     manifests: digests of the platforms' manifests, where it is an index.
     blobs: digests of configuration and layers.

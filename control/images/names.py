@@ -1,4 +1,4 @@
-"""Which contents an image's name stands for: `/images/NAME:TAG` in the store.
+"""Maps image names and tags to digests, under `/images/NAME:TAG` in the store.
 
 Any member reads them; the leader writes them. The newest write of a name counts, as with every registry.
 """
@@ -16,7 +16,9 @@ PREFIX: Final = "/images/"
 
 
 class NamedImage(msgspec.Struct, frozen=True, rename="camel"):
-    """Attributes:
+    """A tagged image in the registry.
+
+    Attributes:
     name: the repository, whole: docker.io/library/web.
     digest: of the manifest, or of the index of several platforms' manifests.
     size: bytes of everything that it names; what images share counts for each.

@@ -23,7 +23,7 @@ log = logging.getLogger("control.images")
 CONTENTS_PATH: Final = "/v2/_contents/"  # + digest: a GET returns the contents, for members
 COPIES_PATH: Final = "/v2/_copies"  # a POST has a member copy contents from the one that asks
 CONNECT_S: Final = 3.0
-SILENT_S: Final = 20.0  # a member that sends nothing for this long is given up on
+READ_TIMEOUT_S: Final = 20.0  # a member that sends nothing for this long is given up on
 
 
 class Addresses(Protocol):
@@ -62,7 +62,7 @@ class Peers:
         if address is None:
             raise OSError(f"the address of member {member} is not known")
         tls = await asyncio.to_thread(self._tls)
-        timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=SILENT_S)
+        timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=READ_TIMEOUT_S)
         async with (
             aiohttp.ClientSession(timeout=timeout, auto_decompress=False) as session,
             session.request(

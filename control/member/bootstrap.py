@@ -1,5 +1,7 @@
-"""What every cluster begins with: namespaces, the Service of the API, the DNS address, the default roles, storage class
-and ingress class, and who has which share of the API.
+"""Creates the objects that every cluster starts with.
+
+They are the system namespaces, the API's Service, the DNS address, and the default roles, storage class, ingress
+class, priority levels and FlowSchemas.
 
 The leader makes what is missing at the start of each term, and keeps the endpoints of `default/kubernetes` equal to the
 members that announced themselves. It is all ordinary objects, written by the ordinary handlers. If the Service of the

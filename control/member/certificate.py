@@ -21,7 +21,7 @@ LOOK_EVERY_S: Final = 60.0  # between checks of its age; short, because timers s
 
 
 class ServingCertificate:
-    """Raises ConfigError when it cannot be used."""
+    """The member's TLS certificate, with automatic renewal. Raises ConfigError when it cannot be used."""
 
     def __init__(self, pki: PkiFolder, name: str, clock: Clock, registry: CollectorRegistry, service_ip: str) -> None:
         """`service_ip` is where pods reach the API. A certificate that does not name it is renewed with it."""

@@ -3,7 +3,7 @@
 Members write times into the log, let tokens and history expire by them, and sign certificates with them. A clock that
 is set wrong for a minute (a hypervisor, a bad time server, a typo) would do harm that setting it right cannot undo:
 history forgotten, tokens removed. So a jump is not followed at once: this clock goes on at the pace of the machine's
-uptime, says so, and takes up what the machine's clock shows only when that has been stable for `HOLD_S`. A wrong
+uptime, says so, and takes up what the machine's clock shows only when that has been stable for `ACCEPT_JUMP_AFTER_S`. A wrong
 setting that is corrected before then has no effect.
 
 Slow corrections are followed all the time, and so is a machine that slept: its uptime counts the sleep.
@@ -26,8 +26,10 @@ log = logging.getLogger("control.clock")
 
 STEP_S: Final = 2.0  # what time daemons correct by steps now and then, and does no harm
 DRIFT: Final = 0.001  # seconds a second: twice the fastest that kernels slew a clock
-LOOK_S: Final = 0.05  # between looks at the machine's clock: hundreds of writes are given a time in it
-HOLD_S: Final = 300.0  # long enough to set a clock right again; certificates and tokens forgive five minutes
+CHECK_INTERVAL_S: Final = 0.05  # between looks at the machine's clock: hundreds of writes are given a time in it
+ACCEPT_JUMP_AFTER_S: Final = (
+    300.0  # long enough to set a clock right again; certificates and tokens forgive five minutes
+)
 
 
 class Source(Clock, Protocol):
@@ -39,7 +41,7 @@ class Source(Clock, Protocol):
 
 
 class SteadyClock:
-    """See the module."""
+    """A wall clock that follows a jump of the system clock only after the new time has been stable."""
 
     def __init__(self, source: Source) -> None:
         self._source = source
@@ -59,7 +61,7 @@ class SteadyClock:
     def now(self) -> dt.datetime:
         """The time, UTC."""
         uptime = self._source.uptime()
-        if uptime - self._looked >= LOOK_S or self._other is not None:
+        if uptime - self._looked >= CHECK_INTERVAL_S or self._other is not None:
             self._compare()
         return dt.datetime.fromtimestamp(self._offset + uptime, dt.UTC)
 
@@ -76,10 +78,10 @@ class SteadyClock:
             log.warning(
                 "the system clock jumped by %+.1f s: the new time is ignored until it has been stable for %g s",
                 ahead,
-                HOLD_S,
+                ACCEPT_JUMP_AFTER_S,
             )
             self._other, self.ahead = (offset, uptime), ahead
-        elif uptime - self._other[1] >= HOLD_S:
+        elif uptime - self._other[1] >= ACCEPT_JUMP_AFTER_S:
             log.warning("accepting a clock jump of %+.1f s: the new time has been stable", ahead)
             self._follow(offset, uptime)
 

@@ -13,24 +13,28 @@ from typing import Final
 
 from control.api.context import ApiContext
 from control.api.rest import Check, Checks
-from control.api.rest.aggregation import TRUST
+from control.api.rest.aggregation import AUTHENTICATION_CONFIG_MAP
 from control.raft.interface import RaftStatus
 from control.store.interface import StoreError
 
-HOOK: Final = "poststarthook/"
+HOOK_PREFIX: Final = "poststarthook/"
 # What leaders make, by where it is stored: kind, namespace, and a name that users cannot delete; "": not all of the
 # kind.
-MADE: Final[Mapping[str, tuple[str, str, str]]] = {
-    f"{HOOK}bootstrap-controller": ("Namespace", "", "default"),
-    f"{HOOK}scheduling/bootstrap-system-priority-classes": ("PriorityClass", "", ""),
-    f"{HOOK}rbac/bootstrap-roles": ("ClusterRoleBinding", "", ""),
-    f"{HOOK}start-cluster-authentication-info-controller": ("ConfigMap", "kube-system", TRUST),
-    f"{HOOK}kube-apiserver-autoregistration": ("APIService", "", ""),
-    f"{HOOK}apiservice-status-available-controller": ("APIService", "", ""),
+BOOTSTRAP_HOOKS: Final[Mapping[str, tuple[str, str, str]]] = {
+    f"{HOOK_PREFIX}bootstrap-controller": ("Namespace", "", "default"),
+    f"{HOOK_PREFIX}scheduling/bootstrap-system-priority-classes": ("PriorityClass", "", ""),
+    f"{HOOK_PREFIX}rbac/bootstrap-roles": ("ClusterRoleBinding", "", ""),
+    f"{HOOK_PREFIX}start-cluster-authentication-info-controller": (
+        "ConfigMap",
+        "kube-system",
+        AUTHENTICATION_CONFIG_MAP,
+    ),
+    f"{HOOK_PREFIX}kube-apiserver-autoregistration": ("APIService", "", ""),
+    f"{HOOK_PREFIX}apiservice-status-available-controller": ("APIService", "", ""),
     "autoregister-completion": ("APIService", "", ""),
 }
 # What Kubernetes starts to follow objects, by the part of a member that does it.
-FOLLOWED: Final[Mapping[str, tuple[str, ...]]] = {
+INFORMER_HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
     "custom resources": ("start-apiextensions-informers", "start-apiextensions-controllers", "crd-informer-synced"),
     "aggregation": (
         "start-kube-aggregator-informers",
@@ -39,7 +43,7 @@ FOLLOWED: Final[Mapping[str, tuple[str, ...]]] = {
     ),
 }
 # What looks into the member's own store, and so needs nothing but that.
-STORED: Final = ("generic-apiserver-start-informers", "start-kube-apiserver-admission-initializer")
+STORE_HOOKS: Final = ("generic-apiserver-start-informers", "start-kube-apiserver-admission-initializer")
 
 
 def checks(
@@ -76,7 +80,7 @@ def checks(
         return None
 
     def hook(name: str) -> Check:
-        kind, namespace, wanted = MADE[name]
+        kind, namespace, wanted = BOOTSTRAP_HOOKS[name]
 
         async def ask() -> str | None:
             if name not in made and context.leadership.leader:
@@ -98,13 +102,13 @@ def checks(
         "ping": well,
         "log": well,
         "etcd": own_store,
-        **{f"{HOOK}{name}": own_store for name in STORED},
-        **{f"{HOOK}{name}": followed(part) for part, names in FOLLOWED.items() for name in names},
-        **{name: hook(name) for name in MADE},
+        **{f"{HOOK_PREFIX}{name}": own_store for name in STORE_HOOKS},
+        **{f"{HOOK_PREFIX}{name}": followed(part) for part, names in INFORMER_HOOKS.items() for name in names},
+        **{name: hook(name) for name in BOOTSTRAP_HOOKS},
     }
     ready = {
         **live,
-        "informer-sync": followed(*FOLLOWED),
+        "informer-sync": followed(*INFORMER_HOOKS),
         "leader": leader,
         "bootstrap": begun,
         "etcd-readiness": linearizable,

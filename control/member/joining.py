@@ -1,4 +1,4 @@
-"""Joining a running cluster: what a new member must know before it may listen to anybody.
+"""Joins a running cluster: fetches the cluster ID and membership that a new member needs before it starts Raft.
 
 `steer-control run --join HOST:7443,…` on an empty data folder asks the members there, over gRPC with this member's
 certificate, who belongs to the cluster, and waits until an administrator has added it (`steer cluster add`). It takes

@@ -81,7 +81,7 @@ from control.identity import Caller
 from control.images.contents import Contents
 from control.images.names import ImageNames
 from control.images.peers import Peers
-from control.images.registry import ImageRegistry
+from control.images.service import ImageRegistry
 from control.ingress.controller import run_ingress_controller
 from control.insight.state import Collector
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE

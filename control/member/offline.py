@@ -1,4 +1,4 @@
-"""`steer-control snapshot restore` and `steer-control recover`: on the data folders of members that do not run."""
+"""`steer-control snapshot restore` and `steer-control recover`, which work on the data directories of stopped members."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""What a member reads before it starts: its certificate, the keys of encryption, the configurations that its flags
-name.
+"""Loads what a member needs before it starts: its certificate, the encryption keys and the configuration files.
 
 Mistakes in them end the start with one sentence, before a port is open.
 """

@@ -1,4 +1,4 @@
-"""Consensus: one log, the same on every member, that nothing acknowledged ever leaves.
+"""Raft consensus: a replicated log that never loses an acknowledged entry.
 
 Read in this order:
 

@@ -1,4 +1,4 @@
-"""Read points asked for on this member, sharing ReadIndex requests to the leader.
+"""Read barriers on this member. Concurrent barriers share one ReadIndex request to the leader.
 
 One request is under way at a time and serves all callers that were waiting when it was sent; later callers share the
 next one. (They must not share the one under way: it may have been answered before they called.) A request or its

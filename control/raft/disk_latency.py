@@ -1,4 +1,4 @@
-"""How far election time-outs must stretch for this member's disk and processor.
+"""Lengthens the election timeout while this member's disk or CPU is slow.
 
 A vote counts only when it is on a disk: the candidate's own, then the voter's, and the leader's first entry after them. Where a
 sync takes as long as an election time-out, members would stand again before the votes for them are written, and leaders step
@@ -13,9 +13,11 @@ from __future__ import annotations
 import math
 
 WRITES_IN_TURN = 3  # candidate's vote, voter's vote, first entry
-FORGET = 0.9  # per sync: after some twenty quick ones a slow one is forgotten
+DECAY_FACTOR = 0.9  # per sync: after some twenty quick ones a slow one is forgotten
 FORGET_LATE = 0.98  # per tick: the pause of a member that starts is forgotten in seconds, also when nothing is written
-LONGEST = 10  # times the configured time-out: beyond, a disk is down rather than slow, and must not hold the others up
+MAX_TIMEOUT_FACTOR = (
+    10  # times the configured time-out: beyond, a disk is down rather than slow, and must not hold the others up
+)
 # A large state counts as a slow disk: its leader has longer pauses, and a new one takes a minute to read it. From 85 MiB on this
 # stretches time-outs, by a second for each 170 MiB.
 STATE_BYTES_PER_S = 512 << 20
@@ -30,7 +32,7 @@ class DiskLatency:
 
     def observe(self, seconds: float) -> None:
         """A sync took this long."""
-        self.slowest_s = max(seconds, self.slowest_s * FORGET)
+        self.slowest_s = max(seconds, self.slowest_s * DECAY_FACTOR)
 
     def ticked(self, late_s: float, tick_s: float) -> bool:
         """A tick came this much too late; returns whether that may change the time-out."""
@@ -41,4 +43,4 @@ class DiskLatency:
     def election_ticks(self, configured: int, tick_s: float) -> int:
         """The least election time-out to use instead of the configured one; never less than that."""
         needed = math.ceil(WRITES_IN_TURN * max(self.slowest_s, self._late_s) / tick_s)
-        return min(max(configured, needed), LONGEST * configured)
+        return min(max(configured, needed), MAX_TIMEOUT_FACTOR * configured)

@@ -1,4 +1,4 @@
-"""What a leader does about full disks: whom to hand over to, and when to take only what makes room.
+"""A leader's decisions about full disks: where to transfer leadership, and when to accept only deletions.
 
 Every member whose log lives on its reserve, or that halted for lack of room, says so with every message, in a problem
 that begins with `FULL`. Pure decisions; `node` acts on them.

@@ -1,4 +1,4 @@
-"""The few things that the log and the snapshots ask of a disk, and two disks: the machine's, and one in memory.
+"""The file system interface of the log and the snapshots, with a real and an in-memory implementation.
 
 The narrow interface is what makes durability testable: `MemoryFiles` knows exactly which bytes were synced, can lose
 everything else in a crash (whole, in part, or torn in the middle), flip bits, run full and fail to sync.

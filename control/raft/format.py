@@ -1,5 +1,4 @@
-"""The format of a member's folder: one number for all that is in it, so that no version touches what it does not
-understand.
+"""The format version of a member's data directory, which keeps an older release from modifying newer data.
 
 It is stored in the file `format`; a folder without that file has format 1. A member reads the formats up to its own,
 and writes its own from its start on. It refuses a newer one before it has changed anything, and the version before

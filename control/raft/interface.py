@@ -1,4 +1,4 @@
-"""What the store sees of Raft: a state machine it provides, the statuses it can read, the refusals it can get."""
+"""The interface between the store and Raft: the state machine, the status types and the errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A thread that does one thing after the other for the event loop.
+"""A worker thread that runs jobs in order for the event loop.
 
 Like a single-thread executor with less overhead: a queue implemented in C, and one future, which the loop itself
 resolves. Every write waits for a job of the log's thread, and an executor's two futures and their locks cost it 20 µs
@@ -39,7 +39,7 @@ class JobThread:
         self._thread.start()
 
     def do(self, function: Callable[..., T], *args: Any) -> asyncio.Future[T]:
-        """See `Jobs.do`. Raises RuntimeError once it has ended."""
+        """Queue a job. See `Jobs.do`. Raises RuntimeError once it has ended."""
         if self._ended:
             raise RuntimeError(f"{self._thread.name} has stopped and accepts no more jobs")
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
@@ -47,7 +47,7 @@ class JobThread:
         return future
 
     def end(self) -> None:
-        """See `Jobs.end`."""
+        """Stop the thread. See `Jobs.end`."""
         self._ended = True
         self._jobs.put(None)
         self._thread.join()

@@ -1,4 +1,4 @@
-"""The vocabulary of the protocol: entries, memberships, snapshots, and what members say to each other.
+"""The Raft data types: entries, memberships, snapshots and messages.
 
 Everything here is immutable and knows nothing of sockets or disks. One struct per remote procedure of the Raft paper
 (figure 2, figure 13) and the dissertation (§4.2 learners, §6.4 read index, §9.6 pre-vote, §3.10 leader transfer); each

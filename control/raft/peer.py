@@ -1,4 +1,4 @@
-"""The messages to one other member.
+"""Sends Raft messages to one peer.
 
 A message is never waited for: the queue is bounded, what does not fit or cannot be sent is dropped and the core is
 notified, and Raft sends again what matters. A connection that fails is given up, and another is tried with growing

@@ -1,4 +1,4 @@
-"""What other members send: messages, on a `stream` or by gRPC, and snapshots.
+"""Receives Raft messages and snapshots from other members, over a `stream` or gRPC.
 
 Only members speak here: a certificate signed by the cluster's CA with the common name `system:member:NAME`, which must
 be the sender of what it sends.

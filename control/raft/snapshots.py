@@ -31,7 +31,7 @@ MAGIC = b"STSNAP01"
 FRAME = struct.Struct("<II")
 END_LENGTH = 0xFFFF_FFFF  # in place of a frame's length; the number of chunks follows in place of the CRC
 WRITE_BYTES = 1 << 20  # chunks are gathered up to this much before they are written
-ROOM = "room-for-snapshot"
+RESERVE_FILE = "room-for-snapshot"
 
 
 class SnapshotStore:
@@ -51,16 +51,16 @@ class SnapshotStore:
         temporary = f"writing-{meta.index:020d}-{meta.term:020d}"
         self._files.remove(temporary)
         with self._room_lock:
-            reserved = ROOM in self._files.names()
+            reserved = RESERVE_FILE in self._files.names()
             if reserved:
-                self._files.rename(ROOM, temporary)
+                self._files.rename(RESERVE_FILE, temporary)
         try:
             size = self._write(temporary, meta, chunks)
             self._files.rename(temporary, _name("snapshot", meta))
         except BaseException:
             if reserved:
                 with self._room_lock:
-                    self._files.rename(temporary, ROOM)  # the next attempt may need less than this one
+                    self._files.rename(temporary, RESERVE_FILE)  # the next attempt may need less than this one
             else:
                 self._files.remove(temporary)
             raise
@@ -92,7 +92,7 @@ class SnapshotStore:
             for name in newest:
                 with closing(self._files.open(name)) as file:
                     size += file.size()
-            with closing(self._files.open(ROOM)) as file:
+            with closing(self._files.open(RESERVE_FILE)) as file:
                 before = file.size()
                 try:
                     file.reserve(size)

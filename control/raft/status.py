@@ -1,4 +1,4 @@
-"""What a member reports about itself and its cluster, and about what went wrong."""
+"""Builds a member's status report, and the messages that explain disk failures."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ The greeting distinguishes these connections from gRPC's, which begin with TLS a
 them on untouched. A member of an older version hangs up on it.
 
 Each end sends an empty message when it had nothing to say for a second, and gives the connection up when it has heard
-nothing for `SILENT_S`.
+nothing for `IDLE_TIMEOUT_S`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ logger = logging.getLogger(__name__)
 
 GREETING: Final = b"steersman-raft/1\n"
 LENGTH_BYTES: Final = 4
-SILENT_S: Final = 4  # counted second by second: when this process stands still, the other end is not to blame
+IDLE_TIMEOUT_S: Final = 4  # counted second by second: when this process stands still, the other end is not to blame
 HANDSHAKE_S: Final = 10.0  # for a client to get through greeting and handshake
 LINGER_S: Final = 2.0  # for a client to read why it is refused
 CHUNK_BYTES: Final = 256 << 10
@@ -92,8 +92,8 @@ class Stream:
 
     def _tick(self) -> None:
         self._silent_s += 1
-        if self._silent_s > SILENT_S or self._writer.is_closing():
-            self._reader.set_exception(ConnectionError(f"no data received for {SILENT_S} s"))
+        if self._silent_s > IDLE_TIMEOUT_S or self._writer.is_closing():
+            self._reader.set_exception(ConnectionError(f"no data received for {IDLE_TIMEOUT_S} s"))
             self.close()
             return
         if not self._spoke:

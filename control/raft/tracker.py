@@ -1,4 +1,4 @@
-"""What a leader knows of one other member, and how it sends to it.
+"""The leader's replication progress and flow control for one follower.
 
 A peer is in one of three states:
 

@@ -1,4 +1,4 @@
-"""What a member and the network between members need of each other; `network` is the real one."""
+"""The interface between a member and the Raft transport. `network` implements it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The write-ahead log: what a member must not forget, in segment files that are only ever appended to.
+"""The write-ahead log: a member's durable Raft state, in append-only segment files.
 
 A *frame* is one group commit: everything of one batch, under one checksum, written at once and made durable by one
 fdatasync. A frame is there whole or not at all. Layout, little-endian, frames padded to 8 bytes:

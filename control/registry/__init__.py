@@ -1,4 +1,4 @@
-"""Kinds: what an object may look like, how it changes, how it is shown.
+"""The registry of kinds: their schemas, defaults, validation, update rules and table columns.
 
 Everything here is a pure function of its arguments; time, identities and the present state are passed in. A document is
 a parsed JSON object (`dict`). Functions may modify the document they are given (the caller has just decoded

@@ -1,4 +1,4 @@
-"""Bytes to documents and back.
+"""Decodes and encodes JSON documents, and enforces their size limits.
 
 In: JSON only (clients turn YAML into it), of bounded size, depth and number of values, which later code relies on. Out:
 the bytes that the store keeps and every reader gets; they begin with `{"metadata":{"resourceVersion":"","uid":"UID"`,
@@ -180,7 +180,10 @@ def check_depth(document: Any) -> None:
 
 
 def _check_counts(document: Any) -> None:
-    """Raises ApiError 413 when a document has too many values, or a list too many objects."""
+    """Enforce the limits on the number of values.
+
+    Raises ApiError 413 when a document has too many values, or a list too many objects.
+    """
     count = 0
     waiting = [("the body", document)] if isinstance(document, dict | list) else []
     while waiting:

@@ -1,4 +1,4 @@
-"""Write what Go always writes: structs that are kept by value, and fields whose empty value is not left out.
+"""Adds the fields that Go's JSON encoder always writes: non-pointer structs, and fields without `omitempty`.
 
 A container without `resources` is stored with `resources: {}`, a StatefulSet without a service with `serviceName: ""`.
 The schema says which fields these are (`Field.emptiness`). For each definition the paths to them are worked out once,

@@ -1,4 +1,4 @@
-"""What a write is given from outside: the time and the identities it may use."""
+"""The external inputs of a write: the current time and generated identifiers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ STRICT, WARN, IGNORE = "Strict", "Warn", "Ignore"  # fieldValidation: what an un
 
 
 class Context(msgspec.Struct, frozen=True):
-    """Attributes:
+    """The time and the generated identifiers that a write may use.
+
+    Attributes:
     now: the time that the write carries.
     uid: metadata.uid of the object, should it be created.
     suffix: the random end of its name, should metadata.generateName be used.

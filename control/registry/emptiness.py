@@ -1,4 +1,4 @@
-"""What becomes of a field that is empty: Kubernetes' objects are Go structs, and Go's encoder of JSON follows their tags.
+"""Whether an empty field is kept or omitted, following the JSON tags of Kubernetes' Go structs.
 
 The published schemas say which fields are required, and for most fields that decides it: one that is not required is
 left out when it is empty, the others are always written. They do not distinguish a value from a pointer to one: a

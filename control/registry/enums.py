@@ -59,7 +59,7 @@ _VALUES: Final[Mapping[str, str]] = {  # by the fields that have them: DEFINITIO
 
 
 @cache
-def known() -> Mapping[tuple[str, str], tuple[str, ...]]:
+def enum_values() -> Mapping[tuple[str, str], tuple[str, ...]]:
     """The values by definition ("io.k8s.api.core.v1.PodSpec") and field."""
     found = {}
     for fields, values in _VALUES.items():

@@ -1,4 +1,4 @@
-"""What is wrong with an object, gathered field by field and reported together.
+"""Collects an object's field validation errors and reports them together.
 
 The messages are Kubernetes' (k8s.io/apimachinery/pkg/util/validation/field), because programs and people look for them:
 "Required value", "Invalid value", …. Paths are written as in `spec.template.spec.containers[0].image`.
@@ -37,7 +37,7 @@ def keyed(path: str, key: str) -> str:
     return f"{path}[{key}]"
 
 
-def shown(value: Any) -> str:
+def format_value(value: Any) -> str:
     """A refused value as a message repeats it."""
     text = msgspec.json.encode(value).decode()
     return text if len(text) <= SHOWN_VALUE_LIMIT else text[:SHOWN_VALUE_LIMIT] + "…"
@@ -67,23 +67,23 @@ class ErrorList:
         self._add("Required", "Required value", path, detail)
 
     def invalid(self, path: str, value: Any, why: str) -> None:
-        self._add("Invalid", f"Invalid value: {shown(value)}", path, why)
+        self._add("Invalid", f"Invalid value: {format_value(value)}", path, why)
 
     def mistyped(self, path: str, value: Any, why: str) -> None:
-        self._add("TypeInvalid", f"Invalid value: {shown(value)}", path, why)
+        self._add("TypeInvalid", f"Invalid value: {format_value(value)}", path, why)
 
     def unsupported(self, path: str, value: Any, supported: Iterable[str]) -> None:
         names = ", ".join(f'"{name}"' for name in supported)
-        self._add("NotSupported", f"Unsupported value: {shown(value)}", path, f"supported values: {names}")
+        self._add("NotSupported", f"Unsupported value: {format_value(value)}", path, f"supported values: {names}")
 
     def duplicate(self, path: str, value: Any) -> None:
-        self._add("Duplicate", f"Duplicate value: {shown(value)}", path, "")
+        self._add("Duplicate", f"Duplicate value: {format_value(value)}", path, "")
 
     def forbidden(self, path: str, why: str) -> None:
         self._add("Forbidden", "Forbidden", path, why)
 
     def not_found(self, path: str, value: Any) -> None:
-        self._add("NotFound", f"Not found: {shown(value)}", path, "")
+        self._add("NotFound", f"Not found: {format_value(value)}", path, "")
 
     def too_long(self, path: str, limit: int) -> None:
         self._add("TooLong", "Too long", path, f"may not be more than {limit} bytes")
@@ -116,7 +116,7 @@ class ErrorList:
             self.invalid(path, value, why)
 
     def refuse(self, kind: str, name: str, group: str) -> None:
-        """Raises ApiError Invalid (422) when anything was found."""
+        """Report the collected errors. Raises ApiError Invalid (422) when anything was found."""
         if (error := refusal(kind, name, self, group)) is not None:
             raise error
 

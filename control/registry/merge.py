@@ -85,7 +85,7 @@ def apply_patch(
 
 
 def _check_type(resource: Resource, result: Document) -> None:
-    """Raises ApiError 400 when a patch would change an object's kind."""
+    """Check that the kind is unchanged. Raises ApiError 400 when a patch would change an object's kind."""
     expected = resource.api_version, resource.kind
     if (result.get("apiVersion", expected[0]), result.get("kind", expected[1])) != expected:
         raise bad_request(

@@ -20,7 +20,7 @@ NAME_BASE_MAX: Final = 58  # of generateName that a generated name keeps: 63 les
 GENERATED_SUFFIX: Final = 5
 STANDARD_FINALIZERS: Final = ("kubernetes", "orphan", "foregroundDeletion")
 
-REPEATED: Final = (
+DUPLICATE_OWNERS_WARNING: Final = (
     ".metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject "
     "such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: {uids}"
 )
@@ -85,7 +85,7 @@ def dedup_owner_references(metadata: dict[str, Any]) -> list[str]:
         return []
     metadata["ownerReferences"] = list(kept.values())
     uids = Counter(owner.get("uid", "") for owner in owners) - Counter(owner.get("uid", "") for owner in kept.values())
-    return [REPEATED.format(uids=", ".join(uids))]
+    return [DUPLICATE_OWNERS_WARNING.format(uids=", ".join(uids))]
 
 
 def validate(

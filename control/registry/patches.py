@@ -13,7 +13,9 @@ OPERATIONS_MAX: Final = 10_000  # of one JSON patch: Kubernetes' limit
 INDEX_DIGITS_MAX: Final = 9  # more than any list's length has
 # Bytes that "copy" operations of one patch may add, which could double at each step.
 COPIED_MAX: Final = 2 * DOCUMENT_LIMIT
-SHALLOW: Final = 10  # parts of a path: operations above this level cannot build on each other to nest without end
+SAFE_PATH_DEPTH: Final = (
+    10  # parts of a path: operations above this level cannot build on each other to nest without end
+)
 
 
 class PatchError(ValueError):
@@ -43,7 +45,10 @@ def json_patch(document: Any, operations: Any) -> Any:
         copied += added
         if copied > COPIED_MAX:
             raise bad_request(f"the patch copies more than {COPIED_MAX} bytes")
-    if any(operation["op"] in ("move", "copy") or operation["path"].count("/") > SHALLOW for operation in operations):
+    if any(
+        operation["op"] in ("move", "copy") or operation["path"].count("/") > SAFE_PATH_DEPTH
+        for operation in operations
+    ):
         check_depth(document)
     return document
 

@@ -1,4 +1,4 @@
-"""What a kind is to the server: `Resource`, and the `Registry` that finds one by any of its names.
+"""`Resource` describes a kind to the server, and `Registry` finds a resource by any of its names.
 
 A kind is declared in its API group's module (core, apps, …) as one `Resource` value: its names, and the few functions
 that are its

@@ -1,4 +1,4 @@
-"""The scale subresource (autoscaling/v1 Scale): one number out of many kinds' specs."""
+"""The scale subresource (autoscaling/v1 Scale): reads and writes the replica count of any scalable kind."""
 
 from __future__ import annotations
 

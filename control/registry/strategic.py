@@ -1,4 +1,4 @@
-"""Strategic merge: patches that know which lists are sets of named things.
+"""Strategic merge patch, which merges list items by their merge keys.
 
 The schema says of each field how it merges (x-kubernetes-patch-strategy, -merge-key): a list with strategy "merge" is a
 map in disguise, its members told apart by the merge key; every other list is one value. Where the schema knows a fuller

@@ -1,4 +1,4 @@
-"""How an object is made, changed and deleted: what is the same for every kind.
+"""The create, update and delete logic that all kinds share.
 
 A kind's own part is in its `Resource`. The order is Kubernetes' (registry/rest): system fields, the kind's resets,
 validation; on update first what is carried over from the stored object, then validation of the whole, then of the change.

@@ -19,7 +19,7 @@ import jsonschema_rs
 
 from control.registry.context import IGNORE, STRICT
 from control.registry.emptiness import Emptiness
-from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, at, shown
+from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, at, format_value
 from control.registry.schemas import INT_RANGE, Schema
 from steersman import quantity
 from steersman.clock import parse_time, rfc3339, rfc3339_micro
@@ -154,7 +154,7 @@ def _scalar(schema: Schema, value: Any, path: str) -> Any:
                 return quantity.canonical(repr(value) if isinstance(value, float) else value)
             except (ValueError, ArithmeticError):
                 raise DecodingError(
-                    f"quantities must match the regular expression '{QUANTITY_PATTERN}' ({shown(value)} at {path})"
+                    f"quantities must match the regular expression '{QUANTITY_PATTERN}' ({format_value(value)} at {path})"
                 ) from None
         case "time" | "microtime" if isinstance(value, str):
             return _time(schema, value, path)

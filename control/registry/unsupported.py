@@ -1,4 +1,4 @@
-"""What is kept but not acted on yet: valid fields of Kubernetes' API whose effect is still to be built.
+"""Warnings for valid Kubernetes fields and kinds that Steersman stores but does not implement yet.
 
 They round-trip unchanged; a client that writes one gets a warning. A path names a field that is set, `[]` stands for
 every member of a list, and `=value` narrows it to one value. A pod's host ports are named only where it has a network

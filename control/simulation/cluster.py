@@ -26,7 +26,7 @@ from control.api.pythonpolicies.controllers import PolicyControllers
 from control.api.pythonpolicies.extender import PolicyExtender
 from control.api.simulations import Settings
 from control.api.webhooks.admission import WebhooksAndPolicies
-from control.api.webhooks.client import WebhookClient, shown
+from control.api.webhooks.client import WebhookClient, display_url
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import Prometheus
 from control.controllers.auth import serviceaccounts
@@ -204,7 +204,7 @@ class _AssumedWebhooks(WebhookClient):
         self._assumptions = assumptions
 
     async def post(self, config: Any, body: bytes, timeout_s: float) -> bytes:  # noqa: ARG002
-        self._assumptions[f"the webhook {shown(config)} allows every request and modifies nothing"] = None
+        self._assumptions[f"the webhook {display_url(config)} allows every request and modifies nothing"] = None
         review = msgspec.json.decode(body)
         if review.get("kind") != "AdmissionReview":
             raise ApiError("ServiceUnavailable", "webhooks are not called in a simulation")

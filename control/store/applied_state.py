@@ -37,23 +37,26 @@ class AppliedState:
         return results
 
     def snapshot(self, encrypt: Encrypt | None = None) -> Iterator[bytes]:
-        """See `Mvcc.snapshot`."""
+        """Take a snapshot of the state. See `Mvcc.snapshot`."""
         return self.state.snapshot(encrypt)
 
     def restore(self, chunks: Iterable[bytes], decrypt: Decrypt | None = None) -> None:
-        """See `Mvcc.restore`; watchers go on from where they are, as far as the snapshot's history reaches."""
+        """Replace the state with a snapshot.
+
+        See `Mvcc.restore`; watchers go on from where they are, as far as the snapshot's history reaches.
+        """
         self.state.restore(chunks, decrypt)
         self.index.reset()
         self.hub.reset()
 
     def get(self, key: str, revision: int = 0) -> KeyValue | None:
-        """See `Store.get`."""
+        """Read one key. See `Store.get`."""
         return self.state.get(key, revision)
 
     def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
-        """See `Store.range`."""
+        """Read the keys with a prefix. See `Store.range`."""
         return self.state.range(prefix, revision=revision, limit=limit, after=after)
 
     def watch(self, prefix: str, after: int) -> Watcher:
-        """See `Store.watch`."""
+        """Watch the keys with a prefix. See `Store.watch`."""
         return self.hub.watch(prefix, after)

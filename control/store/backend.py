@@ -1,4 +1,4 @@
-"""What a member needs of whatever keeps its state: a store with a life cycle, leadership, and administration.
+"""The interface of a storage backend: a store with a life cycle, leadership and administration.
 
 The embedded store (`embedded`) and the one on etcd (`etcd.store`) are backends. What a backend has no use for, its
 `raft` refuses with an error that says what to do instead.

@@ -1,4 +1,4 @@
-"""What the store writes into the log: transactions and the time they were proposed at, as bytes.
+"""The encoding of the store's Raft log entries: transactions and the time at which they were proposed.
 
 One byte of format version, then MessagePack: an array of the time (milliseconds since the epoch) and the transactions,
 each an array of operations (tagged by kind) and its cause. Encoding costs about 1 µs and 30 bytes beside key and value.

@@ -73,7 +73,9 @@ from steersman.clock import Clock, Entropy
 GIB = 1 << 30
 QUOTA_BYTES = 2 * GIB  # of live keys and values: all of it is in memory, and a snapshot of it must fit the disk twice
 PROGRESS_S = 5.0  # how often idle watchers learn the newest revision: bookmarks stay this fresh, at one wake-up
-PRUNE = 1_000  # undecrypted values before those that history forgot are looked for, and again at twice what is left
+PRUNE_THRESHOLD = (
+    1_000  # undecrypted values before those that history forgot are looked for, and again at twice what is left
+)
 REFRESH_KEYS = 500  # index work per slice of an idle moment: about 2 ms of the event loop
 
 
@@ -92,7 +94,7 @@ class StoreMachine:
         self._clock = clock
         self._cipher = cipher
         self.undecrypted: list[Version] = []
-        self._prune_at = PRUNE
+        self._prune_at = PRUNE_THRESHOLD
 
     def apply(self, entries: Sequence[Entry]) -> list[object]:
         """Apply committed commands; the result of an entry is its list of TxnResult."""
@@ -119,15 +121,15 @@ class StoreMachine:
                 self.undecrypted += [version for version in changed if is_encrypted(version.kv.value)]
             if len(self.undecrypted) > self._prune_at:
                 self.undecrypted = [version for version in self.undecrypted if state.holds(version)]
-                self._prune_at = 2 * len(self.undecrypted) + PRUNE
+                self._prune_at = 2 * len(self.undecrypted) + PRUNE_THRESHOLD
         return results
 
     def snapshot(self) -> Iterator[bytes]:
-        """See `Mvcc.snapshot`."""
+        """Take a snapshot of the state. See `Mvcc.snapshot`."""
         return self._applied.snapshot(None if self._cipher is None else self._cipher.encrypt_stored)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """See `Mvcc.restore`."""
+        """Replace the state with a snapshot. See `Mvcc.restore`."""
         if self._cipher is None:
             self._applied.restore(chunks)
             return
@@ -207,7 +209,9 @@ class EmbeddedStore(Store):
         return self._applied.state.compacted
 
     async def commit(self, txns: Sequence[Txn]) -> list[TxnResult]:
-        """See `Store.commit`.
+        """Commit a transaction.
+
+        See `Store.commit`.
 
         Raises:
             NoLeaderError: this member does not lead, or stopped leading meanwhile.
@@ -232,11 +236,11 @@ class EmbeddedStore(Store):
 
     @property
     def is_alone(self) -> bool:
-        """See `Store.is_alone`."""
+        """Whether this member is the only writer. See `Store.is_alone`."""
         return self.raft.is_alone
 
     async def barrier(self) -> int:
-        """See `Store.barrier`."""
+        """Wait until reads are linearizable. See `Store.barrier`."""
         try:
             await self.raft.barrier()
         except NotLeaderError as error:
@@ -244,35 +248,35 @@ class EmbeddedStore(Store):
         return self.revision
 
     async def get(self, key: str, revision: int = 0) -> KeyValue | None:
-        """See `Store.get`."""
+        """Read one key. See `Store.get`."""
         kv = self._applied.get(key, revision)
         if self._machine.undecrypted:
             self._require_decrypted((kv,))
         return kv
 
     async def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
-        """See `Store.range`."""
+        """Read the keys with a prefix. See `Store.range`."""
         found = self._applied.range(prefix, revision=revision, limit=limit, after=after)
         if self._machine.undecrypted:
             self._require_decrypted(found.kvs)
         return found
 
     def present(self, prefix: str) -> Range:
-        """See `Store.present`."""
+        """Read the current keys with a prefix. See `Store.present`."""
         found = self._applied.range(prefix)
         if self._machine.undecrypted:
             self._require_decrypted(found.kvs)
         return found
 
     def peek(self, key: str) -> KeyValue | None:
-        """See `Store.peek`."""
+        """Read the current value of a key. See `Store.peek`."""
         kv = self._applied.get(key)
         if self._machine.undecrypted:
             self._require_decrypted((kv,))
         return kv
 
     def watch(self, prefix: str, after: int) -> Watcher:
-        """See `Store.watch`."""
+        """Watch the keys with a prefix. See `Store.watch`."""
         return self._applied.watch(prefix, after)
 
     # Encryption

@@ -1,4 +1,4 @@
-"""Values that leave memory only encrypted: secrets in the log, in snapshots, and on their way to other members.
+"""Encryption at rest: Secrets are encrypted in the log, in snapshots and between members.
 
 Mechanism. A `ValueCipher` turns a value into an *envelope* before its transaction is proposed, and back when the
 committed entry is applied; a snapshot's records pass it likewise. The state machine in memory holds plaintext, so that

@@ -1,4 +1,4 @@
-"""The past: a key's revisions, who wrote them and why, and which revision was the newest at a time.
+"""The history of changes: a key's revisions with their authors and causes, and the revision that was current at a time.
 
 All of it is read from the state machine's version chains and list of changes; nothing is kept twice. What the history
 budget has forgotten is gone: `oldest` says from where on the answers are whole.

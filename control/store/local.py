@@ -42,7 +42,7 @@ class LocalStore(Store):
         return self._applied.state.compacted
 
     async def commit(self, txns: Sequence[Txn]) -> list[TxnResult]:
-        """See `Store.commit`."""
+        """Commit a transaction. See `Store.commit`."""
         self._require_leader()
         failure, self._failure = self._failure, None
         if failure is not None:
@@ -53,33 +53,33 @@ class LocalStore(Store):
 
     @property
     def is_alone(self) -> bool:
-        """See `Store.is_alone`: tests want their barriers to be asked for."""
+        """Whether this member is the only writer. See `Store.is_alone`: tests want their barriers to be asked for."""
         return False
 
     async def barrier(self) -> int:
-        """See `Store.barrier`."""
+        """Wait until reads are linearizable. See `Store.barrier`."""
         if not self._leader.leader:
             raise NoLeaderError("there is no leader")
         return self.revision
 
     async def get(self, key: str, revision: int = 0) -> KeyValue | None:
-        """See `Store.get`."""
+        """Read one key. See `Store.get`."""
         return self._applied.get(key, revision)
 
     async def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
-        """See `Store.range`."""
+        """Read the keys with a prefix. See `Store.range`."""
         return self._applied.range(prefix, revision=revision, limit=limit, after=after)
 
     def present(self, prefix: str) -> Range:
-        """See `Store.present`."""
+        """Read the current keys with a prefix. See `Store.present`."""
         return self._applied.range(prefix)
 
     def peek(self, key: str) -> KeyValue | None:
-        """See `Store.peek`."""
+        """Read the current value of a key. See `Store.peek`."""
         return self._applied.get(key)
 
     def watch(self, prefix: str, after: int) -> Watcher:
-        """See `Store.watch`."""
+        """Watch the keys with a prefix. See `Store.watch`."""
         return self._applied.watch(prefix, after)
 
     def progress(self) -> None:

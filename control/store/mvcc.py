@@ -48,7 +48,9 @@ from control.store.keys import SortedKeys
 MIB = 1 << 20
 # What a version costs beside its key and value: structs, tuple, dictionary and list slots (measured).
 VERSION_BYTES = 400
-TRIM = 4096  # forgotten slots at the head of the list of changes before they are cut off: amortises moving the rest
+TRIM_THRESHOLD = (
+    4096  # forgotten slots at the head of the list of changes before they are cut off: amortises moving the rest
+)
 
 
 Encrypt = Callable[[str, bytes], bytes]  # key, value -> what is written
@@ -210,7 +212,7 @@ class Mvcc:
         self._changes[self._head] = ()
         self._head += 1
         self.compacted += 1
-        if self._head > TRIM and self._head * 2 > len(self._changes):
+        if self._head > TRIM_THRESHOLD and self._head * 2 > len(self._changes):
             del self._changes[: self._head]
             self._head = 0
 

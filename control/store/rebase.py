@@ -1,4 +1,4 @@
-"""A state carried over into a new cluster: restored from a snapshot, or recovered from what a lost majority left.
+"""Carries a state over into a new cluster, after a snapshot restore or a recovery from lost quorum.
 
 The new cluster goes on at a much higher revision than the old one can have reached. A client that watched the old one
 may have seen revisions that the state at hand does not have: if the new cluster gave those numbers again, a watcher
@@ -21,7 +21,9 @@ from control.store import snapshot
 
 ORIGIN: Final = "/cluster/origin"
 MEMBERS: Final = "/cluster/members/"  # addresses of the old members: the new ones announce themselves
-GAP: Final = 1_000_000_000  # revisions: more than a cluster writes in a year at 30 a second, nothing of 63 bits
+REVISION_GAP: Final = (
+    1_000_000_000  # revisions: more than a cluster writes in a year at 30 a second, nothing of 63 bits
+)
 ACTOR: Final = "system:recovery"
 
 
@@ -47,7 +49,7 @@ def rebase(chunks: Iterable[bytes], cluster: str, how: str) -> Iterator[bytes]:
             living.pop(key, None)
         elif key != ORIGIN and not key.startswith(MEMBERS):
             living[key] = record
-    revision = header.revision + GAP
+    revision = header.revision + REVISION_GAP
     value = msgspec.json.encode(Origin(cluster, header.revision, how))
     origin = (ORIGIN, value, revision, revision, False, ACTOR, header.revision, header.time)
     fresh = snapshot.Header(revision, revision - 1, header.time, len(living), 1)

@@ -1,4 +1,4 @@
-"""Begins a new cluster on a data folder, from a snapshot's file or from what the log of a lost cluster still holds.
+"""Creates a new cluster in a data directory, from a snapshot file or from the log of a cluster that lost quorum.
 
 After the loss of a majority nothing can be committed, and no rule of Raft can bring it back: somebody must decide that
 the lost members stay lost. What can be done without that decision is done first, and changes nothing: `inspect` reads a
@@ -42,7 +42,7 @@ from control.store.interface import StoreError
 from control.store.mvcc import Mvcc
 from control.store.rebase import rebase
 
-SHOWN: Final = 20  # uncommitted writes that are listed one by one
+MAX_LISTED_WRITES: Final = 20  # uncommitted writes that are listed one by one
 
 
 class RecoveryError(Exception):
@@ -237,10 +237,10 @@ def assess(chosen: InspectedLog, looked_at: int) -> list[str]:
         )
         lines += [
             f"  entry {write.index}, term {write.term}, {write.time:%Y-%m-%dT%H:%M:%SZ}: {', '.join(write.keys)}"
-            for write in chosen.uncommitted[-SHOWN:]
+            for write in chosen.uncommitted[-MAX_LISTED_WRITES:]
         ]
-        if len(chosen.uncommitted) > SHOWN:
-            lines.append(f"  and {len(chosen.uncommitted) - SHOWN} earlier writes")
+        if len(chosen.uncommitted) > MAX_LISTED_WRITES:
+            lines.append(f"  and {len(chosen.uncommitted) - MAX_LISTED_WRITES} earlier writes")
     if looked_at > voters - majority:
         lines.append(
             f"Lost: no acknowledged writes. Each is stored on at least {majority} voters, so it is in one of these "

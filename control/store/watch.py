@@ -1,4 +1,4 @@
-"""Watches: which watcher gets which change.
+"""Watches: delivers each change to the watchers whose prefix matches.
 
 Mechanism. A watcher is a cursor on the history. While it is behind, it reads the history itself, some revisions at a
 step. When it has caught up it goes *live*: it is entered in a dictionary under the folder of its prefix, and each

@@ -1,4 +1,4 @@
-"""PodSecurity: namespaces say by labels how confined their pods must be.
+"""PodSecurity: namespace labels select the Pod Security Standard that pods must meet.
 
     standards.py    every check of the Pod Security Standards, as pure functions from a pod to a reason and a detail
     policy.py       levels and versions: what labels and the configuration demand

@@ -1,4 +1,4 @@
-"""What a namespace demands: a level and a version for each of the three modes, from its labels and the configuration.
+"""A namespace's PodSecurity level and version for each of the three modes, from its labels and the configuration.
 
 `enforce` refuses pods, `audit` notes them in the audit log, `warn` warns the client. Anything that a namespace leaves
 unset comes from the operator's configuration (`--admission-control-config-file`, as for Kubernetes' API server); where
@@ -39,7 +39,7 @@ class LevelVersion:
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class PodSecurityLevels:
     """All three modes."""
 
     enforce: LevelVersion = field(default_factory=LevelVersion)
@@ -56,13 +56,13 @@ class Policy:
 class PodSecurityConfig:
     """What operators set: defaults, and who is exempt."""
 
-    defaults: Policy = field(default_factory=Policy)
+    defaults: PodSecurityLevels = field(default_factory=PodSecurityLevels)
     usernames: frozenset[str] = frozenset()
     namespaces: frozenset[str] = frozenset()
     runtime_classes: frozenset[str] = frozenset()
 
 
-def policy_of(labels: Mapping[str, str], defaults: Policy) -> tuple[Policy, list[Problem]]:
+def policy_of(labels: Mapping[str, str], defaults: PodSecurityLevels) -> tuple[PodSecurityLevels, list[Problem]]:
     """A namespace's policy, and the errors in its labels. An invalid level means `restricted` for enforce, and
     `privileged` for audit and warn.
 
@@ -89,7 +89,7 @@ def policy_of(labels: Mapping[str, str], defaults: Policy) -> tuple[Policy, list
                 errors.append((label, labels[label], 'must be "latest" or "v1.x"'))
             version = LATEST if version_or_none is None else version_or_none
         demands[mode] = LevelVersion(level, version)
-    return Policy(**demands), errors
+    return PodSecurityLevels(**demands), errors
 
 
 def version_of(text: str) -> int | None:
@@ -124,7 +124,7 @@ def read_config(text: str) -> PodSecurityConfig:
     if unknown := sorted(set(defaults) - known):
         raise ValueError(f"defaults: unknown {', '.join(unknown)}")
     labels = {f"{PREFIX}{name}": str(value) for name, value in defaults.items()}
-    policy, errors = policy_of(labels | {f"{PREFIX}warn": str(defaults.get("warn", PRIVILEGED))}, Policy())
+    policy, errors = policy_of(labels | {f"{PREFIX}warn": str(defaults.get("warn", PRIVILEGED))}, PodSecurityLevels())
     if errors:
         raise ValueError("; ".join(f"defaults: {label.removeprefix(PREFIX)}: {why}" for label, _, why in errors))
     return PodSecurityConfig(policy, **_exemptions(document.get("exemptions") or {}))

@@ -1,4 +1,4 @@
-"""The Pod Security Standards: every check, from a pod's metadata and spec to what is wrong.
+"""The checks of the Pod Security Standards. Each takes a pod's metadata and spec and returns its violation.
 
 A check returns None, or its reason and the detail ("privileged", 'container "c" must not set …'). It belongs to a
 level; `restricted` runs the checks of both levels, but where one of its own goes further it overrides the baseline's.
@@ -20,7 +20,7 @@ import msgspec
 PRIVILEGED, BASELINE, RESTRICTED = "privileged", "baseline", "restricted"
 LATEST: Final = 1_000  # the minor version that is newer than all
 
-Found = tuple[str, str] | None
+CheckResult = tuple[str, str] | None
 Metadata = Mapping[str, Any]
 Spec = Mapping[str, Any]
 
@@ -31,7 +31,7 @@ class Check:
 
     name: str
     level: str
-    run: Callable[[Metadata, Spec, int], Found]
+    run: Callable[[Metadata, Spec, int], CheckResult]
     since: int = 0
     overrides: str = ""
 
@@ -83,7 +83,7 @@ def _setters(
 _APPARMOR: Final = "container.apparmor.security.beta.kubernetes.io/"
 
 
-def _app_armor(metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _app_armor(metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     values: set[str] = set()
 
     def wrong(security: Mapping[str, Any]) -> bool:
@@ -138,7 +138,7 @@ def _added(spec: Spec, allowed: frozenset[str]) -> tuple[list[str], list[str]]:
     return names, sorted(extra)
 
 
-def _capabilities_baseline(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _capabilities_baseline(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     names, extra = _added(spec, _DEFAULT_CAPABILITIES)
     if not names:
         return None
@@ -146,17 +146,17 @@ def _capabilities_baseline(_metadata: Metadata, spec: Spec, _version: int) -> Fo
     return "non-default capabilities", message
 
 
-def _host_namespaces(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _host_namespaces(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     used = [name for name in ("hostNetwork", "hostPID", "hostIPC") if spec.get(name)]
     return ("host namespaces", ", ".join(f"{name}=true" for name in used)) if used else None
 
 
-def _host_path(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _host_path(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     names = [str(one.get("name", "")) for one in spec.get("volumes") or () if one.get("hostPath") is not None]
     return ("hostPath volumes", _named("volume", names)) if names else None
 
 
-def _host_ports(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _host_ports(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     names, ports = [], set()
     for container in _containers(spec):
         used = {str(port["hostPort"]) for port in container.get("ports") or () if port.get("hostPort")}
@@ -169,7 +169,7 @@ def _host_ports(_metadata: Metadata, spec: Spec, _version: int) -> Found:
     return "hostPort", f"{_named('container', names)} {verb} {noun} {', '.join(sorted(ports))}"
 
 
-def _host_handlers(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _host_handlers(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     names: set[str] = set()
     hosts: set[str] = set()
     for container in _containers(spec):
@@ -188,13 +188,13 @@ def _host_handlers(_metadata: Metadata, spec: Spec, _version: int) -> Found:
     return "probe or lifecycle host", f"{_named('container', sorted(names))} {verb} {noun} {_join(sorted(hosts))}"
 
 
-def _privileged(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _privileged(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     _, names = _setters(spec, lambda security: bool(security.get("privileged")), pod_too=False)
     message = f"{_named('container', names)} must not set securityContext.privileged=true"
     return ("privileged", message) if names else None
 
 
-def _proc_mount(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _proc_mount(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     values: set[str] = set()
 
     def wrong(security: Mapping[str, Any]) -> bool:
@@ -212,7 +212,7 @@ def _proc_mount(_metadata: Metadata, spec: Spec, _version: int) -> Found:
 _SELINUX_TYPES: Final = frozenset(("", "container_t", "container_init_t", "container_kvm_t"))
 
 
-def _selinux(_metadata: Metadata, spec: Spec, version: int) -> Found:
+def _selinux(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     allowed = _SELINUX_TYPES | {"container_engine_t"} if version >= 31 else _SELINUX_TYPES
     types: set[str] = set()
     others: set[str] = set()
@@ -242,11 +242,11 @@ _SECCOMP_CONTAINER: Final = "container.seccomp.security.alpha.kubernetes.io/"
 _GOOD_SECCOMP: Final = ("RuntimeDefault", "Localhost")
 
 
-def _seccomp_baseline(metadata: Metadata, spec: Spec, version: int) -> Found:
+def _seccomp_baseline(metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     return _seccomp_fields(spec) if version >= 19 else _seccomp_annotations(metadata, spec)
 
 
-def _seccomp_annotations(metadata: Metadata, spec: Spec) -> Found:
+def _seccomp_annotations(metadata: Metadata, spec: Spec) -> CheckResult:
     annotations = metadata.get("annotations") or {}
     keys = [_SECCOMP_POD, *(f"{_SECCOMP_CONTAINER}{one.get('name', '')}" for one in _containers(spec))]
     bad = sorted(
@@ -262,7 +262,7 @@ def _seccomp_annotations(metadata: Metadata, spec: Spec) -> Found:
     return ("seccompProfile", message) if bad else None
 
 
-def _seccomp_fields(spec: Spec) -> Found:
+def _seccomp_fields(spec: Spec) -> CheckResult:
     values: set[str] = set()
 
     def wrong(security: Mapping[str, Any]) -> bool:
@@ -298,13 +298,13 @@ _SYSCTLS: Final = {  # by the minor version that allowed them
 }
 
 
-def _sysctls(_metadata: Metadata, spec: Spec, version: int) -> Found:
+def _sysctls(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     allowed = {name for since, names in _SYSCTLS.items() if version >= since for name in names}
     bad = [one.get("name", "") for one in _security(spec).get("sysctls") or () if one.get("name") not in allowed]
     return ("forbidden sysctls", ", ".join(bad)) if bad else None
 
 
-def _host_process(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _host_process(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     setters, _ = _setters(spec, lambda security: bool((security.get("windowsOptions") or {}).get("hostProcess")))
     shown = f"{' and '.join(setters)} must not set securityContext.windowsOptions.hostProcess=true"
     return ("hostProcess", shown) if setters else None
@@ -313,7 +313,7 @@ def _host_process(_metadata: Metadata, spec: Spec, _version: int) -> Found:
 # --- restricted -----------------------------------------------------------------------------------------------------
 
 
-def _escalation(_metadata: Metadata, spec: Spec, version: int) -> Found:
+def _escalation(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     if version >= 25 and _is_windows(spec):
         return None
     _, names = _setters(spec, lambda one: one.get("allowPrivilegeEscalation") is not False, pod_too=False)
@@ -321,7 +321,7 @@ def _escalation(_metadata: Metadata, spec: Spec, version: int) -> Found:
     return ("allowPrivilegeEscalation != false", message) if names else None
 
 
-def _capabilities_restricted(_metadata: Metadata, spec: Spec, version: int) -> Found:
+def _capabilities_restricted(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     if version >= 25 and _is_windows(spec):
         return None
     keeping = [
@@ -353,7 +353,7 @@ _VOLUMES: Final = (
 )
 
 
-def _volumes(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _volumes(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     names, kinds = [], set()
     for volume in spec.get("volumes") or ():
         used = [key for key, value in volume.items() if key != "name" and value is not None]
@@ -369,7 +369,7 @@ def _volumes(_metadata: Metadata, spec: Spec, _version: int) -> Found:
     )
 
 
-def _non_root(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _non_root(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     setters, _ = _setters(spec, lambda security: security.get("runAsNonRoot") is False)
     if setters:
         return "runAsNonRoot != true", f"{' and '.join(setters)} must not set securityContext.runAsNonRoot=false"
@@ -380,12 +380,12 @@ def _non_root(_metadata: Metadata, spec: Spec, _version: int) -> Found:
     return ("runAsNonRoot != true", shown) if names else None
 
 
-def _user(_metadata: Metadata, spec: Spec, _version: int) -> Found:
+def _user(_metadata: Metadata, spec: Spec, _version: int) -> CheckResult:
     setters, _ = _setters(spec, lambda security: security.get("runAsUser") == 0)
     return ("runAsUser=0", f"{' and '.join(setters)} must not set runAsUser=0") if setters else None
 
 
-def _seccomp_restricted(_metadata: Metadata, spec: Spec, version: int) -> Found:
+def _seccomp_restricted(_metadata: Metadata, spec: Spec, version: int) -> CheckResult:
     if version >= 25 and _is_windows(spec):
         return None
     explicit = _seccomp_fields(spec)

@@ -1,4 +1,4 @@
-"""The audit log: who asked for what, and what became of it, as audit.k8s.io/v1 Events, one JSON object a line.
+"""The audit log: requests and their outcomes as audit.k8s.io/v1 Events, one JSON object per line.
 
     policy.py     which requests are logged, how much of them, at which stages (pure)
     trail.py      one request's progress through the stages; what REST and gRPC call
@@ -6,22 +6,22 @@
     sink.py       the file: written by a thread of its own, rotated; what it cannot take in time is counted as lost
 
 A request is logged by the member that it came to, not by the leader that carried it out; the leader's annotations come
-back with the response (`forwarding_server`). The control plane's own requests (controllers, scheduler, gateway) are not
+back with the response (`forwarding_server`). The control plane's own requests (controllers, scheduler, sessions) are not
 logged.
 """
 
 from __future__ import annotations
 
-from control.api.audit.policy import Attributes, Policy, read_policy
+from control.api.audit.policy import Attributes, AuditPolicy, read_policy
 from control.api.audit.sink import AuditLog, Rotation
 from control.api.audit.trail import Auditor, Entry, annotate, append, gather, note_request
 
 __all__ = [
     "Attributes",
     "AuditLog",
+    "AuditPolicy",
     "Auditor",
     "Entry",
-    "Policy",
     "Rotation",
     "annotate",
     "append",

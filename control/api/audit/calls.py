@@ -78,7 +78,7 @@ class CallLog:
                 entry.complete(code, reason=reason, message=message)
 
     def opened(self, attributes: Attributes, refused: ApiError | None) -> None:
-        """Log that a stream through the gateway (logs, exec) began, or was refused."""
+        """Log that a stream to a pod (logs, exec) began, or was refused."""
         if attributes.caller.via or attributes.caller.is_member:
             return
         entry = self._auditor.begin(attributes)

@@ -131,11 +131,11 @@ class Verdict(NamedTuple):
     omit_managed_fields: bool = False
 
 
-SILENT: Final = Verdict()
+NOT_LOGGED: Final = Verdict()
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class AuditPolicy:
     """The rules, in their order."""
 
     rules: tuple[Rule, ...] = ()
@@ -155,14 +155,14 @@ class Policy:
                 self.omit_stages | rule.omit_stages,
                 rule.omit_managed_fields or self.omit_managed_fields,
             )
-        return SILENT
+        return NOT_LOGGED
 
 
 # Used when logging is enabled without a policy.
-EVERYTHING_BRIEFLY: Final = Policy((Rule(METADATA),), frozenset((RECEIVED,)))
+EVERYTHING_BRIEFLY: Final = AuditPolicy((Rule(METADATA),), frozenset((RECEIVED,)))
 
 
-def read_policy(text: str) -> Policy:
+def read_policy(text: str) -> AuditPolicy:
     """A policy from YAML.
 
     Raises:
@@ -179,7 +179,7 @@ def read_policy(text: str) -> Policy:
     rules = document.get("rules")
     if not isinstance(rules, list) or not rules:
         raise ValueError("rules: at least one rule is required")
-    return Policy(
+    return AuditPolicy(
         tuple(_rule(rule, f"rules[{index}]") for index, rule in enumerate(rules)),
         _stages(document, "omitStages"),
         bool(document.get("omitManagedFields")),

@@ -35,7 +35,7 @@ MEGABYTE: Final = 1 << 20
 STDOUT: Final = "-"
 
 EVENTS = Counter("steersman_audit_events", "Audit events written")
-LOST = Counter("steersman_audit_lost", "Audit events dropped", ["why"])
+DROPPED_EVENTS = Counter("steersman_audit_lost", "Audit events dropped", ["why"])
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class AuditLog:
     """One log. `put` never waits; `close` writes what is left."""
 
     def __init__(self, path: str, rotation: Rotation, clock: Clock, limit: int = BUFFER_EVENTS) -> None:
-        """Raises OSError: the file cannot be opened."""
+        """Open the audit log. Raises OSError: the file cannot be opened."""
         self._path = Path(path) if path != STDOUT else None
         self._rotation = rotation
         self._clock = clock
@@ -68,7 +68,7 @@ class AuditLog:
         """Queue an event."""
         with self._ready:
             if len(self._waiting) >= self._limit:
-                LOST.labels("buffer full").inc()
+                DROPPED_EVENTS.labels("buffer full").inc()
                 return
             self._waiting.append(event)
             if len(self._waiting) == 1:
@@ -105,7 +105,7 @@ class AuditLog:
             try:
                 line = msgspec.json.encode(event) + b"\n"
             except (msgspec.MsgspecError, TypeError) as error:
-                LOST.labels("unwritable").inc()
+                DROPPED_EVENTS.labels("unwritable").inc()
                 log.warning("dropped an audit event: %s", error)
                 continue
             limit = self._rotation.max_megabytes * MEGABYTE
@@ -127,7 +127,7 @@ class AuditLog:
                 self._size += written
                 data = data[written:]
         except OSError as error:
-            LOST.labels("write failed").inc(len(lines))
+            DROPPED_EVENTS.labels("write failed").inc(len(lines))
             log.warning("dropped up to %d audit events: %s", len(lines), error.strerror)
         else:
             EVENTS.inc(len(lines))

@@ -28,7 +28,7 @@ from control.api.audit.policy import (
     REQUEST_RESPONSE,
     STARTED,
     Attributes,
-    Policy,
+    AuditPolicy,
     Verdict,
 )
 from control.api.audit.sink import AuditLog
@@ -83,7 +83,7 @@ def note_request(body: bytes) -> None:
 class Auditor:
     """Decides by the policy and writes to the log."""
 
-    def __init__(self, policy: Policy, sink: AuditLog, clock: Clock, entropy: Entropy) -> None:
+    def __init__(self, policy: AuditPolicy, sink: AuditLog, clock: Clock, entropy: Entropy) -> None:
         self._policy = policy
         self._sink = sink
         self._clock = clock

@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-OWN: Final = ("same-origin", "none")  # "none": typed in, or a bookmark
+TRUSTED_FETCH_SITES: Final = ("same-origin", "none")  # "none": typed in, or a bookmark
 
 
 def is_of_another_site(method: str, headers: Mapping[str, str]) -> bool:
     """Whether a request was sent by a page from another origin."""
     site = headers.get("Sec-Fetch-Site")
-    if site is None or site in OWN:
+    if site is None or site in TRUSTED_FETCH_SITES:
         return False
     return method != "GET" or headers.get("Sec-Fetch-Mode") != "navigate"

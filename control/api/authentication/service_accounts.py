@@ -37,9 +37,11 @@ DEFAULT_LIFE_S: Final = 3600
 # A deleted object's tokens stay valid this long after its grace period, so that it can clean up.
 MARGIN_S: Final = 60.0
 SKEW_S: Final = 30.0  # clocks of hosts may differ
-CACHE: Final = 4_096  # cached tokens; above this the cache is cleared, which costs one verification per token
+TOKEN_CACHE_SIZE: Final = (
+    4_096  # cached tokens; above this the cache is cleared, which costs one verification per token
+)
 
-BOUND: Final[Mapping[str, tuple[str, str]]] = {  # claim -> store prefix, whether namespaced
+BOUND_OBJECT_CLAIMS: Final[Mapping[str, tuple[str, str]]] = {  # claim -> store prefix, whether namespaced
     "pod": ("/core/pods/", "namespaced"),
     "secret": ("/core/secrets/", "namespaced"),
     "node": ("/core/nodes/", ""),
@@ -171,7 +173,7 @@ class ServiceAccountTokens:
                 found = self.keys.verified(token)
             except UnknownKeyError:
                 return None
-            if len(self._verified) >= CACHE:
+            if len(self._verified) >= TOKEN_CACHE_SIZE:
                 self._verified.clear()
             self._verified[known] = found
         return found if found.get("iss") in (*self.issuers, LEGACY_ISSUER) else None
@@ -207,7 +209,7 @@ class ServiceAccountTokens:
         namespace, account = about["namespace"], about["serviceaccount"]
         extra: dict[str, tuple[str, ...]] = {CREDENTIAL_ID: (f"JTI={claims['jti']}",)} if claims.get("jti") else {}
         await self._exists(f"/core/serviceaccounts/{namespace}/{account['name']}", account["uid"], "service account")
-        for kind, (prefix, namespaced) in BOUND.items():
+        for kind, (prefix, namespaced) in BOUND_OBJECT_CLAIMS.items():
             reference = about.get(kind)
             if reference is None:
                 continue

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from control import registry
 from control.api.authentication.service_accounts import (
-    BOUND,
+    BOUND_OBJECT_CLAIMS,
     DEFAULT_LIFE_S,
     MAX_LIFE_S,
     MIN_LIFE_S,
@@ -141,7 +141,7 @@ class TokenRequests:
                 "Pod, Secret or Node (v1)"
             )
         resource = self._context.registry.find(api_version="v1", kind=str(kind))
-        held = await self._read(resource, namespace if BOUND[wanted][1] else "", name)
+        held = await self._read(resource, namespace if BOUND_OBJECT_CLAIMS[wanted][1] else "", name)
         own = held["metadata"]["uid"]
         if uid and uid != own:
             raise conflict(

@@ -1,4 +1,4 @@
-"""Who may do what, with reasons.
+"""Authorization: decides whether a caller may perform a request, and gives the reason.
 
 Every request is authenticated first (`control.api.authentication`); then one `Authorizer` returns None (allowed) or the
 reason for refusing. `ClusterAuthorizer` asks in this order, and the first that allows decides:

@@ -50,7 +50,7 @@ class Authorizer(Protocol):
 
 
 def require(authorizer: Authorizer, caller: Caller, access: Access) -> None:
-    """Raises ApiError Forbidden in Kubernetes' words when the caller may not."""
+    """Authorize an access. Raises ApiError Forbidden in Kubernetes' words when the caller may not."""
     why = authorizer.refusal(caller, access)
     if why is not None:
         trail.annotate(trail.DECISION, "forbid")

@@ -11,14 +11,14 @@ from control.api.authorization.rules import EVERYTHING
 from control.identity import MASTERS, MEMBERS, Caller
 from control.store.interface import Store
 
-ALMIGHTY: Final = frozenset((MASTERS, MEMBERS))
+PRIVILEGED_GROUPS: Final = frozenset((MASTERS, MEMBERS))
 # a user who may read a claim may also read its usage
 CLAIM_METRICS: Final = ("metrics.k8s.io", "persistentvolumeclaims")
 
 
 def is_superuser(caller: Caller) -> bool:
     """Whether a caller may do everything without any check: an administrator, or the control plane itself."""
-    return not ALMIGHTY.isdisjoint(caller.groups)
+    return not PRIVILEGED_GROUPS.isdisjoint(caller.groups)
 
 
 class ClusterAuthorizer:
@@ -30,7 +30,7 @@ class ClusterAuthorizer:
 
     def refusal(self, caller: Caller, access: Access) -> str | None:
         """None, or a clause to add to the refusal ("" for none)."""
-        if not ALMIGHTY.isdisjoint(caller.groups):
+        if not PRIVILEGED_GROUPS.isdisjoint(caller.groups):
             return None
         node = caller.node
         by_node = self.nodes.refusal(node, access) if node else ""

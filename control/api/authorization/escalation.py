@@ -1,4 +1,4 @@
-"""Nobody grants what they do not hold.
+"""Privilege escalation prevention: users can grant only the permissions that they hold.
 
 Some writes hand out rights, so the right to write is not enough. They are checked here, once the document is known:
 

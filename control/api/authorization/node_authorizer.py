@@ -1,6 +1,6 @@
 """The node authorizer: what an agent's certificate (`system:node:NAME` in `system:nodes`) may do over the API.
 
-Steersman's own agent needs none of this: the gateway hands it what it must know. Other software that runs with a
+Steersman's own agent needs none of this: its session delivers what it must know. Other software that runs with a
 node's certificate gets the access that Kubernetes gives kubelets: Secrets, ConfigMaps, volume claims and service
 accounts only when a pod bound to the node names them, tokens only for such accounts, its own Node, Lease and CSINode,
 the pods bound to it, and for the rest the fixed rules of `system:node`. Admission (`control.admission.noderestriction`)
@@ -30,9 +30,9 @@ IMAGES: Final = "/v2/"
 LEASE_NAMESPACE: Final = "kube-node-lease"
 MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that an agent made to show a static one
 READ: Final = ("get", "list", "watch")
-KEEP: Final = ("get", "create", "update", "patch", "delete")
+OWN_OBJECT_VERBS: Final = ("get", "create", "update", "patch", "delete")
 # pods whose references are cached; above this the cache is cleared and they are decoded again on demand
-SEEN: Final = 20_000
+POD_CACHE_SIZE: Final = 20_000
 
 Reference = tuple[str, str]  # resource and name, in the pod's namespace
 
@@ -148,7 +148,7 @@ class NodeAuthorizer:
             return frozenset()
         seen = self._seen.get(key)
         if seen is None or seen[0] != kv.mod_revision:
-            if len(self._seen) >= SEEN:
+            if len(self._seen) >= POD_CACHE_SIZE:
                 self._seen.clear()
             seen = self._seen[key] = kv.mod_revision, frozenset(references(msgspec.json.decode(kv.value)))
         return seen[1]
@@ -246,7 +246,7 @@ def _secret_refs(source: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
 
 
 def _lease(node: str, access: Access) -> str | None:
-    if access.verb not in KEEP:
+    if access.verb not in OWN_OBJECT_VERBS:
         return "can only get, create, update, patch, or delete a node lease"
     if access.namespace != LEASE_NAMESPACE:
         return f'can only access leases in the "{LEASE_NAMESPACE}" system namespace'
@@ -256,7 +256,7 @@ def _lease(node: str, access: Access) -> str | None:
 
 
 def _csi_node(node: str, access: Access) -> str | None:
-    if access.verb not in KEEP:
+    if access.verb not in OWN_OBJECT_VERBS:
         return "can only get, create, update, patch, or delete a CSINode"
     if access.subresource:
         return "cannot authorize CSINode subresources"

@@ -1,4 +1,4 @@
-"""How default roles are written down: `(verbs, group, resources)`, words separated by spaces.
+"""A compact notation for the default roles: `(verbs, group, resources)`, with words separated by spaces.
 
 `core` is the group without a name; a fourth part names objects.
 """

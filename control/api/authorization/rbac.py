@@ -30,8 +30,10 @@ from control.registry.kinds.rbac import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, GR
 from control.store.interface import Event, Store, Watch
 
 PREFIX: Final = f"/{GROUP}/"  # of the store's keys of all four kinds
-CALLERS: Final = 10_000  # callers in the cache; above this it is cleared, and each caller's rules are collected again
-DECISIONS: Final = 5_000  # cached decisions per caller, cleared likewise
+CALLER_CACHE_SIZE: Final = (
+    10_000  # callers in the cache; above this it is cleared, and each caller's rules are collected again
+)
+DECISION_CACHE_SIZE: Final = 5_000  # cached decisions per caller, cleared likewise
 
 Subject = tuple[str, str]  # "User" or "Group", and the name
 RequestInfo = tuple[str, str]  # namespace ("" for the cluster's) and name
@@ -123,7 +125,7 @@ class Roles:
         allowed = any(allows(rule, access) for rule in rights.within(access.namespace))
         problem = "" if allowed else rights.problem(access.namespace)
         answer = None if allowed else f"RBAC: {problem}" if problem else ""
-        if len(rights.decisions) >= DECISIONS:
+        if len(rights.decisions) >= DECISION_CACHE_SIZE:
             rights.decisions.clear()
         rights.decisions[access] = answer
         return answer
@@ -143,7 +145,7 @@ class Roles:
         key = (caller.user, caller.groups)
         found = self._rights.get(key)
         if found is None:
-            if len(self._rights) >= CALLERS:
+            if len(self._rights) >= CALLER_CACHE_SIZE:
                 self._rights.clear()
             found = self._rights[key] = self._gather(caller)
         return found

@@ -1,4 +1,4 @@
-"""Who may approve a certificate request, and who may hand in the certificate: rights on the signer, not on the request.
+"""Authorizes approving and signing certificate requests. These permissions are on the signer, not on the request.
 
 An update of `approval` needs the verb `approve`, a certificate written to `status` the verb `sign`, on the resource
 `signers` with the signer's name, or with its domain and `/*` (Kubernetes' CertificateApproval and CertificateSigning).

@@ -39,9 +39,9 @@ log = logging.getLogger("control.encryption")
 LOOK_EVERY_S: Final = 3.0
 SCAN_SHARE = 0.01  # share of the time spent searching, at most: a large disk is searched less often
 SCAN_EVERY_S: Final = 60.0  # between searches of the data folder while several keys are held; each reads all of it
-PURGES: Final = 3  # in a row; entries that were on their way during the first are gone with the second
-ROTATION: Final = "/bootstrap/encryption/rotation"
-REPORTS: Final = "/bootstrap/encryption/members/"
+PURGE_ATTEMPTS: Final = 3  # in a row; entries that were on their way during the first are gone with the second
+ROTATION_KEY: Final = "/bootstrap/encryption/rotation"
+REPORTS_PREFIX: Final = "/bootstrap/encryption/members/"
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -72,8 +72,8 @@ class KeyStore(Store, Protocol):
 
 async def reports_in(store: Store, members: Sequence[str]) -> dict[str, Report]:
     """The reports of the current members."""
-    found = (await store.range(REPORTS)).kvs
-    reports = {kv.key.removeprefix(REPORTS): _report.decode(kv.value) for kv in found}
+    found = (await store.range(REPORTS_PREFIX)).kvs
+    reports = {kv.key.removeprefix(REPORTS_PREFIX): _report.decode(kv.value) for kv in found}
     return {name: reports[name] for name in members if name in reports}
 
 
@@ -156,12 +156,12 @@ class KeyRotation:
 
     async def _fulfil(self) -> None:
         """Rewrite the data on disk if that was requested since the last time."""
-        rotation = await self._store.get(ROTATION)
+        rotation = await self._store.get(ROTATION_KEY)
         report = self._report
         if rotation is None or rotation.mod_revision <= report.rewritten or report.keys[:1] != (report.seals_with,):
             return
         try:
-            for _ in range(PURGES):
+            for _ in range(PURGE_ATTEMPTS):
                 await self._raft.purge()
                 await self._scan()
                 if set(self._report.on_disk) <= {report.seals_with}:
@@ -213,7 +213,7 @@ class EncryptionHandlers:
             )
         try:
             value = msgspec.json.encode({"key": next(iter(wanted))[0]})
-            await self._context.store.commit([Txn((Put(ROTATION, value),), Cause(0, f"user:{caller.user}"))])
+            await self._context.store.commit([Txn((Put(ROTATION_KEY, value),), Cause(0, f"user:{caller.user}"))])
         except StoreError as error:
             raise from_store(error) from None
         return await self._status()
@@ -226,7 +226,7 @@ class EncryptionHandlers:
             raise ApiError("Forbidden", f'User "{caller.user}" {access}: only members can report their state')
         self._require_leader()
         report = Report(tuple(member.keys), member.seals_with, tuple(member.on_disk), member.rewritten, member.problem)
-        put = Put(REPORTS + member.name, msgspec.json.encode(report))
+        put = Put(REPORTS_PREFIX + member.name, msgspec.json.encode(report))
         try:
             await self._context.store.commit([Txn((put,), Cause(0, caller.user))])
         except StoreError as error:
@@ -236,7 +236,7 @@ class EncryptionHandlers:
     async def _status(self) -> pb.EncryptionStatusResponse:
         members = sorted(member.name for member in self._raft.status().members)
         reports = await reports_in(self._context.store, members)
-        rotation = await self._context.store.get(ROTATION)
+        rotation = await self._context.store.get(ROTATION_KEY)
         requested = rotation.mod_revision if rotation is not None else 0
         whole = len(reports) == len(members)
         return pb.EncryptionStatusResponse(

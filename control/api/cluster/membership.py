@@ -1,4 +1,4 @@
-"""Adding, promoting and removing members, refused with numbers when the cluster would lose its majority.
+"""Adds, promotes and removes members, and rejects changes that would lose quorum.
 
 A cluster of three is replaced one member at a time: add a learner (it receives the log and does not vote), promote it
 when it has caught up, remove an old one. Raft keeps that safe. Here a change is refused that Raft would allow, but that
@@ -215,7 +215,7 @@ class MembershipHandlers:
             last_index=status.last_index,
             commit_index=status.commit,
             members=[
-                shown(member, announced[member.name].grpc if member.name in announced else "")
+                member_message(member, announced[member.name].grpc if member.name in announced else "")
                 for member in status.members
             ],
             voters=len(voters),
@@ -234,7 +234,7 @@ def _present(status: RaftStatus, name: str) -> MemberStatus:
     return found
 
 
-def shown(member: MemberStatus, grpc_address: str) -> pb.Member:
+def member_message(member: MemberStatus, grpc_address: str) -> pb.Member:
     """A member as clients see it."""
     return pb.Member(
         name=member.name,

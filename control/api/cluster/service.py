@@ -10,7 +10,7 @@ from typing import Protocol
 
 from control.api.authorization import Access, require
 from control.api.cluster.members import MemberAddresses, Members
-from control.api.cluster.membership import shown
+from control.api.cluster.membership import member_message
 from control.api.context import ApiContext
 from control.api.errors import from_store, no_leader
 from control.ca.certificates import CertificateAuthority
@@ -63,7 +63,7 @@ class ClusterHandlers:
             term=status.term,
             revision=self._context.store.revision,
             members=[
-                shown(member, announced[member.name].grpc if member.name in announced else "")
+                member_message(member, announced[member.name].grpc if member.name in announced else "")
                 for member in status.members
             ],
             version=self._version,

@@ -1,4 +1,4 @@
-"""What the leader does for definitions: accept their names, and when one is deleted, first delete its objects.
+"""The CustomResourceDefinition controller: accepts names, and deletes a definition's objects before the definition.
 
 A definition that changed gets the names that are free and its conditions (`registry.custom.naming`), and so does each of its
 group that waits for a name; the others are left alone, for there may be hundreds. One that is being deleted has its objects

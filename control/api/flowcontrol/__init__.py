@@ -1,4 +1,4 @@
-"""Fair shares of the API when it is busy: what FlowSchemas and PriorityLevelConfigurations do.
+"""API Priority and Fairness: FlowSchemas and PriorityLevelConfigurations share the API's capacity under load.
 
     classification.py   which FlowSchema a request matches
     levels.py           priority levels: seats, and who may borrow them

@@ -1,4 +1,4 @@
-"""One member's requests and their seats.
+"""Classifies one member's requests into flows and assigns them seats.
 
     flow = flows.of_place(caller, verb, found)            remembered for each caller and kind of request
     seat = flow if flow.enter() else await flows.wait(flow)
@@ -38,8 +38,10 @@ log = logging.getLogger("control.api")
 PREFIX: Final = f"/{GROUP}/"  # of the store's keys of both kinds
 SEATS: Final = 600  # requests in flight on one member: Kubernetes' 400 that read and 200 that write
 WAIT_S: Final = 15.0  # in a queue: a quarter of the time that an ordinary request has, as in Kubernetes
-REMEMBERED: Final = 10_000  # kinds of request in the cache; above this it is cleared, and each is classified again
-LONG: Final = 256  # paths longer than this are not cached
+CLASSIFICATION_CACHE_SIZE: Final = (
+    10_000  # kinds of request in the cache; above this it is cleared, and each is classified again
+)
+MAX_CACHED_PATH_LENGTH: Final = 256  # paths longer than this are not cached
 SCHEMA_HEADER: Final = istr("X-Kubernetes-PF-FlowSchema-UID")
 LEVEL_HEADER: Final = istr("X-Kubernetes-PF-PriorityLevel-UID")
 
@@ -102,10 +104,10 @@ class FlowControl:
             return self._known[key]
         except KeyError:
             flow = self._find(caller, RequestDigest(verb, path=path))
-            return flow if len(path) > LONG else self._remember(key, flow)
+            return flow if len(path) > MAX_CACHED_PATH_LENGTH else self._remember(key, flow)
 
     def _remember(self, key: Hashable, flow: Flow | None) -> Flow | None:
-        if len(self._known) >= REMEMBERED:
+        if len(self._known) >= CLASSIFICATION_CACHE_SIZE:
             self._known.clear()
         self._known[key] = flow
         return flow

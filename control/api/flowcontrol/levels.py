@@ -11,7 +11,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, Protocol
 
-from control.api.flowcontrol.queues import GUESS_S, FairQueues, Queue
+from control.api.flowcontrol.queues import ESTIMATED_SERVICE_TIME_S, FairQueues, Queue
 from control.histogram import Counts
 
 # Seconds, as Kubernetes' metrics divide them.
@@ -216,7 +216,7 @@ class Ticket:
 
     def leave(self, since: float) -> None:
         """Free the seat; its queue is charged for the time."""
-        self.queue.served += self.flow.now() - since - GUESS_S
+        self.queue.served += self.flow.now() - since - ESTIMATED_SERVICE_TIME_S
         self.flow.leave(since)
 
     def withdraw(self) -> None:

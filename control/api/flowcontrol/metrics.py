@@ -1,4 +1,4 @@
-"""apiserver_flowcontrol_…: what is counted of flows, under the names of Kubernetes' API server."""
+"""The apiserver_flowcontrol_* metrics, with the same names as in the Kubernetes API server."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from collections import deque
 from hashlib import sha256
 from typing import Final, Generic, TypeVar
 
-GUESS_S: Final = 0.003  # how long a request is expected to hold its seat
+ESTIMATED_SERVICE_TIME_S: Final = 0.003  # how long a request is expected to hold its seat
 HAND_LIMIT: Final = 60  # queues in a hand; validation allows no more
 
 Waiter = TypeVar("Waiter")
@@ -66,7 +66,7 @@ class FairQueues(Generic[Waiter]):
         """Remove and return the next request; at least one must be waiting."""
         queue = min((one for one in self._queues.values() if one.waiting), key=lambda one: one.served)
         self._progress = queue.served
-        queue.served += GUESS_S
+        queue.served += ESTIMATED_SERVICE_TIME_S
         waiter = queue.waiting.popleft()
         self._left()
         return waiter

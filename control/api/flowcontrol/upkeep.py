@@ -1,5 +1,4 @@
-"""What the leader does for FlowSchemas and priority levels: the defaults exist, and each FlowSchema's status says whether its
-level is missing.
+"""Maintains the default FlowSchemas and priority levels, and each FlowSchema's Dangling condition. Runs on the leader.
 
 A default that was changed gets its spec back, unless its annotation `apf.kubernetes.io/autoupdate-spec` says "false".
 The mandatory ones always do; only the shares of `exempt` may be set by users. What was deleted comes back within a

@@ -3,7 +3,7 @@
 A unary gRPC call costs about 0.1 ms of processor time at each end, a message on an open stream a third of that, however
 many writes it holds. So calls that come while a message is being written gather and leave together with the next, and
 the answers come back in the same way: the busier a member is, the less a write costs. While the leader is busy with
-earlier calls, the next message waits a moment for more calls (`PACE_S`, `ENOUGH`): at the leader it would wait for the
+earlier calls, the next message waits a moment for more calls (`PACE_S`, `FULL_BATCH_SIZE`): at the leader it would wait for the
 next log entry anyway. A call that comes when none is under way leaves at once.
 
 A client serves one leader, over a channel that it does not own. When its stream breaks, every call on it fails with
@@ -38,7 +38,7 @@ CONNECT_TIMEOUT_S: Final = 2.0
 # clients this cut the messages to a fifth and the members' processor time per write by more than a tenth; under
 # such load a write waits several ms anyway.
 PACE_S: Final = 0.008
-ENOUGH: Final = 16
+FULL_BATCH_SIZE: Final = 16
 LINGER_S: Final = 0.5  # for a deposed leader's last answers; a dead one must not hold its callers up for longer
 
 RESPONSES: Final[Mapping[str, type[Message]]] = dict.fromkeys(
@@ -95,7 +95,7 @@ class ForwardingClient:
             )
         )
         self._wake.set()
-        if len(self._queue) >= ENOUGH:
+        if len(self._queue) >= FULL_BATCH_SIZE:
             self._enough.set()
         answered = self._waiting[number] = self._loop.create_future()
         late = self._loop.call_later(timeout, _too_late, answered, method)  # a third of what asyncio.timeout costs
@@ -154,7 +154,7 @@ class ForwardingClient:
     async def _let_others_join(self) -> None:
         """Wait until enough calls have gathered, or the time is up."""
         self._enough.clear()
-        if len(self._queue) < ENOUGH:
+        if len(self._queue) < FULL_BATCH_SIZE:
             timer = self._loop.call_at(self._paced_until, self._enough.set)
             try:
                 await self._enough.wait()

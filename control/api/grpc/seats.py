@@ -1,4 +1,4 @@
-"""Seats for gRPC's calls about objects, as REST's requests have them (`control.api.flowcontrol`).
+"""Applies API Priority and Fairness (`control.api.flowcontrol`) to gRPC calls on objects.
 
 Administrators, agents and members are let in without classifying their requests: they would never wait, or must not.
 """

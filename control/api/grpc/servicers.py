@@ -1,4 +1,4 @@
-"""The object and cluster services over gRPC, thin: who calls, which handler, what becomes of errors, what is counted.
+"""Thin gRPC servicers for the object and cluster services: they identify the caller, translate errors and count calls.
 
 Every method goes through `_Servicer._unary` or `_Servicer._stream`, so that each has the same promises: an `ApiError`
 becomes the status code with its Status in the details; anything else that is raised is logged with its traceback here

@@ -1,4 +1,4 @@
-"""Simulations over gRPC: a stream each."""
+"""The gRPC service for simulations, with one stream per simulation."""
 
 from __future__ import annotations
 

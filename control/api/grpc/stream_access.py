@@ -1,4 +1,4 @@
-"""Authorizes the gateway's gRPC streams (logs, exec, attach, a connection to a port). REST's streams do their own checks."""
+"""Authorizes gRPC streams to pods (logs, exec, attach, port-forward). REST streams have their own checks."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class StreamAccess:
         await connect.admit(self._context, caller, resource, namespace, name, subresource, options)
 
     def authorize(self, caller: Caller, verb: str, resource: str, namespace: str, name: str, subresource: str) -> None:
-        """Raises ApiError: the caller may not."""
+        """Authorize a stream. Raises ApiError: the caller may not."""
         found = self._context.registry.find(name=resource)
         refused: ApiError | None = None
         try:

@@ -1,5 +1,4 @@
-"""custom.metrics.k8s.io and external.metrics.k8s.io: what the configured Prometheus measures, as autoscalers and others
-ask for it.
+"""The custom.metrics.k8s.io and external.metrics.k8s.io APIs, served from the configured Prometheus.
 
 There are no kinds behind these groups: a path names an object and a metric, and every rule of `--autoscaler-metrics` is
 a "resource":
@@ -36,7 +35,9 @@ if TYPE_CHECKING:
     from control.api.requestinfo import RequestInfo
 
 ALL: Final = "*"
-ASKER: Final = identity.member("measurements")  # lists objects by their labels: the caller's right is to their metrics
+OBJECT_LISTER: Final = identity.member(
+    "measurements"
+)  # lists objects by their labels: the caller's right is to their metrics
 
 Document = dict[str, Any]
 
@@ -114,7 +115,7 @@ class CustomMetrics:
         kind = self._kind(resource)
         if name == ALL:
             selection = Selection(kind, query.get("labelSelector", ""), "")
-            found = await self._reads.collect(kind, namespace, ASKER, selection, stale_ok=True)
+            found = await self._reads.collect(kind, namespace, OBJECT_LISTER, selection, stale_ok=True)
             names = [kv.key.rpartition("/")[2] for kv in found.kvs]
         else:
             names = [name]

@@ -1,4 +1,4 @@
-"""metrics.k8s.io: nodes, pods and claims with what they use, as the leader has it (`control.autoscale.metrics_cache`).
+"""The metrics.k8s.io API: resource usage of nodes, pods and claims, from `control.autoscale.metrics_cache`.
 
 Agents send to the leader alone, so a member that does not lead asks it, as the caller. A pod that was not measured yet
 is not listed, and not found: zeros would look like an idle pod.
@@ -24,7 +24,7 @@ from steersman.clock import rfc3339
 from steersman.errors import not_found
 from steersman.v1 import objects_pb2 as pb
 
-TURN: Final = 500  # pods answered in a row, a few milliseconds; then others get their turn
+PODS_PER_SLICE: Final = 500  # pods answered in a row, a few milliseconds; then others get their turn
 TIMEOUT_S: Final = 5.0  # of asking the leader: it answers from memory
 
 Document = dict[str, Any]
@@ -88,7 +88,7 @@ class ResourceMetrics(Virtual):
         else:
             for index, pod in enumerate(self._metrics_cache.usage(namespace)):
                 documents.append(self._pod(pod))
-                if index % TURN == TURN - 1:
+                if index % PODS_PER_SLICE == PODS_PER_SLICE - 1:
                     await asyncio.sleep(0)
         found = selected([document for document in documents if document is not None], self._resource, selector)
         return [self._with_history(document) for document in found] if selector.name else found

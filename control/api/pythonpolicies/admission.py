@@ -1,4 +1,4 @@
-"""Functions of PythonPolicies that refuse or change writes, put before the webhooks and policies that Kubernetes knows.
+"""Runs the validating and mutating functions of PythonPolicies, before admission webhooks and CEL policies.
 
 Each write checks whether the policies have changed, in the state that it is planned on, as it does for webhooks
 (`control.api.webhooks.admission`). A policy that fails decides nothing: the write goes on, with a warning that names
@@ -26,15 +26,22 @@ log = logging.getLogger("control.policies")
 
 FAILURES_MAX: Final = 3  # in a row
 AT_ONCE: Final = 8  # questions to different policies
-KEPT: Final = ("name", "namespace", "uid", "resourceVersion")  # of metadata: no policy changes what an object is
+IMMUTABLE_METADATA: Final = (
+    "name",
+    "namespace",
+    "uid",
+    "resourceVersion",
+)  # of metadata: no policy changes what an object is
 Document = dict[str, Any]
 Function = Mapping[str, Any]
 
 
-class Policy:
+class LoadedPythonPolicy:
     """One PythonPolicy. `off`: why it was switched off; empty: it works."""
 
-    def __init__(self, document: Document, threads: ThreadPoolExecutor, on_change: Callable[[Policy], None]) -> None:
+    def __init__(
+        self, document: Document, threads: ThreadPoolExecutor, on_change: Callable[[LoadedPythonPolicy], None]
+    ) -> None:
         metadata, spec = document["metadata"], document["spec"]
         self.name: str = metadata["name"]
         self.generation: int = metadata.get("generation", 1)
@@ -80,15 +87,15 @@ class PythonPolicies:
     """
 
     def __init__(self, context: ApiContext, following: DynamicAdmission) -> None:
-        self.switched_off: Callable[[Policy], None] = lambda _: None
+        self.switched_off: Callable[[LoadedPythonPolicy], None] = lambda _: None
         self.changed = asyncio.Event()
         self._context = context
         self._following = following
         self._watch: Watch | None = None
-        self._policies: dict[str, Policy] = {}
+        self._policies: dict[str, LoadedPythonPolicy] = {}
         self._threads = ThreadPoolExecutor(AT_ONCE, "policy")
 
-    def present(self) -> list[Policy]:
+    def present(self) -> list[LoadedPythonPolicy]:
         """The policies as of now, in the order of their names."""
         store = self._context.store
         watch, self._watch = self._watch, None
@@ -108,16 +115,16 @@ class PythonPolicies:
             if known is not None and known.generation == document["metadata"].get("generation", 1):
                 self._policies[key] = before.pop(key)
             else:
-                self._policies[key] = Policy(document, self._threads, self._notify)
+                self._policies[key] = LoadedPythonPolicy(document, self._threads, self._notify)
         for policy in before.values():
             policy.close()
         self.changed.set()
         self.changed = asyncio.Event()
 
-    def _notify(self, policy: Policy) -> None:
+    def _notify(self, policy: LoadedPythonPolicy) -> None:
         self.switched_off(policy)  # look the callback up when it is called
 
-    def _about(self, resource: Resource, *roles: str) -> list[tuple[Policy, Function]]:
+    def _about(self, resource: Resource, *roles: str) -> list[tuple[LoadedPythonPolicy, Function]]:
         if resource.group == GROUP:
             return []  # otherwise a broken policy could not be repaired
         policies = self.present()
@@ -143,7 +150,7 @@ class PythonPolicies:
                 changed = await self._call(policy, function, request)
                 if isinstance(changed, dict) and isinstance(changed.get("metadata"), dict):
                     metadata = request.document["metadata"]
-                    changed["metadata"] |= {name: metadata[name] for name in KEPT if name in metadata}
+                    changed["metadata"] |= {name: metadata[name] for name in IMMUTABLE_METADATA if name in metadata}
                     request.document = changed
         if self._following.concerns(request.resource):
             await self._following.mutate(request, view, answers)
@@ -158,7 +165,7 @@ class PythonPolicies:
         if self._following.concerns(request.resource):
             await self._following.validate(request, view, answers)
 
-    async def _call(self, policy: Policy, function: Function, request: Request) -> Any:
+    async def _call(self, policy: LoadedPythonPolicy, function: Function, request: Request) -> Any:
         """A function's result; None if it failed, which also adds a warning."""
         if request.operation not in function.get("operations", ()):
             return None

@@ -1,4 +1,4 @@
-"""Functions of PythonPolicies that make objects beside others, for as long as this member leads.
+"""Runs the controller functions of PythonPolicies, which create dependent objects, while this member is the leader.
 
 They act as the user `system:policy:NAME`, and may do what that user may: grant it a role. What they make is owned by the
 object that it was made for. Each object is looked at when it changes, and again every minute, so that what somebody deleted
@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from control.api.handlers import Handlers
 from control.api.local import LocalTransport
-from control.api.pythonpolicies.admission import Function, Policy, PythonPolicies
+from control.api.pythonpolicies.admission import Function, LoadedPythonPolicy, PythonPolicies
 from control.api.pythonpolicies.definition import GROUP, KIND, WORKING
 from control.api.pythonpolicies.process import PolicyError
 from control.identity import AUTHENTICATED, Caller
@@ -22,8 +22,8 @@ from steersman.clock import Clock, Entropy, rfc3339
 
 log = logging.getLogger("control.policies")
 
-AGAIN_S: Final = 60.0
-GATHER_S: Final = 0.05  # so that several changes to an object cause one run
+RESYNC_S: Final = 60.0
+DEBOUNCE_S: Final = 0.05  # so that several changes to an object cause one run
 Document = dict[str, Any]
 
 
@@ -67,7 +67,7 @@ class PolicyControllers:
                 task.cancel()
             await asyncio.gather(*running.values(), return_exceptions=True)
 
-    async def _keep(self, policy: Policy, function: Function) -> None:
+    async def _keep(self, policy: LoadedPythonPolicy, function: Function) -> None:
         """Follow the objects of one function, until it is switched off."""
         caller = Caller(f"system:policy:{policy.name}", frozenset((AUTHENTICATED,)))
         client = AsyncClient(
@@ -81,18 +81,20 @@ class PolicyControllers:
             try:
                 for document in (await client.list(kind)).items:
                     await self._make(client, policy, function, document)
-                async with asyncio.timeout(AGAIN_S):
+                async with asyncio.timeout(RESYNC_S):
                     async for event in client.watch(kind, revision=(await client.moment()).revision):
-                        await asyncio.sleep(GATHER_S)
+                        await asyncio.sleep(DEBOUNCE_S)
                         if event.type != "DELETED" and "deletionTimestamp" not in event.object["metadata"]:
                             await self._make(client, policy, function, event.object)
             except TimeoutError:
                 continue
             except ApiError as error:
                 log.warning("policy %s: %s", policy.name, error)
-                await asyncio.sleep(AGAIN_S)
+                await asyncio.sleep(RESYNC_S)
 
-    async def _make(self, client: AsyncClient, policy: Policy, function: Function, document: Document) -> None:
+    async def _make(
+        self, client: AsyncClient, policy: LoadedPythonPolicy, function: Function, document: Document
+    ) -> None:
         """Create or update the objects that should exist alongside an object. Raises ApiError."""
         try:
             wanted = await policy.ask(function, object=document)
@@ -112,12 +114,12 @@ class PolicyControllers:
                 if result.error is not None:
                     log.warning("policy %s: %s: %s", policy.name, function["name"], result.error)
 
-    def _report(self, policy: Policy) -> None:
+    def _report(self, policy: LoadedPythonPolicy) -> None:
         task = asyncio.ensure_future(self._write(policy))
         self._reports.add(task)
         task.add_done_callback(self._reports.discard)
 
-    async def _write(self, policy: Policy) -> None:
+    async def _write(self, policy: LoadedPythonPolicy) -> None:
         """Say in a policy's status that it is switched off."""
         condition = {
             "type": WORKING,

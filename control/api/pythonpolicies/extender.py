@@ -21,7 +21,7 @@ class PolicyExtender:
         self._policies = policies
 
     async def opinions(self, pods: Sequence[PodInfo]) -> Mapping[str, Opinion]:
-        """See `Extender.opinions`."""
+        """Run the policies' filter and score functions. See `Extender.opinions`."""
         functions = [
             (policy, function)
             for policy in self._policies.present()

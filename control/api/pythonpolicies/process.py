@@ -16,9 +16,11 @@ from steersman.frames import LENGTH, framed
 from steersman.policyworker import COMMAND
 
 START_S: Final = 5.0  # for Python itself and the file
-ASLEEP: Final = 10  # multiple of the limit allowed in wall-clock time: a process may be waiting, also for a processor
-LOOK_S: Final = 0.05  # between checks of a process's usage
-PIECE: Final = 1 << 16
+WALL_CLOCK_FACTOR: Final = (
+    10  # multiple of the limit allowed in wall-clock time: a process may be waiting, also for a processor
+)
+USAGE_POLL_S: Final = 0.05  # between checks of a process's usage
+READ_BYTES: Final = 1 << 16
 TICKS: Final = os.sysconf("SC_CLK_TCK")
 
 
@@ -42,7 +44,7 @@ class PolicyProcess:
 
     def ask(self, question: dict[str, Any]) -> Any:
         """Call a function and return its result. Raises PolicyError."""
-        if not self._turn.acquire(timeout=ASLEEP * self._timeout_s):
+        if not self._turn.acquire(timeout=WALL_CLOCK_FACTOR * self._timeout_s):
             raise PolicyError("too many requests are waiting for the policy")
         try:
             if self._process is None:
@@ -58,7 +60,7 @@ class PolicyProcess:
         process = self._process
         assert process is not None
         assert process.stdin is not None
-        bound = _Bound(process.pid, timeout_s, self._clock)
+        bound = _TimeLimit(process.pid, timeout_s, self._clock)
         left = memoryview(framed(json.dumps(question).encode()))
         try:
             while left:
@@ -76,7 +78,7 @@ class PolicyProcess:
             raise PolicyError(answer["error"])
         return answer["result"]
 
-    def _read(self, size: int, bound: _Bound) -> bytes:
+    def _read(self, size: int, bound: _TimeLimit) -> bytes:
         """Read a number of bytes from its output. Raises TimeoutError, EOFError."""
         assert self._process is not None
         assert self._process.stdout is not None
@@ -85,9 +87,9 @@ class PolicyProcess:
         waiting.register(source, select.POLLIN)
         parts: list[bytes] = []
         while size:
-            while not waiting.poll(LOOK_S * 1000):
+            while not waiting.poll(USAGE_POLL_S * 1000):
                 bound.check()
-            part = os.read(source, min(size, PIECE))
+            part = os.read(source, min(size, READ_BYTES))
             if not part:
                 raise EOFError
             parts.append(part)
@@ -114,17 +116,17 @@ class PolicyProcess:
             self._end()
 
 
-class _Bound:
+class _TimeLimit:
     """The time that one answer may take."""
 
     def __init__(self, pid: int, seconds: float, clock: SystemClock) -> None:
         self._pid = pid
         self._clock = clock
         self._processor_s = _processor_s(pid) + seconds
-        self._ends = clock.monotonic() + ASLEEP * seconds
+        self._ends = clock.monotonic() + WALL_CLOCK_FACTOR * seconds
 
     def check(self) -> None:
-        """Raises TimeoutError."""
+        """Enforce the time limit. Raises TimeoutError."""
         if self._clock.monotonic() > self._ends or _processor_s(self._pid) > self._processor_s:
             raise TimeoutError
 

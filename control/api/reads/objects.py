@@ -1,4 +1,4 @@
-"""Get and list: stored bytes, handed on as they are.
+"""Get and list, which return the stored bytes without re-encoding them.
 
 Reads are linearizable on every member: they wait for a barrier (shared by all who wait, see `barrier`), unless the
 request names a revision or accepts staleness. All pages of a list show the revision of the first; when that revision is
@@ -18,9 +18,9 @@ import msgspec
 from control import registry
 from control.api import conversion
 from control.api.context import ApiContext
-from control.api.errors import from_store, since
+from control.api.errors import from_store, oldest_revision_time
 from control.api.messages import array_of, object_of_kv
-from control.api.openapi_definitions import definition_name, described
+from control.api.openapi_definitions import component_schemas, definition_name
 from control.api.reads import paging
 from control.api.reads.history import HistoryReader
 from control.api.selection import Selection
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 # Subresources that show an object, or a part of it. Others are streams (log, exec, proxy) or acts (eviction, token):
 # permission to use those does not imply permission to read the whole object.
-SHOWN = frozenset(("status", "scale", "ephemeralcontainers", "resize", "approval"))
+READABLE_SUBRESOURCES = frozenset(("status", "scale", "ephemeralcontainers", "resize", "approval"))
 PAGE = 1_000  # objects read from the store at once: a few milliseconds, after which others get their turn
 # objects per batch of a watch's initial state: a cache and its subscribers need some 20 ms for this many pods
 WATCH_PAGE = 100
@@ -104,7 +104,7 @@ class ObjectReader:
         if subresource and subresource not in resource.subresources:
             raise unknown_subresource(resource, name, subresource)
         context.require(caller, "get", resource, namespace, name, subresource)
-        if subresource and subresource not in SHOWN:
+        if subresource and subresource not in READABLE_SUBRESOURCES:
             raise ApiError(
                 "MethodNotAllowed",
                 f"{resource.qualified}/{subresource} cannot be read as an object: it is a stream or an action",
@@ -188,7 +188,7 @@ class ObjectReader:
         token = paging.decode(continue_token) if continue_token else None
         now = int(context.clock.now().timestamp())
         begun = now if token is None or token.revision == paging.LATEST else token.begun
-        if token is not None and now - begun > paging.LIFE_S:
+        if token is not None and now - begun > paging.TOKEN_LIFETIME_S:
             raise _too_old(token, f"the list was started {now - begun} s ago")
         try:
             if token is None and point is None:
@@ -205,7 +205,7 @@ class ObjectReader:
                 raise _too_old(token, f"revisions {error.oldest} and newer are available") from None
             raise expired(
                 f"The resourceVersion for the provided list is too old: {error.revision} (revisions "
-                f"{error.oldest}{since(error)} and "
+                f"{error.oldest}{oldest_revision_time(error)} and "
                 "newer are available)"
             ) from None
         except StoreError as error:
@@ -283,7 +283,7 @@ class ObjectReader:
     async def schema(self, request: pb.SchemaRequest, _caller: Caller) -> pb.SchemaResponse:
         """A kind's schema and those that it refers to; anyone who was authenticated may ask."""
         resource = self._context.resource(request.type)
-        schemas = await asyncio.to_thread(described, resource)
+        schemas = await asyncio.to_thread(component_schemas, resource)
         return pb.SchemaResponse(kind=_kind_info(resource), root=definition_name(resource), schemas=schemas)
 
     async def pages(
@@ -440,7 +440,10 @@ def virtual_of(context: ApiContext, resource: Resource) -> Virtual:
 
 
 def check_namespace(resource: Resource, namespace: str) -> None:
-    """Raises ApiError 400 when one object of a namespaced kind is named without its namespace."""
+    """Require a namespace where one is needed.
+
+    Raises ApiError 400 when one object of a namespaced kind is named without its namespace.
+    """
     if resource.namespaced and not namespace:
         raise bad_request(f"{resource.plural} are namespaced: specify a namespace")
 

@@ -5,7 +5,7 @@ being well-formed. It holds the key after which the next page begins, relative t
 follow. Its revision may be LATEST: the one of the page that it leads to. Such a token is returned in the error for one
 whose revision was compacted, for clients that would rather see the rest at another revision than start over.
 
-A list can be continued for LIFE_S, though the store remembers longer (`--history-age`). A client that pages more slowly
+A list can be continued for TOKEN_LIFETIME_S, though the store remembers longer (`--history-age`). A client that pages more slowly
 gets the same error that Kubernetes gives for a compacted revision.
 """
 
@@ -33,7 +33,7 @@ class Token(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 
 LATEST: Final = -1
-LIFE_S: Final = 300  # Kubernetes forgets within 5 to 10 minutes
+TOKEN_LIFETIME_S: Final = 300  # Kubernetes forgets within 5 to 10 minutes
 _VERSION = 3
 _decoder = msgspec.json.Decoder(Token)
 

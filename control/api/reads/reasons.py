@@ -1,4 +1,4 @@
-"""Why objects are as they are, what people changed, and what that led to: `Why`, `Changes` and `Trace`.
+"""The calls `Why`, `Changes` and `Trace`: explain an object's state, list users' changes and trace their effects.
 
 The rules (`control.insight`) run in a thread; what they read is read in the event loop, with the caller's own rights.
 """
@@ -32,7 +32,7 @@ from steersman.v1 import objects_pb2 as pb
 
 R = TypeVar("R")
 Dial = Callable[[str, str, int, bool], Awaitable[Duplex]]  # namespace, pod, port, on its loopback
-LISTEN_S: Final = 1.0  # a port that is not open says so at once; one that is stays silent
+PORT_PROBE_TIMEOUT_S: Final = 1.0  # a port that is not open says so at once; one that is stays silent
 CHANGES: Final = 20
 
 
@@ -155,7 +155,7 @@ class ReasonReader:
             duplex: Duplex | None = None
             try:
                 duplex = await dial(namespace, pod, port, local)
-                async with asyncio.timeout(LISTEN_S):
+                async with asyncio.timeout(PORT_PROBE_TIMEOUT_S):
                     frame = await duplex.receive()
                 problem = frame.refused.message if frame is not None and frame.HasField("refused") else ""
             except TimeoutError:

@@ -1,4 +1,4 @@
-"""Watch: the store's events as a selector sees them.
+"""Watch: the store's events, filtered by selectors.
 
 A watch from revision 0 begins with the present state as ADDED events and says `synced` when that is complete; then, or
 from the revision asked for, every change follows in order, all changes of one revision in one response. An object that
@@ -170,7 +170,7 @@ class WatchStream:
         self._selection = selection
 
     async def __aiter__(self) -> AsyncGenerator[Batch, None]:
-        """Raises ApiError."""
+        """Iterate over the watch's events. Raises ApiError."""
         try:
             if self._present is not None:
                 async for page in self._present:
@@ -182,7 +182,7 @@ class WatchStream:
             raise from_store(error) from None
 
     def forward(self, take: Callable[[Sequence[Event]], bool]) -> None:
-        """See `Watcher.forward`: the store's own events, neither converted nor selected."""
+        """Deliver events directly. See `Watcher.forward`: the store's own events, neither converted nor selected."""
         self._changes.forward(take)
 
     async def aclose(self) -> None:

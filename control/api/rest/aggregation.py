@@ -1,4 +1,4 @@
-"""API aggregation: groups that another server serves, behind this one's address (kube-aggregator).
+"""API aggregation: forwards requests for API groups that another server implements, as kube-aggregator does.
 
 Every member follows the APIServices in its own store. A request for a group and version whose APIService names a
 Service is handed to it as it came, over TLS with this member's certificate, with the caller in `X-Remote-User`,
@@ -27,7 +27,7 @@ from control.api.context import ApiContext
 from control.api.handlers import Handlers
 from control.api.rest import bodies
 from control.api.rest.request import Request
-from control.api.rest.streams.proxy import HOP_BY_HOP, ForwardedResponse, forwarded_headers
+from control.api.rest.streams.pod_proxy_subresource import HOP_BY_HOP, ForwardedResponse, forwarded_headers
 from control.api.rest.streams.upgrade import SWITCHING, join, upgrade_headers
 from control.api.webhooks.client import ANSWER_LIMIT, WebhookClient, WebhookError
 from control.http import body_of
@@ -43,7 +43,7 @@ log = logging.getLogger("control.aggregation")
 LOOK_EVERY_S: Final = 10.0  # between checks of remote APIs: this is how long kubectl waits for one that comes back
 LOOK_TIMEOUT_S: Final = 5.0
 REQUEST_TIMEOUT_S: Final = 3600.0  # watches through it are long-running
-TRUST: Final = "extension-apiserver-authentication"
+AUTHENTICATION_CONFIG_MAP: Final = "extension-apiserver-authentication"
 MANAGED: Final = "kube-aggregator.kubernetes.io/automanaged"
 GROUP_PRIORITY, VERSION_PRIORITY = 17_000, 15  # as Kubernetes gives most of its groups
 CUSTOM_PRIORITY: Final = 1_000
@@ -215,7 +215,7 @@ class Aggregation:
         document: Document = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": TRUST, "namespace": "kube-system"},
+            "metadata": {"name": AUTHENTICATION_CONFIG_MAP, "namespace": "kube-system"},
             "data": {
                 "client-ca-file": authority,
                 "requestheader-client-ca-file": authority,
@@ -225,7 +225,7 @@ class Aggregation:
                 "requestheader-extra-headers-prefix": '["X-Remote-Extra-"]',
             },
         }
-        known = self._context.find("ConfigMap", "kube-system", TRUST)
+        known = self._context.find("ConfigMap", "kube-system", AUTHENTICATION_CONFIG_MAP)
         if known is not None and known.get("data") == document["data"]:
             return
         encoded = pb.Object(json=registry.text(document).encode())

@@ -148,7 +148,9 @@ _encode: Final = msgspec.json.encode
 
 
 def _refuse_repeated(root: Any) -> None:
-    """Raises ApiError 400, naming the line of each key that its mapping already has, as Kubernetes' YAML reader
+    """Reject duplicate YAML keys.
+
+    Raises ApiError 400, naming the line of each key that its mapping already has, as Kubernetes' YAML reader
     does.
     """
     repeated: list[tuple[int, str]] = []

@@ -1,4 +1,4 @@
-"""When clients' certificates expire, under the metric's name in Kubernetes' API server, so that none expires unnoticed:
+"""The metric of client certificate expiry, with the same name as in the Kubernetes API server:
 
     apiserver_client_certificate_expiration_seconds    requests by the remaining lifetime of their certificate
 

@@ -31,9 +31,9 @@ from control.api.rest.responses import Response
 log = logging.getLogger("control.api")
 
 HEADERS_LIMIT: Final = 256
-PIECE: Final = 64 << 10  # bytes of an ordinary request, and of requests that may wait for their turn
-SLOW_S: Final = 1.0  # for all pieces of an ordinary request to come
-JOINED: Final = 16 << 10  # bytes: shorter bodies are copied behind their headers and leave in one piece
+REQUEST_BUFFER_BYTES: Final = 64 << 10  # bytes of an ordinary request, and of requests that may wait for their turn
+SLOW_REQUEST_S: Final = 1.0  # for all pieces of an ordinary request to come
+INLINE_BODY_BYTES: Final = 16 << 10  # bytes: shorter bodies are copied behind their headers and leave in one piece
 ENCRYPTED: Final = 256 << 10  # bytes of a long body in one turn of the event loop
 METHODS: Final = frozenset((b"GET", b"POST", b"PUT", b"PATCH", b"DELETE"))
 BODILESS: Final = frozenset((204, 304))
@@ -81,7 +81,7 @@ class ParsedRequest:
             and parser.get_http_version() == "1.1"
             and "Expect" not in headers
             and "Transfer-Encoding" not in headers
-            and int(headers.get("Content-Length", 0)) <= PIECE
+            and int(headers.get("Content-Length", 0)) <= REQUEST_BUFFER_BYTES
             and len(headers) <= HEADERS_LIMIT
         )
 
@@ -155,7 +155,7 @@ class Connection(asyncio.Protocol):
         """Start handling a request, or buffer data that arrived while another one is being handled."""
         if self.under_way:
             self._waiting += data
-            if len(self._waiting) > PIECE:
+            if len(self._waiting) > REQUEST_BUFFER_BYTES:
                 self.transport.pause_reading()
             return
         message = self._message
@@ -167,10 +167,10 @@ class Connection(asyncio.Protocol):
             message.parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):
             message.ordinary = False
-        if message.ordinary is False or message.begun > 1 or len(self._received) > PIECE:
+        if message.ordinary is False or message.begun > 1 or len(self._received) > REQUEST_BUFFER_BYTES:
             self._hand_over()
         elif not message.complete:
-            self._slow = self._slow or self._loop.call_later(SLOW_S, self._hand_over)
+            self._slow = self._slow or self._loop.call_later(SLOW_REQUEST_S, self._hand_over)
         else:
             if self._slow is not None:
                 self._slow.cancel()
@@ -228,7 +228,7 @@ class Connection(asyncio.Protocol):
         if answer.packs:
             await answer.pack()
         head, body = _head(answer, int(self._loop.time())), answer.body
-        if len(body) <= JOINED:
+        if len(body) <= INLINE_BODY_BYTES:
             self.transport.write(head + body)
         else:
             whole = memoryview(body)

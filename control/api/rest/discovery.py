@@ -93,7 +93,7 @@ class Remote(Protocol):
     generation: int
 
 
-Described = Mapping[tuple[str, str], list[Document]]  # APIResources by group and version
+ResourcesByVersion = Mapping[tuple[str, str], list[Document]]  # APIResources by group and version
 
 
 class Discovery:
@@ -105,7 +105,7 @@ class Discovery:
     """
 
     def __init__(
-        self, registry: Registry, remote: Remote | None = None, described: Callable[[], Described] = dict
+        self, registry: Registry, remote: Remote | None = None, described: Callable[[], ResourcesByVersion] = dict
     ) -> None:
         self._registry = registry
         self._remote = remote

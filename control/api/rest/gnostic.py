@@ -12,36 +12,22 @@ from typing import Any, Final
 
 import msgspec
 
+from control.api.rest.protobuf.wire import block, integer
+
 Document = Mapping[str, Any]
 Writer = Callable[[Any], bytes]
-
-_VARINT, _LENGTH = 0, 2
 
 
 def encode(document: Document) -> bytes:
     """A whole document."""
     info = _message(document["info"], _INFO)
     paths = b"".join(
-        _field(2, _field(1, _text(path)) + _field(2, _path_item(item))) for path, item in document["paths"].items()
+        block(2, block(1, _text(path)) + block(2, _path_item(item))) for path, item in document["paths"].items()
     )
     definitions = b"".join(
-        _field(1, _field(1, _text(name)) + _field(2, _schema(schema)))
-        for name, schema in document["definitions"].items()
+        block(1, block(1, _text(name)) + block(2, _schema(schema))) for name, schema in document["definitions"].items()
     )
-    return b"".join((_field(1, _text(document["swagger"])), _field(2, info), _field(8, paths), _field(9, definitions)))
-
-
-def _varint(value: int) -> bytes:
-    out = bytearray()
-    while value > 0x7F:
-        out.append(value & 0x7F | 0x80)
-        value >>= 7
-    out.append(value)
-    return bytes(out)
-
-
-def _field(number: int, value: bytes) -> bytes:
-    return b"".join((_varint(number << 3 | _LENGTH), _varint(len(value)), value))
+    return b"".join((block(1, _text(document["swagger"])), block(2, info), block(8, paths), block(9, definitions)))
 
 
 def _text(value: str) -> bytes:
@@ -50,7 +36,7 @@ def _text(value: str) -> bytes:
 
 def _yaml(value: Any) -> bytes:
     """An Any: JSON is YAML too."""
-    return _field(2, msgspec.json.encode(value) + b"\n")
+    return block(2, msgspec.json.encode(value) + b"\n")
 
 
 def _message(value: Document, table: Mapping[str, tuple[int, Writer]], extensions: int = 0) -> bytes:
@@ -62,14 +48,14 @@ def _message(value: Document, table: Mapping[str, tuple[int, Writer]], extension
             continue
         if isinstance(found, bool):
             if found:
-                out.append(_varint(number << 3 | _VARINT) + b"\x01")
+                out.append(integer(number, 1))
         elif isinstance(found, list):
-            out += [_field(number, writer(one)) for one in found]
+            out += [block(number, writer(one)) for one in found]
         else:
-            out.append(_field(number, writer(found)))
+            out.append(block(number, writer(found)))
     if extensions:
         out += [
-            _field(extensions, _field(1, _text(name)) + _field(2, _yaml(found)))
+            block(extensions, block(1, _text(name)) + block(2, _yaml(found)))
             for name, found in value.items()
             if name.startswith("x-")
         ]
@@ -81,15 +67,15 @@ def _schema(value: Document) -> bytes:
 
 
 def _types(value: str) -> bytes:
-    return _field(1, _text(value))
+    return block(1, _text(value))
 
 
 def _items(value: Document) -> bytes:
-    return _field(1, _schema(value))
+    return block(1, _schema(value))
 
 
 def _properties(value: Document) -> bytes:
-    return b"".join(_field(1, _field(1, _text(name)) + _field(2, _schema(one))) for name, one in value.items())
+    return b"".join(block(1, block(1, _text(name)) + block(2, _schema(one))) for name, one in value.items())
 
 
 def _path_item(value: Document) -> bytes:
@@ -104,19 +90,19 @@ def _parameters_item(value: Document) -> bytes:
     """ParametersItem → Parameter → the kind of parameter that it is."""
     match value["in"]:
         case "body":
-            return _field(1, _field(1, _message(value, _BODY_PARAMETER, 6)))
+            return block(1, block(1, _message(value, _BODY_PARAMETER, 6)))
         case "query":
-            return _field(1, _field(2, _field(3, _message(value, _QUERY_PARAMETER, 23))))
-    return _field(1, _field(2, _field(4, _message(value, _PATH_PARAMETER, 22))))
+            return block(1, block(2, block(3, _message(value, _QUERY_PARAMETER, 23))))
+    return block(1, block(2, block(4, _message(value, _PATH_PARAMETER, 22))))
 
 
 def _responses(value: Document) -> bytes:
     out = []
     for code, response in value.items():
-        encoded = _field(1, _text(response["description"]))
+        encoded = block(1, _text(response["description"]))
         if "schema" in response:
-            encoded += _field(2, _field(1, _schema(response["schema"])))
-        out.append(_field(1, _field(1, _text(code)) + _field(2, _field(1, encoded))))
+            encoded += block(2, block(1, _schema(response["schema"])))
+        out.append(block(1, block(1, _text(code)) + block(2, block(1, encoded))))
     return b"".join(out)
 
 
@@ -130,7 +116,7 @@ _SCHEMA: Final[Mapping[str, tuple[int, Writer]]] = {
     "pattern": (13, _text),
     "required": (19, _text),
     "enum": (20, _yaml),
-    "additionalProperties": (21, lambda value: _field(1, _schema(value))),
+    "additionalProperties": (21, lambda value: block(1, _schema(value))),
     "type": (22, _types),
     "items": (23, _items),
     "properties": (25, _properties),

@@ -25,10 +25,10 @@ from multidict import CIMultiDict
 from control.api.authentication import unauthorized
 from control.api.context import ApiContext
 from control.identity import Caller
-from control.images.contents import Arrival, ContentError, DigestError, NoRoomError, is_digest
+from control.images.contents import Arrival, ContentError, DigestError, RegistryFullError, is_digest
 from control.images.manifests import LIMIT, ManifestError
 from control.images.peers import CONTENTS_PATH, COPIES_PATH
-from control.images.registry import ImageRegistry, MissingContentError, TooFewCopiesError
+from control.images.service import ImageRegistry, MissingContentError, TooFewCopiesError
 from control.store.interface import StoreError
 from steersman.errors import ApiError
 from steersman.images import reference
@@ -102,8 +102,8 @@ class ImageRoutes:
             return await self._answer(request, path, caller)
         except RegistryError as error:
             return _refusal(error)
-        except (NoRoomError, TooFewCopiesError) as error:
-            return _refusal(RegistryError(413 if isinstance(error, NoRoomError) else 503, "DENIED", str(error)))
+        except (RegistryFullError, TooFewCopiesError) as error:
+            return _refusal(RegistryError(413 if isinstance(error, RegistryFullError) else 503, "DENIED", str(error)))
         except DigestError as error:
             return _refusal(RegistryError(400, "DIGEST_INVALID", str(error)))
         except MissingContentError as error:

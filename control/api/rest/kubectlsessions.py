@@ -1,4 +1,4 @@
-"""All that one kubectl command writes is one change, as with `steer`.
+"""Groups the writes of one kubectl command into one change, as `steer` does for its commands.
 
 kubectl names its session in a header of each request (KEP-859). The first write of a session stands for the change; the
 others get it as their cause. A session's requests share a connection, and so a member, so no other member has to know.
@@ -16,7 +16,7 @@ from control.identity import Caller
 from steersman.v1 import objects_pb2 as pb
 
 HEADER: Final = "Kubectl-Session"
-REMEMBERED: Final = 1_000  # sessions; a command takes seconds
+SESSION_CACHE_SIZE: Final = 1_000  # sessions; a command takes seconds
 DONE: Final = (
     pb.WriteResponse.CREATED,
     pb.WriteResponse.CHANGED,
@@ -58,7 +58,7 @@ class KubectlSessions:
         session = headers.get(HEADER)
         if not session or dry_run or response.outcome not in DONE or (caller.user, session) in self._first:
             return
-        if len(self._first) >= REMEMBERED:
+        if len(self._first) >= SESSION_CACHE_SIZE:
             self._first.popitem(last=False)
         # A creation returns only the document, which contains the revision.
         revision = response.object.revision or int(_document.decode(response.object.json).metadata.resourceVersion)

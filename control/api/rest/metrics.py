@@ -1,5 +1,4 @@
-"""What is counted of REST's requests, under the names of Kubernetes' API server, so that its dashboards and alerts work
-here.
+"""REST request metrics, with the same names as in the Kubernetes API server, so that its dashboards and alerts work.
 
     apiserver_request_total                  requests by verb, resource and code; once each, when they end
     apiserver_request_duration_seconds       how long they took; of watches and streams: how long they lasted

@@ -25,7 +25,9 @@ _AS: Final = {"Table": TABLE, "PartialObjectMetadata": METADATA, "PartialObjectM
 
 @dataclass(frozen=True, slots=True)
 class Representation:
-    """Attributes:
+    """The form and media type in which a client wants a response.
+
+    Attributes:
     shape: WHOLE, TABLE or METADATA.
     version: of meta.k8s.io, for the latter two.
     media: JSON_TYPE, YAML_TYPE or PROTOBUF_TYPE.

@@ -38,7 +38,9 @@ class LongRunningError(Exception):
 
 
 class Request:
-    """Attributes:
+    """One HTTP request and the state of its handling.
+
+    Attributes:
     method, target, headers: as they were sent; the target with its query.
     connection: whose `certificate` (DER) and `transport` are the client's.
     body: where it came with the headers; None: read it from `stream()`.

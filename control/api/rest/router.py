@@ -1,4 +1,4 @@
-"""From a request to its verb: the route that every request takes.
+"""Routes each REST request to the handler of its verb.
 
     path → place (`target`) → kind (registry) → caller (authentication) → verb → answer
 
@@ -60,8 +60,8 @@ Stream = Callable[[web.Request, Target], Awaitable[web.StreamResponse]]
 Verbs = dict[str, tuple[str, Any]]  # method -> the verb's name and what carries it out
 TypedBody = tuple[str, bytes]  # content type and body
 Page = Callable[[], TypedBody | Awaitable[TypedBody]]  # serves a non-resource path
-GONE: Final = 499  # the status code counted for a request whose client disconnected
-ANYONE: Final = frozenset(("/healthz", "/livez", "/readyz", "/ui", "/version"))  # served without credentials too
+CLIENT_CLOSED_REQUEST: Final = 499  # the status code counted for a request whose client disconnected
+PUBLIC_PATHS: Final = frozenset(("/healthz", "/livez", "/readyz", "/ui", "/version"))  # served without credentials too
 
 
 class Router:
@@ -166,7 +166,7 @@ class Router:
             raise
         except (asyncio.CancelledError, ConnectionError):
             self._audit.gone(request)
-            self._metrics.end(request, GONE, self._clock.monotonic() - started)
+            self._metrics.end(request, CLIENT_CLOSED_REQUEST, self._clock.monotonic() - started)
             raise
         except Exception:
             log.exception("%s %s failed", request.method, request.target)
@@ -350,7 +350,7 @@ class Router:
 
     async def _path(self, request: Request, path: str, parameters: Query) -> Response:
         name = path.split("/", 2)[1]
-        anyone = f"/{name}" in ANYONE
+        anyone = f"/{name}" in PUBLIC_PATHS
         caller = await self._caller(request, anyone=anyone)
         self._audit.begin(request, caller, request.method.lower())
         self._metrics.begin(request, counting.of_path(request.method, path))
@@ -412,7 +412,7 @@ class Router:
         return responses.cached(request, body, JSON_TYPE, digest, forever=bool(wanted))
 
     def _may(self, caller: Caller, path: str, anyone: bool) -> None:
-        """Raises ApiError Forbidden unless the caller may read a path."""
+        """Authorize a non-resource request. Raises ApiError Forbidden unless the caller may read a path."""
         if not anyone:
             require(self._context.authorizer, caller, Access("get", "", "", path=path))
 

@@ -1,4 +1,4 @@
-"""The page at /ui: its files, and the few calls that it needs beyond Kubernetes' API.
+"""The dashboard at /ui: its static files, and the few calls that it needs beyond the Kubernetes API.
 
     /ui/             the files of `control/ui`, for anyone: they say nothing of the cluster
     /ui/api/me       who the caller is

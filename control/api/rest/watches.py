@@ -35,7 +35,7 @@ from control.api.rest.query import ListOptions, Query, list_options
 from control.api.rest.reads import ReadHandlers, included, partial, selection_of
 from control.api.rest.request import Request
 from control.api.rest.responses import CACHE_CONTROL
-from control.api.rest.streams.connections import accept_websocket, subprotocols, wants, while_open
+from control.api.rest.streams.connections import accept_websocket, requests_upgrade, subprotocols, while_open
 from control.api.selection import Selection
 from control.store.interface import Event, EventBatch
 from steersman.clock import Entropy
@@ -64,7 +64,7 @@ class WatchHandlers:
     ) -> web.StreamResponse:
         """Follow the objects that match."""
         options = list_options(query, watch=True)
-        messages = wants(request.stream(), "websocket")  # which are text messages
+        messages = requests_upgrade(request.stream(), "websocket")  # which are text messages
         if options.initial_events or messages:
             representation = negotiation.representation_of(
                 request.headers.get("Accept", ""),

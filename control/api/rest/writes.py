@@ -32,7 +32,7 @@ from steersman.v1 import objects_pb2 as pb
 
 STATUS_ANSWERED: Final = frozenset(("binding", "eviction"))  # a POST to these returns a Status
 # Kinds for which a completed deletion returns the last state, as in Kubernetes' registries (ReturnDeletedObject).
-RETURNED: Final = frozenset(
+RETURN_DELETED_OBJECT: Final = frozenset(
     (
         "persistentvolumeclaims",
         "persistentvolumes",
@@ -136,7 +136,7 @@ class WriteHandlers:
         response = await self._lead("Delete", message, target, query, self._handlers.delete)
         if not message.options.dry_run:
             self._note(request, target, query, response)
-        if response.outcome == pb.WriteResponse.DELETED and target.resource.plural not in RETURNED:
+        if response.outcome == pb.WriteResponse.DELETED and target.resource.plural not in RETURN_DELETED_OBJECT:
             details: dict[str, Any] = {"name": target.name, "kind": target.resource.plural}
             if target.resource.group:
                 details["group"] = target.resource.group

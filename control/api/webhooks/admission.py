@@ -8,7 +8,7 @@ then policies are evaluated and validating webhooks asked, all at once. When a w
 failurePolicy decides whether the request is refused.
 
 A write that is planned again because the state moved on asks again only about what changed: the answers to a question
-are kept with the write (`Answers`). Configurations themselves are never passed to a webhook or a policy: otherwise a
+are kept with the write (`ResponseCache`). Configurations themselves are never passed to a webhook or a policy: otherwise a
 broken one could not be repaired.
 """
 
@@ -63,7 +63,7 @@ FAILED_OPEN = Gauge(
     ("name", "type"),
 )
 Document = dict[str, Any]
-Answers = dict[bytes, Any]  # by a digest of the question
+ResponseCache = dict[bytes, Any]  # by a digest of the question
 
 
 class WebhooksAndPolicies:
@@ -119,7 +119,7 @@ class WebhooksAndPolicies:
             return False
         return resource.group != "admissionregistration.k8s.io"
 
-    async def mutate(self, request: Request, view: View, answers: Answers) -> None:
+    async def mutate(self, request: Request, view: View, answers: ResponseCache) -> None:
         """Let mutating webhooks change the object, in `request.document`. Raises ApiError."""
         mutators = [
             *self._policies.mutators(),
@@ -148,7 +148,7 @@ class WebhooksAndPolicies:
         document = request.document
         answers[known] = (registry.copy(document) if document is not None else None, request.warnings[before:])
 
-    async def validate(self, request: Request, view: View, answers: Answers) -> None:
+    async def validate(self, request: Request, view: View, answers: ResponseCache) -> None:
         """Ask policies and validating webhooks. Raises ApiError, the first refusal."""
         known = _digest("validate", request)
         if known in answers:

@@ -67,7 +67,7 @@ class WebhookClient:
         WebhookError.
         """
         query = f"?timeout={math.ceil(timeout_s)}s"
-        operation = f'Post "{shown(config)}{query}"'
+        operation = f'Post "{display_url(config)}{query}"'
         try:
             async with asyncio.timeout(timeout_s):
                 return await self._post(config, query, body)
@@ -198,7 +198,7 @@ class WebhookClient:
         return found[int(self._context.entropy.jitter() * len(found))]
 
 
-def shown(config: Mapping[str, Any]) -> str:
+def display_url(config: Mapping[str, Any]) -> str:
     """A webhook's address as messages name it."""
     if config.get("url"):
         return str(config["url"])

@@ -1,4 +1,4 @@
-"""Admission policies put to use by their bindings: which apply to a request, with which parameters, and what follows.
+"""Evaluates admission policies through their bindings: matching, parameters and validation actions.
 
 A ValidatingAdmissionPolicy only looks. Its binding's actions say what a failed validation leads to: Deny refuses, Warn
 sends the client a warning, Audit is noted in the audit log. An expression that can't be evaluated is a failed
@@ -25,7 +25,7 @@ from control.registry import Resource, managedfields
 from control.registry.fielderrors import ErrorList
 from control.registry.kinds.admissionpolicies import BINDINGS, MUTATING_BINDINGS, MUTATING_POLICIES, POLICIES
 from control.registry.patches import json_patch
-from control.registry.policies.compiled import Failure, Policy, changes, compile_policy, evaluate
+from control.registry.policies.compiled import CompiledPolicy, Failure, changes, compile_policy, evaluate
 from control.registry.selectors import parsed
 from steersman.errors import REASONS, ApiError, Cause
 
@@ -41,7 +41,7 @@ class _BoundPolicy:
     kind: str
     name: str
     spec: Document
-    compiled: Policy
+    compiled: CompiledPolicy
     binding: str
     bound: Document
 
@@ -53,14 +53,14 @@ class Policies:
         self._context = context
         self._validating: list[_BoundPolicy] = []
         self._mutating: list[_BoundPolicy] = []
-        self._compiled: dict[str, tuple[str, Policy]] = {}  # by key: its source and the compiled policy
+        self._compiled: dict[str, tuple[str, CompiledPolicy]] = {}  # by key: its source and the compiled policy
 
     def __bool__(self) -> bool:
         return bool(self._validating or self._mutating)
 
     def arrange(self, stored: Mapping[str, Document]) -> None:
         """Load the configurations from the store."""
-        compiled: dict[str, tuple[str, Policy]] = {}
+        compiled: dict[str, tuple[str, CompiledPolicy]] = {}
         for key, document in stored.items():
             if not key.startswith((POLICIES.prefix, MUTATING_POLICIES.prefix)):
                 continue

@@ -25,7 +25,7 @@ async def seen_as(request: Request, target: Resource) -> Request:
     if target is resource or request.kind.kind != resource.kind:
         return request
     document, old = [
-        None if one is None else await conversion.between(one, resource, target)
+        None if one is None else await conversion.convert_version(one, resource, target)
         for one in (request.document, request.old)
     ]
     return msgspec.structs.replace(request, resource=target, document=document, old=old)
@@ -34,6 +34,6 @@ async def seen_as(request: Request, target: Resource) -> Request:
 async def change(request: Request, seen: Request, document: Document) -> None:
     """Make `document`, in the version of `seen`, the object of `request`. Raises ApiError."""
     if request.kind.kind == request.resource.kind:
-        document = await conversion.between(document, seen.resource, request.resource)
+        document = await conversion.convert_version(document, seen.resource, request.resource)
         request.resource.normalize_and_default(document, registry.IGNORE)
     request.document = document

@@ -1,4 +1,4 @@
-"""Addresses and ports that are held by one object at a time: ClusterIPs of Services, node ports, pod ranges of Nodes.
+"""Allocates Service cluster IPs, node ports and the pod CIDRs of Nodes.
 
 Who holds what is in the store: a key such as `/allocations/clusterips/10.96.0.7` is put, expecting that it does not
 exist, in the transaction that writes its holder, and removed in the one that removes the holder. So nothing is ever
@@ -35,7 +35,7 @@ MIN_RESERVED, MAX_RESERVED, RESERVED_SHARE = 16, 256, 16
 RESERVED_PORTS: Final = 86  # likewise the lowest node ports, 30000 to 30085, for Services that name theirs: KEP-3668
 
 # The resources whose objects hold something, or come with something (namespaces): all others need no allocator.
-HOLDERS: Final = frozenset(("services", "nodes", "namespaces"))
+ALLOCATING_RESOURCES: Final = frozenset(("services", "nodes", "namespaces"))
 
 Document = dict[str, Any]
 Op = Put | Delete

@@ -22,7 +22,7 @@ class AtomicWrites(Write):
         )
 
     async def plan(self) -> Plan:
-        """Raises ApiError, the first refusal."""
+        """Plan all writes as one transaction. Raises ApiError, the first refusal."""
         plans: list[Plan] = []
 
         def release() -> None:

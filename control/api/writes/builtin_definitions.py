@@ -1,4 +1,4 @@
-"""The definitions of the Gateway API that come with the cluster give way to those that a user installs.
+"""Lets Gateway API definitions that a user installs replace the built-in definitions.
 
 Kubernetes has none, so every manual and chart installs them as if they were absent, in whatever version it was written for.
 

@@ -1,4 +1,4 @@
-"""Deletion: at once, or marked and waited for.
+"""Deletion, either immediate or graceful with a deletionTimestamp.
 
 The registry decides (`prepare_delete`): an object with finalizers, a pod that an agent must stop first, or a kind with
 its own finalization is marked with deletionTimestamp, and the component that it waits for removes it later; everything

@@ -1,4 +1,4 @@
-"""How writes reach the log: plan on the newest state, commit with expectations, plan again when the state moved on.
+"""The write path: plan against the latest state, commit with preconditions, and plan again after a conflict.
 
 A `Write` plans: it reads the present state and returns a `Plan`, the operations to commit and how to respond
 afterwards. Every operation expects the revision that the plan saw, so a plan made on an old state is never applied; it
@@ -48,7 +48,7 @@ log = logging.getLogger(__name__)
 MAX_PLANS = 16  # of one write; so many lost races in a row mean that something writes the object in a tight loop
 # Keys that all writes in a namespace with a quota change. One write succeeds at each conflict, so none waits for
 # ever.
-CROWDED = "/allocations/quotas/"
+CONTENDED_PREFIX = "/allocations/quotas/"
 # Refusals that depend on the request alone: no newer state would change them.
 FINAL_REASONS = frozenset(
     ("BadRequest", "Forbidden", "Unauthorized", "RequestEntityTooLarge", "MethodNotAllowed", "InternalError")
@@ -63,7 +63,9 @@ def _nothing() -> None:
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """Attributes:
+    """The store operations of a write, and its response.
+
+    Attributes:
     ops: what to commit, the object's own operation first; empty: nothing needs to be written.
     answer: makes the response; its argument is None when nothing was committed.
     release: gives back what planning reserved in memory, whatever became of the commit.
@@ -251,7 +253,7 @@ class _Run:
                 self.found[number] = result
             elif (problem := self._writes[number].stale()) is not None:
                 self.found[number] = problem
-            elif self._plans[number] >= MAX_PLANS and not result.key.startswith(CROWDED):
+            elif self._plans[number] >= MAX_PLANS and not result.key.startswith(CONTENDED_PREFIX):
                 self.found[number] = ApiError(
                     "Conflict",
                     f"{result.key} was modified concurrently during all {MAX_PLANS} attempts of this write: try again "

@@ -32,8 +32,8 @@ from steersman.v1 import objects_pb2 as pb
 
 # Evicted pods that a budget's controller has not yet seen terminate; above this it is too far behind to allow more.
 MAX_DISRUPTED: Final = 2_000
-UNGUARDED: Final = ("Succeeded", "Failed", "Pending")  # phases in which nobody relies on a pod
-REFUSED: Final = "Cannot evict pod as it would violate the pod's disruption budget."
+UNPROTECTED_PHASES: Final = ("Succeeded", "Failed", "Pending")  # phases in which nobody relies on a pod
+BUDGET_VIOLATION_MESSAGE: Final = "Cannot evict pod as it would violate the pod's disruption budget."
 
 Document = dict[str, Any]
 
@@ -63,7 +63,7 @@ class Eviction(Deletion):
 
     async def guard(self, pod: Document) -> tuple[Op, ...]:
         """What the budget's status becomes. Raises ApiError: it allows no disruption now."""
-        if pod["metadata"].get("deletionTimestamp") or pod.get("status", {}).get("phase") in UNGUARDED:
+        if pod["metadata"].get("deletionTimestamp") or pod.get("status", {}).get("phase") in UNPROTECTED_PHASES:
             return ()
         found = [
             (kv, document)
@@ -80,7 +80,7 @@ class Eviction(Deletion):
         kv, budget = found[0]
         if may_go_unready(budget, pod):
             return ()
-        take(budget, pod["metadata"]["name"], rfc3339(self._context.clock.now()))
+        consume_disruption(budget, pod["metadata"]["name"], rfc3339(self._context.clock.now()))
         return (_put(kv, budget),)
 
     async def admit(self, old: Document, current: KeyValue) -> list[str]:  # noqa: ARG002 - the pod is not what is written
@@ -134,7 +134,7 @@ def may_go_unready(budget: Document, pod: Document) -> bool:
     return bool(desired > 0 and status.get("currentHealthy", 0) >= desired)
 
 
-def take(budget: Document, pod: str, now: str) -> None:
+def consume_disruption(budget: Document, pod: str, now: str) -> None:
     """Take one of the disruptions that a budget allows, in place. Raises ApiError: there is none."""
     name, status = budget["metadata"]["name"], budget.setdefault("status", {})
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
@@ -158,7 +158,9 @@ def take(budget: Document, pod: str, now: str) -> None:
 
 
 def _too_many(why: str, retry_after: int = 0) -> ApiError:
-    return ApiError("TooManyRequests", REFUSED, causes=(Cause("DisruptionBudget", why),), retry_after=retry_after)
+    return ApiError(
+        "TooManyRequests", BUDGET_VIOLATION_MESSAGE, causes=(Cause("DisruptionBudget", why),), retry_after=retry_after
+    )
 
 
 def _put(kv: KeyValue, budget: Document) -> Put:

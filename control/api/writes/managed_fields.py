@@ -1,4 +1,4 @@
-"""Who owns what after a write: the registry's rules (`registry.managedfields`) and their inputs.
+"""Updates metadata.managedFields on a write, using `registry.managedfields`.
 
 The inputs are the manager's name, from the request or derived from the client's name; the time; and, for the few
 objects that were written at several versions of their kind, the conversions between these.
@@ -33,7 +33,10 @@ class ManagedFields:
         self._manager = self._named or managedfields.manager_of(options.client[:CLIENT_MAX], otherwise[:CLIENT_MAX])
 
     def check(self, options_kind: str, *, apply: bool = False, force: bool = False) -> None:
-        """Raises ApiError Invalid if the request's field manager options are missing or not allowed."""
+        """Validate the field manager options.
+
+        Raises ApiError Invalid if the request's field manager options are missing or not allowed.
+        """
         errors = ErrorList()
         if self._named:
             errors.format("fieldManager", self._named, managedfields.manager_problem(self._named))
@@ -48,7 +51,7 @@ class ManagedFields:
         return managedfields.created(
             resource.ownership,
             document,
-            managedfields.Who(self._manager, managedfields.UPDATE, resource.api_version, "", now),
+            managedfields.FieldManager(self._manager, managedfields.UPDATE, resource.api_version, "", now),
         )
 
     async def updated(
@@ -59,7 +62,7 @@ class ManagedFields:
         """
         if "managedFields" not in old["metadata"] and "managedFields" not in document["metadata"]:
             return []
-        who = managedfields.Who(self._manager, managedfields.UPDATE, resource.api_version, subresource, now)
+        who = managedfields.FieldManager(self._manager, managedfields.UPDATE, resource.api_version, subresource, now)
         kind = resource.ownership
         versions = managedfields.versions_of(old, document, resource.api_version)
         if not versions:
@@ -76,7 +79,7 @@ class ManagedFields:
         versions = managedfields.versions_of(live, live, resource.api_version)
         kind = self._with_versions(resource, versions) if versions else resource.ownership
         now = self._context.time().timestamp
-        who = managedfields.Who(self._manager, managedfields.APPLY, resource.api_version, subresource, now)
+        who = managedfields.FieldManager(self._manager, managedfields.APPLY, resource.api_version, subresource, now)
         return await managedfields.applied(kind, live, config, who, force=force)
 
     def _with_versions(self, resource: Resource, versions: set[str]) -> managedfields.Kind:
@@ -90,10 +93,10 @@ class ManagedFields:
             if other.prefix == resource.prefix:
                 resources[version] = other
                 others[version] = managedfields.Version(
-                    other.shape, partial(conversion.between, source=resource, target=other)
+                    other.shape, partial(conversion.convert_version, source=resource, target=other)
                 )
 
         async def back(document: Document, version: str) -> Document:
-            return await conversion.between(document, resources[version], resource)
+            return await conversion.convert_version(document, resources[version], resource)
 
         return dataclasses.replace(resource.ownership, others=others, back=back)

@@ -1,5 +1,4 @@
-"""What every namespace begins with: the service account `default`, and the CA certificate by which pods recognise the
-API.
+"""The objects created with every namespace: the service account `default` and the ConfigMap with the CA certificate.
 
 Both are made in the transaction that makes the namespace. So a pod may follow its namespace at once, in the same
 `apply`: there is no moment at which the namespace is there and the account that its pods run as is not. (Kubernetes

@@ -1,5 +1,4 @@
-"""Checks that several requests share: which object is posted to, and numbers that fit where they
-go.
+"""Validation that several requests share: the name of the target object, and numeric parameters.
 
 Numbers travel to the leader as 64-bit integers; a longer one is the client's mistake, and refused as such.
 """

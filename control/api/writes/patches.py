@@ -1,4 +1,4 @@
-"""Patches, and server-side apply, as plans (see `engine`, `writes`).
+"""Patches and server-side apply, as plans (see `engine` and `plans`).
 
 The four kinds of patch differ only in how they derive the new document from the current one; the result is then handled
 as an update. Server-side apply alone may create what is absent, and brings its own managedFields.
@@ -19,7 +19,7 @@ from control.api.writes.parameters import UNNAMED, named_in
 from control.api.writes.plans import Change, answering_scale, require_stored
 from control.identity import Caller
 from control.registry import Resource, codec, managedfields
-from control.registry.fielderrors import shown
+from control.registry.fielderrors import format_value
 from control.registry.patches import json_patch
 from control.registry.strategy import STALE
 from steersman._shared.mergepatch import merge_patch
@@ -191,7 +191,10 @@ def _type_of(config: Document) -> tuple[str, str]:
 
 
 def _check_type(resource: Resource, config: Document, subresource: str) -> None:
-    """Raises ApiError 400 when a configuration is of another kind than the request."""
+    """Check the kind of an applied configuration.
+
+    Raises ApiError 400 when a configuration is of another kind than the request.
+    """
     found = _type_of(config)
     expected = (SCALE_VERSION, "Scale") if subresource == "scale" else (resource.api_version, resource.kind)
     if found[1] != expected[1]:
@@ -211,7 +214,7 @@ def _of_parent(resource: Resource, scale: Document) -> Document:
     spec = scale.get("spec")
     replicas = spec.get("replicas") if isinstance(spec, dict) else None
     if type(replicas) is not int:
-        raise bad_request(f"spec.replicas: expected numeric (int or float), got {shown(replicas)}")
+        raise bad_request(f"spec.replicas: expected numeric (int or float), got {format_value(replicas)}")
     config: Any = replicas
     for name in reversed(resource.scale_paths.spec if resource.scale_paths is not None else ("spec", "replicas")):
         config = {name: config}

@@ -25,7 +25,7 @@ from control.api.context import ApiContext, DynamicAdmission, cause_of, mode_of
 from control.api.messages import describe, object_of, object_of_kv, uid_of, without_revision
 from control.api.reads.objects import unknown_subresource
 from control.api.writes import builtin_definitions
-from control.api.writes.allocation import HOLDERS, NOTHING, Allocation, Allocator
+from control.api.writes.allocation import ALLOCATING_RESOURCES, NOTHING, Allocation, Allocator
 from control.api.writes.engine import Keys, Op, Plan, Write
 from control.api.writes.managed_fields import ManagedFields
 from control.api.writes.parameters import UNNAMED, named_in
@@ -102,7 +102,7 @@ class Change(Write):
         if webhooks is not None:
             document, entries = await self._mutate(webhooks, request, view, entries)
         context.require_grant(self._caller, resource, document, None)
-        holds = resource.qualified in HOLDERS
+        holds = resource.qualified in ALLOCATING_RESOURCES
         if holds:
             self._allocator.check_requested(resource, document)
         warnings += registry.prepare_create(resource, document, facts)
@@ -186,7 +186,7 @@ class Change(Write):
         _validate(request, view)
         if webhooks is not None:
             await webhooks.validate(request, view, self._answers)
-        holds = not subresource and resource.qualified in HOLDERS
+        holds = not subresource and resource.qualified in ALLOCATING_RESOURCES
         allocation = await self._allocator.on_update(resource, old, document) if holds else NOTHING
         try:
             if _same(document, old, entries) and await conversion.is_stored(resource, document, current):
@@ -267,7 +267,7 @@ class Change(Write):
         changed = request.subject
         if request.resource.namespaced and changed["metadata"].get("namespace") != metadata.get("namespace"):
             raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
-        return changed, managedfields.sent(entries, changed["metadata"].get("managedFields", []))
+        return changed, managedfields.initial_entries(entries, changed["metadata"].get("managedFields", []))
 
     async def _account(self, document: Document) -> Document | None:
         """The ServiceAccount that a new pod runs as, where pods need one."""
@@ -314,7 +314,10 @@ def _validate(request: admission.Request, view: admission.View) -> None:
 
 
 def require_stored(resource: Resource) -> None:
-    """Raises ApiError MethodNotAllowed for a virtual resource: its requests are answered elsewhere, one at a time."""
+    """Reject virtual resources.
+
+    Raises ApiError MethodNotAllowed for a virtual resource: its requests are answered elsewhere, one at a time.
+    """
     if resource.virtual:
         raise ApiError(
             "MethodNotAllowed",
@@ -525,7 +528,10 @@ class Update(Change):
 
 
 def _name(document: Document, name: str) -> None:
-    """Raises ApiError 400 when the document has a different name from the object that is updated."""
+    """Check the document's name.
+
+    Raises ApiError 400 when the document has a different name from the object that is updated.
+    """
     metadata = document["metadata"]
     found = metadata.get("name")
     if not found:

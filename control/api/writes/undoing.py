@@ -1,4 +1,4 @@
-"""Undo: a change taken back by ordinary writes, so that every rule holds for them as for any other.
+"""Undo: reverts a change with ordinary writes, so that authorization, admission and validation apply.
 
 The inverse is planned by `control.insight.undo`. Its first write stands for the others (they name it as their cause),
 so that undoing is a change like any other, which can be undone in turn.
@@ -22,7 +22,7 @@ from steersman.v1 import objects_pb2 as pb
 Write = Callable[[pb.BatchRequest], Awaitable[pb.BatchResponse]]
 
 
-async def undone(reasons: ReasonReader, request: pb.UndoRequest, caller: Caller, write: Write) -> pb.UndoResponse:
+async def undo_change(reasons: ReasonReader, request: pb.UndoRequest, caller: Caller, write: Write) -> pb.UndoResponse:
     """Take a change back, if nobody has worked on the same fields since. Raises ApiError."""
     view = await reasons.view(caller)
     change = await reasons.change(view, request.change, caller)

@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from control.cel import formats
-from control.cel.library.overloads import add, method, possible
+from control.cel.library.overloads import add, is_convertible, method
 from control.cel.types import (
     BOOL,
     CIDR,
@@ -47,7 +47,7 @@ def _host(url: Url) -> str:
 
 
 add("url", (STRING,), URL, _url)
-add("isURL", (STRING,), BOOL, possible(_url))
+add("isURL", (STRING,), BOOL, is_convertible(_url))
 method("getScheme", (URL,), STRING, lambda u: u.parts.scheme)
 method("getHost", (URL,), STRING, _host)
 method("getHostname", (URL,), STRING, lambda u: u.parts.hostname or "")
@@ -79,9 +79,9 @@ def _sign(value: Any) -> int:
 
 
 add("quantity", (STRING,), QUANTITY, _quantity)
-add("isQuantity", (STRING,), BOOL, possible(_quantity))
+add("isQuantity", (STRING,), BOOL, is_convertible(_quantity))
 method("sign", (QUANTITY,), INT, lambda q: _sign(q.value))
-method("isInteger", (QUANTITY,), BOOL, possible(_as_integer))
+method("isInteger", (QUANTITY,), BOOL, is_convertible(_as_integer))
 method("asInteger", (QUANTITY,), INT, _as_integer)
 method("asApproximateFloat", (QUANTITY,), DOUBLE, lambda q: float(q.value))
 method("add", (QUANTITY, QUANTITY), QUANTITY, lambda a, b: Quantity(a.value + b.value))
@@ -98,8 +98,8 @@ method("compareTo", (QUANTITY, QUANTITY), INT, lambda a, b: _sign(a.value - b.va
 
 add("semver", (STRING,), SEMVER, parse_semver)
 add("semver", (STRING, BOOL), SEMVER, lambda text, normalize: parse_semver(text, normalize=normalize))
-add("isSemver", (STRING,), BOOL, possible(parse_semver))
-add("isSemver", (STRING, BOOL), BOOL, possible(lambda text, normalize: parse_semver(text, normalize=normalize)))
+add("isSemver", (STRING,), BOOL, is_convertible(parse_semver))
+add("isSemver", (STRING, BOOL), BOOL, is_convertible(lambda text, normalize: parse_semver(text, normalize=normalize)))
 for _place, _number in enumerate(("major", "minor", "patch")):
     method(_number, (SEMVER,), INT, lambda version, place=_place: version.numbers[place])
 method("isLessThan", (SEMVER, SEMVER), BOOL, lambda a, b: a < b)
@@ -141,7 +141,7 @@ def _covers_network(cidr: Cidr, other: Cidr) -> bool:
 
 
 add("ip", (STRING,), IP, _ip)
-add("isIP", (STRING,), BOOL, possible(_ip))
+add("isIP", (STRING,), BOOL, is_convertible(_ip))
 add("string", (IP,), STRING, lambda ip: str(ip.address))
 add("ip.isCanonical", (STRING,), BOOL, lambda text: str(_ip(text).address) == text)
 method("family", (IP,), INT, lambda ip: ip.address.version)
@@ -169,7 +169,7 @@ method(
     ),
 )
 add("cidr", (STRING,), CIDR, _cidr)
-add("isCIDR", (STRING,), BOOL, possible(_cidr))
+add("isCIDR", (STRING,), BOOL, is_convertible(_cidr))
 add("string", (CIDR,), STRING, lambda cidr: f"{cidr.address}/{cidr.network.prefixlen}")
 method("containsIP", (CIDR, IP), BOOL, lambda cidr, ip: _covers(cidr, ip.address))
 method("containsIP", (CIDR, STRING), BOOL, lambda cidr, text: _covers(cidr, _ip(text).address))

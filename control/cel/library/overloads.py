@@ -52,7 +52,7 @@ def method(name: str, params: Sequence[Type], result: Type, function: Callable[.
     add(name, params, result, function, method=True)
 
 
-def possible(convert: Callable[..., Any]) -> Callable[..., bool]:
+def is_convertible(convert: Callable[..., Any]) -> Callable[..., bool]:
     """Whether a conversion succeeds."""
 
     def check(*args: Any) -> bool:

@@ -1,5 +1,4 @@
-"""Whether a schema's rules can become too expensive: reported to the rules' author, not later to users with large
-objects.
+"""Checks the estimated cost of a schema's CEL rules when the definition is written, before any object can exceed it.
 
 A rule costs its expression's worst case (`control.cel.costs`), times how often its field may occur in an object. The
 limits and the estimate are Kubernetes', so that a definition is accepted here if it is accepted there.

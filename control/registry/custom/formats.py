@@ -23,7 +23,7 @@ HOST_LABEL_MAX: Final = 63
 Check = Callable[[str], bool]
 
 
-def fits(format_name: str, text: str) -> bool:
+def matches_format(format_name: str, text: str) -> bool:
     """Whether a string matches a format; always true for a format that is not checked."""
     check = _FORMATS.get(format_name.replace("-", ""))
     return check is None or check(text)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from control import cel
 from control.cel.values import equal
-from control.registry.custom.formats import fits
+from control.registry.custom.formats import matches_format
 from control.registry.custom.schema import Json
 from control.registry.fielderrors import CAUSE_LIMIT, ErrorList, at
 
@@ -86,7 +86,7 @@ def _text(raw: Json, value: str, path: str, body: str, errors: ErrorList) -> Non
     if (pattern := raw.get("pattern")) and not _matches(pattern, value):
         errors.invalid(path, value, f"{body} should match '{pattern}'")
     format_name = raw.get("format")
-    if format_name and not fits(str(format_name), value):
+    if format_name and not matches_format(str(format_name), value):
         errors.mistyped(path, value, f'{body} must be of type {format_name}: "{value}"')
 
 

@@ -42,12 +42,12 @@ AGE_COLUMN: Final = {
     "description": "CreationTimestamp is a timestamp representing the server time when this object was created.",
 }
 CELL_LIMIT: Final = 32 << 10  # characters in one cell of a table
-REMEMBERED: Final = 20_000  # values known to need no work: as many objects as are listed again and again
+NORMALIZED_CACHE_SIZE: Final = 20_000  # values known to need no work: as many objects as are listed again and again
 # After one of these errors the rules' types do not hold, so the rules are not run, and the error says so.
-UNFIT: Final = frozenset(
+BLOCKING_ERROR_TYPES: Final = frozenset(
     f"FieldValue{why}" for why in ("NotSupported", "Required", "TooLong", "TooMany", "TypeInvalid")
 )
-UNCHECKED: Final = (
+RULES_SKIPPED_MESSAGE: Final = (
     "some validation rules were not checked because the object was invalid; correct the existing errors to complete "
     "validation"
 )
@@ -148,7 +148,7 @@ class CustomConversion:
             return False
         if kind.tree.prune(document, "", [], root=True) or _fill_stored(kind.tree, document):
             return False
-        if len(self._as_shown) >= REMEMBERED:
+        if len(self._as_shown) >= NORMALIZED_CACHE_SIZE:
             self._as_shown.clear()
         self._as_shown.add(value)
         return True
@@ -281,8 +281,8 @@ def _checks(tree: StructuralSchema, rules: Rules | None) -> Callable[[Document, 
         validate(tree, document, "", errors, *before)
         if rules is None:
             return
-        if any(cause.reason in UNFIT for cause in errors.causes):
-            errors.invalid(NO_FIELD, None, UNCHECKED)
+        if any(cause.reason in BLOCKING_ERROR_TYPES for cause in errors.causes):
+            errors.invalid(NO_FIELD, None, RULES_SKIPPED_MESSAGE)
         else:
             rules.check(document, errors, *before)
 

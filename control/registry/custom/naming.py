@@ -1,4 +1,4 @@
-"""Which names a definition gets: those that no other definition of its group has.
+"""Accepts a definition's names unless another definition in its group already uses them.
 
 A name that is taken is left out of `status.acceptedNames`, the rest is accepted; with all its names accepted for the first time a
 definition is Established, and stays so. Pure: all definitions in, the new status out. Source: apiextensions-apiserver's

@@ -36,7 +36,10 @@ class _Filling:
         self._size = 0
 
     def put(self, holder: Any, key: str | int, default: bytes) -> None:
-        """Raises ApiError 413 when the defaults no longer fit in an object, after taking all of them out again."""
+        """Set a default value.
+
+        Raises ApiError 413 when the defaults no longer fit in an object, after taking all of them out again.
+        """
         self._size += len(default) + (len(key) + len('"":') if isinstance(key, str) else 0)
         if self._size > DOCUMENT_LIMIT:
             self._undo()

@@ -23,7 +23,7 @@ from steersman import quantity
 CPU_TARGET: Final = 80  # per cent of the request, by default
 STABILIZATION_MAX: Final = 3600  # seconds
 PERIOD_MAX: Final = 1800  # seconds
-SHOWN: Final = 2  # metrics that the table lists; the rest are only counted
+MAX_LISTED_METRICS: Final = 2  # metrics that the table lists; the rest are only counted
 METRICS: Final[Mapping[str, str]] = {
     "ContainerResource": "containerResource",
     "External": "external",
@@ -238,12 +238,12 @@ def _row(document: Document, now: dt.datetime) -> list[Any]:
         _target_text(metric, current[index] if index < len(current) else {})
         for index, metric in enumerate(spec.get("metrics", ()))
     ]
-    more = f" + {len(metrics) - SHOWN} more..." if len(metrics) > SHOWN else ""
+    more = f" + {len(metrics) - MAX_LISTED_METRICS} more..." if len(metrics) > MAX_LISTED_METRICS else ""
     reference = spec.get("scaleTargetRef", {})
     return [
         document["metadata"]["name"],
         f"{reference.get('kind', '')}/{reference.get('name', '')}",
-        (", ".join(metrics[:SHOWN]) + more) or "<none>",
+        (", ".join(metrics[:MAX_LISTED_METRICS]) + more) or "<none>",
         str(spec.get("minReplicas", "<unset>")),
         spec.get("maxReplicas", 0),
         status.get("currentReplicas", 0),

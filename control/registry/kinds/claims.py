@@ -1,6 +1,4 @@
-"""What a claim asks for: the rules that claims, their templates and pods' ephemeral volumes share. Source:
-Kubernetes' core validation.
-"""
+"""Validates claim specs, for claims, claim templates and ephemeral volumes. Source: Kubernetes' core validation."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ ADDRESS_TYPES: Final = ("FQDN", "IPv4", "IPv6")
 ENDPOINTS_MAX: Final = 1000
 ADDRESSES_MAX: Final = 100  # of one endpoint
 PORTS_MAX: Final = 20_000
-SHOWN: Final = 3  # ports and endpoints that the table lists; the rest are only counted
+MAX_LISTED_ITEMS: Final = 3  # ports and endpoints that the table lists; the rest are only counted
 
 
 def _default(document: Document) -> None:
@@ -83,8 +83,8 @@ def _validate_update(new: Document, old: Document, errors: ErrorList) -> None:
 def _some(values: list[str]) -> str:
     if not values:
         return UNSET
-    more = f" + {len(values) - SHOWN} more..." if len(values) > SHOWN else ""
-    return ",".join(values[:SHOWN]) + more
+    more = f" + {len(values) - MAX_LISTED_ITEMS} more..." if len(values) > MAX_LISTED_ITEMS else ""
+    return ",".join(values[:MAX_LISTED_ITEMS]) + more
 
 
 def _row(document: Document, now: dt.datetime) -> list[Any]:

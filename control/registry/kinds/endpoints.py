@@ -15,7 +15,7 @@ from control.registry.kinds.pods.containers import PROTOCOLS
 from control.registry.resources import Column, Document, Resource
 from control.registry.tables import NONE, created
 
-SHOWN: Final = 3  # endpoints that the table lists; the rest are only counted
+MAX_LISTED_ENDPOINTS: Final = 3  # endpoints that the table lists; the rest are only counted
 
 
 def _default(document: Document) -> None:
@@ -74,8 +74,12 @@ def _row(document: Document, now: dt.datetime) -> list[Any]:
         found += [_shown_address(text, port.get("port")) for port in ports for text in addresses]
         if not ports:
             found += addresses
-    more = f" + {len(found) - SHOWN} more..." if len(found) > SHOWN else ""
-    return [document["metadata"]["name"], (",".join(found[:SHOWN]) + more) or NONE, created(document, now)]
+    more = f" + {len(found) - MAX_LISTED_ENDPOINTS} more..." if len(found) > MAX_LISTED_ENDPOINTS else ""
+    return [
+        document["metadata"]["name"],
+        (",".join(found[:MAX_LISTED_ENDPOINTS]) + more) or NONE,
+        created(document, now),
+    ]
 
 
 ENDPOINTS = Resource(

@@ -1,4 +1,4 @@
-"""Event, and ComponentStatus, which nobody stores.
+"""Event, and the virtual resource ComponentStatus.
 
 An Event of the core group is stored; events.k8s.io has other names for the same fields. Events are recorded with either
 group's client, and read by either. Those of the new group must say when, who and what was done; the core group asks

@@ -1,4 +1,4 @@
-"""The core group's bounds of a namespace: ResourceQuota and LimitRange.
+"""The core group's ResourceQuota and LimitRange.
 
 What they do to other writes is admission's business (`control.admission.resourcequota`, `limitranger`). Source: Kubernetes'
 core defaulting and validation.

@@ -1,4 +1,4 @@
-"""The groups authentication.k8s.io/v1 and authorization.k8s.io/v1: questions, answered and never stored.
+"""The reviews of authentication.k8s.io/v1 and authorization.k8s.io/v1, which are evaluated and never stored.
 
 `control.api.authentication.reviews` and `control.api.authorization.reviews` answer them, through `ApiContext.virtuals`.
 """

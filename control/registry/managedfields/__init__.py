@@ -7,8 +7,8 @@
     entries     the entries of metadata.managedFields
     ownership   what updates and applies make of them
 
-Everything is pure: the time and the manager's name come in with `Who`. Conversion between a kind's versions, which may ask a
-webhook, comes in as functions.
+Everything is pure: the time and the manager's name come in with `FieldManager`.
+Conversion between a kind's versions, which may ask a webhook, comes in as functions.
 
 Ownership is computed before admission and before the kind's own preparation, as in Kubernetes: what plug-ins, allocators and
 the server add is nobody's.
@@ -20,11 +20,11 @@ from control.registry.managedfields.entries import (
     MANAGER_MAX,
     UPDATE,
     Entry,
-    Who,
+    FieldManager,
+    initial_entries,
     manager_of,
     manager_problem,
     same_but_time,
-    sent,
 )
 from control.registry.managedfields.ownership import (
     Applied,
@@ -45,20 +45,20 @@ __all__ = [
     "UPDATE",
     "Applied",
     "Entry",
+    "FieldManager",
     "Kind",
     "Shape",
     "Version",
-    "Who",
     "applied",
     "created",
     "differences",
     "errors",
+    "initial_entries",
     "manager_of",
     "manager_problem",
     "merged",
     "message_of",
     "same_but_time",
-    "sent",
     "shape_of",
     "updated",
     "versions_of",

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.registry.fielderrors import shown
-from control.registry.managedfields.fieldset import shown as element_shown
+from control.registry.fielderrors import format_value
+from control.registry.managedfields.fieldset import format_element
 from control.registry.managedfields.schemas import LIST, OBJECT, SET, KeyMissingError, Shape
 from control.registry.schemas import Schema
 
@@ -47,7 +47,7 @@ def _value(shape: Shape, value: Any, path: str, found: list[str]) -> None:
             _object(shape, value, path, found)
         case "map":
             if not isinstance(value, dict):
-                found.append(f"{path}: expected map, got {shown(value)}")
+                found.append(f"{path}: expected map, got {format_value(value)}")
             elif schema.item is not None:
                 for name, inner in value.items():
                     _value(shape.item, inner, f"{path}.{name}", found)
@@ -59,7 +59,7 @@ def _value(shape: Shape, value: Any, path: str, found: list[str]) -> None:
 
 def _object(shape: Shape, value: Any, path: str, found: list[str], *, root: bool = False) -> None:
     if not isinstance(value, dict):
-        found.append(f"{path}: expected map, got {shown(value)}")
+        found.append(f"{path}: expected map, got {format_value(value)}")
         return
     for name, inner in value.items():
         if root and name in ("apiVersion", "kind"):
@@ -76,7 +76,7 @@ def _object(shape: Shape, value: Any, path: str, found: list[str], *, root: bool
 
 def _list(shape: Shape, value: Any, path: str, found: list[str]) -> None:
     if not isinstance(value, list):
-        found.append(f"{path}: expected list, got {shown(value)}")
+        found.append(f"{path}: expected list, got {format_value(value)}")
         return
     seen: set[str] = set()
     for index, member in enumerate(value):
@@ -87,9 +87,9 @@ def _list(shape: Shape, value: Any, path: str, found: list[str]) -> None:
             except KeyMissingError as error:
                 found.append(f"{path}: element {index}: {error}")
                 continue
-            where = path + element_shown(element)
+            where = path + format_element(element)
             if element in seen:
-                found.append(f"{path}: duplicate entries for key {element_shown(element)}")
+                found.append(f"{path}: duplicate entries for key {format_element(element)}")
             seen.add(element)
         _value(shape.item, member, where, found)
 
@@ -100,4 +100,4 @@ def _scalar(schema: Schema, value: Any, path: str, found: list[str]) -> None:
         return
     title, types = expected
     if not isinstance(value, types) or (isinstance(value, bool) and bool not in types):
-        found.append(f"{path}: expected {title}, got {shown(value)}")
+        found.append(f"{path}: expected {title}, got {format_value(value)}")

@@ -26,7 +26,7 @@ UPDATERS_MAX: Final = 10  # entries of updates that an object keeps: Kubernetes'
 MANAGER_MAX: Final = 128  # bytes of a manager's name
 
 
-class Who(NamedTuple):
+class FieldManager(NamedTuple):
     """A write, as far as ownership is concerned."""
 
     manager: str
@@ -48,7 +48,7 @@ def identity(entry: Entry) -> tuple[str, str, str, str]:
     return entry.get("manager", ""), operation, version, entry.get("subresource", "")
 
 
-def made(who: Who, fields: Fields) -> Entry:
+def new_entry(who: FieldManager, fields: Fields) -> Entry:
     """A new entry."""
     entry: Entry = {
         "manager": who.manager,
@@ -63,7 +63,7 @@ def made(who: Who, fields: Fields) -> Entry:
     return entry
 
 
-def sent(present: list[Entry], given: Any) -> list[Entry]:
+def initial_entries(present: list[Entry], given: Any) -> list[Entry]:
     """The entries that a write starts from: those of its document if it has any, else the stored ones."""
     if given is None or given == present:
         return present
@@ -71,7 +71,7 @@ def sent(present: list[Entry], given: Any) -> list[Entry]:
         return []
     if any(problem_of(entry) is not None for entry in given):
         return present
-    return [{**entry, "fieldsV1": fieldset.known(entry.get("fieldsV1") or {})} for entry in given]
+    return [{**entry, "fieldsV1": fieldset.without_unknown_elements(entry.get("fieldsV1") or {})} for entry in given]
 
 
 def problem_of(entry: Any) -> str | None:

@@ -186,13 +186,13 @@ def paths(fields: Fields, prefix: str = "") -> Iterator[str]:
     here = [(element, below) for element, below in fields.items() if element != SELF]
     for element, below in sorted(here):
         if not below or SELF in below:
-            yield prefix + shown(element)
+            yield prefix + format_element(element)
     for element, below in sorted(here):
         if below:
-            yield from paths(below, prefix + shown(element))
+            yield from paths(below, prefix + format_element(element))
 
 
-def shown(element: str) -> str:
+def format_element(element: str) -> str:
     """A path element as messages name it."""
     kind, rest = element[:2], element[2:]
     match kind:
@@ -225,13 +225,13 @@ def problem_of(fields: Any) -> str | None:
     return None
 
 
-def known(fields: Fields) -> Fields:
+def without_unknown_elements(fields: Fields) -> Fields:
     """Without elements of a kind that this version does not know, and normalized as the module's docstring describes."""
     result: Fields = {}
     for element, below in fields.items():
         if element == SELF:
             result[SELF] = LEAF
         elif element[:2] in _KINDS:
-            inner = known(below)
+            inner = without_unknown_elements(below)
             result[element] = LEAF if inner.keys() == {SELF} else inner
     return result

@@ -23,7 +23,7 @@ from typing import Any, Final, NamedTuple
 
 from control.registry.managedfields import entries as managers
 from control.registry.managedfields import fieldset, walks
-from control.registry.managedfields.entries import APPLY, BEFORE_FIRST_APPLY, UPDATE, Entry, Who, identity
+from control.registry.managedfields.entries import APPLY, BEFORE_FIRST_APPLY, UPDATE, Entry, FieldManager, identity
 from control.registry.managedfields.fieldset import Fields
 from control.registry.managedfields.schemas import KeyMissingError, Shape
 from steersman.changes import LAST_APPLIED
@@ -77,17 +77,17 @@ class Kind:
 Difference = tuple[Fields, Fields]  # changed or added, removed
 
 
-def created(kind: Kind, document: Document, who: Who) -> list[Entry]:
+def created(kind: Kind, document: Document, who: FieldManager) -> list[Entry]:
     """The entries of an object that is created, without apply, as `document` (decoded, with defaults)."""
     fields = kind.writable(walks.added(kind.shape, document), "")
-    return [managers.made(who, fields)] if fields else []
+    return [managers.new_entry(who, fields)] if fields else []
 
 
 def updated(
     kind: Kind,
     old: Document,
     document: Document,
-    who: Who,
+    who: FieldManager,
     elsewhere: Mapping[str, Difference | None] | None = None,
 ) -> list[Entry]:
     """The entries after an update from `old` to `document`; each document brings those it came with.
@@ -97,7 +97,7 @@ def updated(
     stored: list[Entry] = old["metadata"].get("managedFields", [])
     present = stored
     if not who.subresource:
-        present = managers.sent(stored, document["metadata"].get("managedFields"))
+        present = managers.initial_entries(stored, document["metadata"].get("managedFields"))
     if not present:
         return []
     changed, removed = walks.compared(kind.shape, old, document)
@@ -111,7 +111,7 @@ def _taken(
     kind: Kind,
     present: Sequence[Entry],
     difference: Difference,
-    who: Who,
+    who: FieldManager,
     elsewhere: Mapping[str, Difference | None] | None,
 ) -> list[Entry]:
     """The entries after an update has taken over the fields that it changed."""
@@ -142,7 +142,7 @@ def _taken(
         if kept:
             result.append(entry if kept == fields else {**entry, "fieldsV1": kept})
     if changed and not found:
-        result.append(managers.made(who, changed))
+        result.append(managers.new_entry(who, changed))
     return result
 
 
@@ -186,7 +186,7 @@ class _Conflict(NamedTuple):
     path: str
 
 
-async def applied(kind: Kind, live: Document, config: Document, who: Who, *, force: bool) -> Applied:
+async def applied(kind: Kind, live: Document, config: Document, who: FieldManager, *, force: bool) -> Applied:
     """Apply a configuration to an object.
 
     `live` is the object (of one that is to be made: its apiVersion, kind and empty metadata); `config` is checked
@@ -200,7 +200,7 @@ async def applied(kind: Kind, live: Document, config: Document, who: Who, *, for
     body = _without_entries(live)
     config = _without_entries(config)
     if not stored and body["metadata"].get("uid"):
-        earlier = Who(BEFORE_FIRST_APPLY, UPDATE, kind.api_version, "", who.time)
+        earlier = FieldManager(BEFORE_FIRST_APPLY, UPDATE, kind.api_version, "", who.time)
         stored = created(kind, body, earlier)
     try:
         outcome = await _apply(kind, body, config, stored, who)
@@ -225,13 +225,13 @@ class _Outcome(NamedTuple):
     conflicts: list[_Conflict]
 
 
-async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entry], who: Who) -> _Outcome:
+async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entry], who: FieldManager) -> _Outcome:
     applied = kind.writable(walks.owned(kind.shape, config), who.subresource)
     last = next((entry for entry in stored if identity(entry) == who.identity), None)
     others = [entry for entry in stored if entry is not last]
     merged = walks.merged(kind.shape, live, config)
     if last is not None:
-        owners = [*others, managers.made(who, applied)]
+        owners = [*others, managers.new_entry(who, applied)]
         merged = await _pruned(kind, merged, last, owners)
     difference = walks.compared(kind.shape, live, merged)
     difference = kind.writable(difference[0], who.subresource), kind.writable(difference[1], who.subresource)
@@ -251,7 +251,7 @@ async def _apply(kind: Kind, live: Document, config: Document, stored: list[Entr
         if kept:
             result.append(entry if kept == fields else {**entry, "fieldsV1": kept})
     if applied:
-        result.append(managers.made(who, applied))
+        result.append(managers.new_entry(who, applied))
     return _Outcome(merged, result, conflicts)
 
 
@@ -303,7 +303,7 @@ def _without_entries(document: Document) -> Document:
     return {**document, "metadata": {key: value for key, value in metadata.items() if key != "managedFields"}}
 
 
-def _unexpected(kind: Kind, live: Document, conflicts: list[_Conflict], who: Who) -> list[_Conflict]:
+def _unexpected(kind: Kind, live: Document, conflicts: list[_Conflict], who: FieldManager) -> list[_Conflict]:
     """The conflicts, except those between kubectl and the fields that its own client-side apply set."""
     if who.manager != KUBECTL:
         return conflicts

@@ -171,7 +171,7 @@ def _kind(schema: Schema) -> Kind:
 
 
 _ANYTHING: Final = Shape(Schema("any", open=True), by_value=False)
-NOBODYS: Final = Shape(Schema("string"), by_value=False)  # what no schema knows and nobody may own
+UNOWNED_SHAPE: Final = Shape(Schema("string"), by_value=False)  # what no schema knows and nobody may own
 
 
 class RootShape(Shape):

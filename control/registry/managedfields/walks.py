@@ -24,9 +24,9 @@ from control.registry.managedfields.schemas import (
     LEAF,
     LIST,
     MAP,
-    NOBODYS,
     OBJECT,
     SET,
+    UNOWNED_SHAPE,
     KeyMissingError,
     Shape,
     members,
@@ -270,7 +270,7 @@ def _merged(shape: Shape, live: Any, config: Any) -> Any:
 def _below(shape: Shape, name: str) -> Shape:
     if shape.kind == OBJECT:
         place = shape.places[name]
-        return NOBODYS if place is None else place.shape
+        return UNOWNED_SHAPE if place is None else place.shape
     return shape.item
 
 

@@ -1,4 +1,4 @@
-"""Admission policies, compiled: CEL over a request's object, its old state, parameters and namespace, and who may do what.
+"""Compiled admission policies: CEL programs over a request's object, old object, parameters, namespace and authorizer.
 
 A ValidatingAdmissionPolicy has validations, a MutatingAdmissionPolicy mutations; `variables` and `matchConditions` are the same.
 
@@ -113,7 +113,7 @@ class Mutation:
 
 
 @dataclass(eq=False)
-class Policy:
+class CompiledPolicy:
     """A compiled policy."""
 
     variables: list[tuple[str, cel.Program]] = field(default_factory=list)
@@ -123,11 +123,11 @@ class Policy:
     mutations: list[Mutation] = field(default_factory=list)
 
 
-def compile_policy(spec: Mapping[str, Any], errors: ErrorList, of_object: types.Type = types.DYN) -> Policy:
+def compile_policy(spec: Mapping[str, Any], errors: ErrorList, of_object: types.Type = types.DYN) -> CompiledPolicy:
     """Compile a policy's expressions; those that do not compile are reported. `of_object`: the type of the objects, if
     it is known.
     """
-    policy = Policy()
+    policy = CompiledPolicy()
     known: dict[str, types.Type] = {}
     if spec.get("paramKind") is None:
         given = {name: kind for name, kind in POLICY_TYPES.items() if name != "params"}
@@ -198,7 +198,7 @@ def compile_policy(spec: Mapping[str, Any], errors: ErrorList, of_object: types.
 class Variables(dict[str, Any]):
     """A policy's variables of one request, evaluated when first used."""
 
-    def __init__(self, policy: Policy, values: Mapping[str, Any], budget: list[int]) -> None:
+    def __init__(self, policy: CompiledPolicy, values: Mapping[str, Any], budget: list[int]) -> None:
         super().__init__()
         self._programs = dict(policy.variables)
         self._values = values
@@ -222,7 +222,7 @@ class Failure:
     index: int = 0  # of the validation in the policy
 
 
-def applies(policy: Policy, values: Mapping[str, Any], budget: list[int]) -> bool | Failure:
+def applies(policy: CompiledPolicy, values: Mapping[str, Any], budget: list[int]) -> bool | Failure:
     """Whether a policy's matchConditions hold; a Failure if one raises an error and none of the others is false."""
     failure: Failure | None = None
     for name, program in policy.conditions:
@@ -234,7 +234,7 @@ def applies(policy: Policy, values: Mapping[str, Any], budget: list[int]) -> boo
     return failure or True
 
 
-def evaluate(policy: Policy, values: Mapping[str, Any]) -> tuple[bool, list[Failure], dict[str, str]]:
+def evaluate(policy: CompiledPolicy, values: Mapping[str, Any]) -> tuple[bool, list[Failure], dict[str, str]]:
     """Whether a policy applies to a request, the validations that fail, and its audit annotations."""
     budget = [REQUEST_BUDGET]
     values = {**values, "variables": Variables(policy, values, budget)}
@@ -271,7 +271,7 @@ def evaluate(policy: Policy, values: Mapping[str, Any]) -> tuple[bool, list[Fail
     return True, failures, annotations
 
 
-def changes(policy: Policy, values: dict[str, Any], change: Callable[[str, Any], Any]) -> Failure | None:
+def changes(policy: CompiledPolicy, values: dict[str, Any], change: Callable[[str, Any], Any]) -> Failure | None:
     """Have `change` make each of a policy's mutations, given the patch type and the patch; it returns the resulting
     object, which the next mutation sees. Returns the error, if any.
     """

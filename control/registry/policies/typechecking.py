@@ -1,4 +1,4 @@
-"""What is wrong with a ValidatingAdmissionPolicy on the kinds that it names.
+"""Type-checks a ValidatingAdmissionPolicy against the kinds that it matches.
 
 It is accepted all the same, since its expressions may be meant for other kinds. An expression is compiled with the
 object's fields typed as the kind's schema has them (`object.spec.replicas > '1'` compares an integer with a string).
@@ -60,7 +60,7 @@ def _type_of(schema: Schema, known: dict[str, types.Type]) -> types.Type:
     return _SCALARS.get(schema.type, types.DYN)
 
 
-def named(spec: Mapping[str, Any], served: Iterable[Resource]) -> Iterator[Resource]:
+def matched_resources(spec: Mapping[str, Any], served: Iterable[Resource]) -> Iterator[Resource]:
     """The served kinds that a policy's rules name."""
     known = {(one.group, one.version, one.plural): one for one in served}
     seen: set[str] = set()
@@ -77,7 +77,7 @@ def named(spec: Mapping[str, Any], served: Iterable[Resource]) -> Iterator[Resou
 def warnings(spec: Mapping[str, Any], served: Iterable[Resource]) -> list[dict[str, str]]:
     """Kubernetes' ExpressionWarnings: the field of an expression, and why it can't work on a kind."""
     messages: dict[str, list[str]] = {}
-    for resource in named(spec, served):
+    for resource in matched_resources(spec, served):
         errors = ErrorList()
         compile_policy(spec, errors, type_of(resource.schema))
         for cause in errors.causes:

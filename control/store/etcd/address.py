@@ -1,4 +1,4 @@
-"""Where the etcd cluster is: `etcd://HOST:PORT,HOST:PORT?prefix=/steersman&compaction=off`."""
+"""Parses the etcd URL: `etcd://HOST:PORT,HOST:PORT?prefix=/steersman&compaction=off`."""
 
 from __future__ import annotations
 

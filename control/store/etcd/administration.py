@@ -1,4 +1,4 @@
-"""Members of a control plane whose state is in etcd: seen, handed leadership to, and nothing more.
+"""Cluster administration with the etcd backend: members can be listed and leadership transferred, but not added.
 
 A member holds no part of the state, so any host with etcd's address and a certificate is a member from when it starts
 until it stops. Snapshots, and changes of etcd's own members, are etcd's business: the error that refuses them names
@@ -20,7 +20,9 @@ from control.store.interface import ElsewhereError, Store, StoreError
 
 
 class EtcdAdministration:
-    """See `control.store.backend.Administration`.
+    """Cluster administration for the etcd backend.
+
+    See `control.store.backend.Administration`.
 
     Args:
         expected: names of members that are shown even while they do not run.
@@ -84,7 +86,7 @@ class EtcdAdministration:
         return {name: presence.address for name, presence in self._election.members.items()}
 
     async def transfer_leadership(self, to: str) -> None:
-        """See `Election.transfer`."""
+        """Transfer leadership to another member. See `Election.transfer`."""
         await self._election.transfer(to)
 
     async def add_member(self, name: str, address: str) -> NoReturn:
@@ -115,16 +117,16 @@ class EtcdAdministration:
         )
 
     async def purge(self) -> None:
-        """See `EtcdMaintenance.rewrite`. Raises RaftError."""
+        """Re-encrypt the stored values. See `EtcdMaintenance.rewrite`. Raises RaftError."""
         try:
             await self._maintenance.rewrite()
         except StoreError as error:
             raise RaftError(str(error)) from error
 
     async def key_ids(self, identities: Sequence[str]) -> set[str]:
-        """See `EtcdMaintenance.key_ids`."""
+        """The IDs of the encryption keys in use. See `EtcdMaintenance.key_ids`."""
         return await self._maintenance.key_ids(identities)
 
     async def servers(self) -> list[EtcdServer]:
-        """See `EtcdMaintenance.servers`."""
+        """The status of the etcd servers. See `EtcdMaintenance.servers`."""
         return await self._maintenance.servers()

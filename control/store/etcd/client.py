@@ -1,4 +1,4 @@
-"""Calls to etcd: on the member that answered last, on the next when it does not.
+"""The etcd client: uses the endpoint that responded last, and fails over to the next.
 
 Every call has a time-out, so a member that fell silent costs one of them. What went wrong is sorted by what it means
 for the outcome: `EtcdRefusedError` (etcd said no: nothing was done), `EtcdUnsureError` (the call may have been carried
@@ -42,7 +42,7 @@ OPTIONS: Final = (
     ("grpc.use_local_subchannel_pool", 1),
 )
 
-UNSURE: Final = (
+UNKNOWN_OUTCOME_CODES: Final = (
     grpc.StatusCode.UNAVAILABLE,
     grpc.StatusCode.DEADLINE_EXCEEDED,
     grpc.StatusCode.CANCELLED,
@@ -260,6 +260,6 @@ def _failure(error: grpc.aio.AioRpcError, endpoint: Endpoint) -> Exception:
         return OverloadedError(message)
     if any(words in details for words in ("request is too large", "too many operations", "larger than max")):
         return ValueError(message)
-    if code in UNSURE:
+    if code in UNKNOWN_OUTCOME_CODES:
         return EtcdUnsureError(message)
     return EtcdRefusedError(message, code)

@@ -1,4 +1,4 @@
-"""Who leads, when the store is etcd: a key with a lease, and the fence that makes a lost leadership harmless.
+"""Leader election on etcd: a key with a lease, and fencing that rejects the writes of a former leader.
 
 Mechanism. Every member holds one lease and keeps it alive; `control/members/NAME` is attached to it, so that the others
 see who runs. The member that creates `control/leader`, on the same lease, leads; when the lease ends, so does the key,
@@ -8,7 +8,7 @@ The fence is the mod_revision of the leader's key. Every transaction of the lead
 write of a member that was deposed, paused or cut off fails, whatever that member believes and however late the write
 arrives. `refence` writes the key again: what was sent before can then no longer be applied, and its outcome is final.
 
-Clocks decide nothing about writes. They only end a leader's other work (controllers, gateway) before its successor's
+Clocks decide nothing about writes. They only end a leader's other work (controllers, sessions) before its successor's
 begins: the lease counts from before the renewal was sent, and etcd counts from after it.
 
 The term is the revision at which the leadership began; it only grows.
@@ -38,7 +38,7 @@ LEASE_S: Final = 5  # a dead leader is replaced after this long; etcd's own elec
 RENEW_S: Final = LEASE_S / 5  # several may be lost
 RETRY_S: Final = 0.2
 # Without news for this long, what is known is read again: a watch may have fallen silent without an error.
-LOOK_S: Final = 5.0
+RESYNC_S: Final = 5.0
 TRANSFER_S: Final = 5.0  # how long a hand-over may take to be seen
 
 
@@ -204,7 +204,7 @@ class Election:
                 async with self._client.watch(control, end_of(control), found.header.revision + 1) as following:
                     while True:
                         try:
-                            async with asyncio.timeout(LOOK_S):
+                            async with asyncio.timeout(RESYNC_S):
                                 response = await following()
                         except TimeoutError:
                             break  # nothing changed, or the watch fell silent: look

@@ -1,4 +1,4 @@
-"""The state of the store in memory, as etcd has it: what reads, watches and indexes are answered from.
+"""An in-memory copy of the state in etcd, which serves reads, watches and indexes.
 
 Mechanism. `Mirror` is the state machine of the embedded store, moved by what etcd did instead of by commands: so
 history, watches and indexes are the same code and behave the same. Revisions are etcd's; those at which this store did
@@ -50,10 +50,10 @@ log = logging.getLogger("control.store.etcd")
 
 PAGE: Final = 1000  # keys asked for at once while loading: 1 MB of documents
 RETRY_S: Final = 0.2  # before a broken watch is opened again: an etcd election takes about a second
-BROKEN_S: Final = 5.0  # before trying again when etcd's content cannot be understood
-NUDGE_S: Final = 1.0  # a revision known to be committed that the watch does not bring in this time: it is stuck
+DECODE_RETRY_S: Final = 5.0  # before trying again when etcd's content cannot be understood
+STUCK_WATCH_S: Final = 1.0  # a revision known to be committed that the watch does not bring in this time: it is stuck
 
-FOREIGN: Final = Cause(0, "etcd")  # of changes that no member made
+EXTERNAL_CAUSE: Final = Cause(0, "etcd")  # of changes that no member made
 
 
 class WrittenKey(NamedTuple):
@@ -107,7 +107,7 @@ class Mirror(Mvcc):
             if isinstance(change, str):
                 state = last.get(change, RemovedKey(change, b"", -1))
                 op = Delete(change, None, state.value, state.splice)
-                tombstone = self._delete(op, done.number, digits, FOREIGN if record is None else record.cause)
+                tombstone = self._delete(op, done.number, digits, EXTERNAL_CAUSE if record is None else record.cause)
                 if tombstone is not None:
                     changed.append(tombstone)
             else:
@@ -228,12 +228,12 @@ class Follower:
             except StoreError as error:
                 log.error("cannot watch etcd: %s", error)  # noqa: TRY400 - the message says it all
                 self.problem = str(error)
-                pause = BROKEN_S
+                pause = DECODE_RETRY_S
             except Exception as error:
                 log.exception("the etcd watch failed")
                 self.problem = f"the etcd watch failed: {error!r}"
                 self.loaded.clear()
-                pause = BROKEN_S
+                pause = DECODE_RETRY_S
             finally:
                 self._following.cancel()
             await asyncio.sleep(pause)
@@ -245,7 +245,7 @@ class Follower:
             self._count += 1
             heapq.heappush(self._waiting, (revision, self._count, future))
             try:
-                async with asyncio.timeout(NUDGE_S):
+                async with asyncio.timeout(STUCK_WATCH_S):
                     await future
             except TimeoutError:
                 self.restart_watch()
@@ -384,7 +384,7 @@ class Follower:
 
 
 def _checked(response: rpc.WatchResponse) -> rpc.WatchResponse:
-    """Raises CompactedAway, EtcdUnsureError for a watch that etcd ended."""
+    """Check a watch response. Raises CompactedAway, EtcdUnsureError for a watch that etcd ended."""
     if response.compact_revision:
         raise CompactedAway(response.compact_revision)
     if response.canceled:

@@ -9,7 +9,7 @@ Leadership is by `election`: only the leader writes, and etcd itself refuses wha
 
 Failure. When no answer comes, the outcome is determined before the call returns: the leader's key is written again
 (`refence`), after which the transaction either is in etcd, and the mirror sees its record, or never will be. One that
-is not is sent again, so writes ride over an election of etcd. Only when etcd cannot be reached at all for `PATIENCE_S`
+is not is sent again, so writes ride over an election of etcd. Only when etcd cannot be reached at all for `WRITE_TIMEOUT_S`
 does the caller get an uncertain outcome; `barrier` fails on this member until that is resolved, so that nobody
 takes an unresolved write for one that did not happen. A full etcd is reported as StoreFullError; unlike the embedded
 store it refuses removals too, because they write a record: creations are refused before that, over `quota_bytes`.
@@ -67,7 +67,9 @@ MAX_IN_FLIGHT: Final = 128  # transactions under way: etcd groups what comes tog
 MAX_TXN_BYTES: Final = 1_400_000  # etcd takes 1.5 MiB by default (--max-request-bytes), headers included
 # The quota of live keys and values; etcd's file may hold twice that by default, history and waste included.
 QUOTA_BYTES: Final = 1 << 30
-PATIENCE_S: Final = 6.0  # a write waits this long for an etcd that elects or restarts; less than clients' time-outs
+WRITE_TIMEOUT_S: Final = (
+    6.0  # a write waits this long for an etcd that elects or restarts; less than clients' time-outs
+)
 CONFIRM_S: Final = 5.0  # likewise a barrier
 RETRY_S: Final = 0.1
 COMPACT_EVERY_S: Final = 60.0  # how often the leader has etcd forget what the mirror forgot
@@ -173,7 +175,9 @@ class EtcdStore(Store):
         return self._applied.state.compacted
 
     async def commit(self, txns: Sequence[Txn]) -> list[TxnResult]:
-        """See `Store.commit`.
+        """Commit a transaction.
+
+        See `Store.commit`.
 
         Raises:
             NoLeaderError: this member does not lead, or etcd cannot be reached.
@@ -198,11 +202,11 @@ class EtcdStore(Store):
 
     @property
     def is_alone(self) -> bool:
-        """See `Store.is_alone`: others may write to etcd."""
+        """Whether this member is the only writer. See `Store.is_alone`: others may write to etcd."""
         return False
 
     async def barrier(self) -> int:
-        """See `Store.barrier`."""
+        """Wait until reads are linearizable. See `Store.barrier`."""
         try:
             async with asyncio.timeout(CONFIRM_S):
                 if self._doubt:
@@ -223,31 +227,31 @@ class EtcdStore(Store):
         return self.revision
 
     async def get(self, key: str, revision: int = 0) -> KeyValue | None:
-        """See `Store.get`. Raises DecryptionError."""
+        """Read one key. See `Store.get`. Raises DecryptionError."""
         kv = self._applied.get(key, revision)
         self._require_decrypted((kv,))
         return kv
 
     async def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
-        """See `Store.range`. Raises DecryptionError."""
+        """Read the keys with a prefix. See `Store.range`. Raises DecryptionError."""
         found = self._applied.range(prefix, revision=revision, limit=limit, after=after)
         self._require_decrypted(found.kvs)
         return found
 
     def present(self, prefix: str) -> Range:
-        """See `Store.present`. Raises DecryptionError."""
+        """Read the current keys with a prefix. See `Store.present`. Raises DecryptionError."""
         found = self._applied.range(prefix)
         self._require_decrypted(found.kvs)
         return found
 
     def peek(self, key: str) -> KeyValue | None:
-        """See `Store.peek`. Raises DecryptionError."""
+        """Read the current value of a key. See `Store.peek`. Raises DecryptionError."""
         kv = self._applied.get(key)
         self._require_decrypted((kv,))
         return kv
 
     def watch(self, prefix: str, after: int) -> Watcher:
-        """See `Store.watch`."""
+        """Watch the keys with a prefix. See `Store.watch`."""
         return self._applied.watch(prefix, after)
 
     def rekey(self, keys: Sequence[EncryptionKey]) -> None:
@@ -326,7 +330,7 @@ class EtcdStore(Store):
             async with self._slots:
                 result = await self._send_until_known(txn, nonce)
             try:
-                async with asyncio.timeout(PATIENCE_S):
+                async with asyncio.timeout(WRITE_TIMEOUT_S):
                     await self._follower.reached(result.revision)
             except TimeoutError:
                 message = f"revision {result.revision} was committed, but the etcd watch has not delivered it"
@@ -338,7 +342,7 @@ class EtcdStore(Store):
 
     async def _send_until_known(self, txn: Txn, nonce: str) -> TxnResult:
         """Send a transaction until its outcome is known."""
-        deadline = self._clock.monotonic() + PATIENCE_S
+        deadline = self._clock.monotonic() + WRITE_TIMEOUT_S
         present = {op.key: self._present(op.key) for op in txn.ops if isinstance(op, Delete) and op.expect is None}
         while True:
             fence = self._election.fence
@@ -362,7 +366,7 @@ class EtcdStore(Store):
             elif isinstance(outcome, Fenced):
                 if self._election.fence == fence:  # etcd knows before the watch has reported it
                     with contextlib.suppress(EtcdError, TimeoutError):
-                        async with asyncio.timeout(PATIENCE_S):
+                        async with asyncio.timeout(WRITE_TIMEOUT_S):
                             await self._election.refence(fence)
             else:
                 return outcome
@@ -374,7 +378,7 @@ class EtcdStore(Store):
         Raises NoLeaderError, uncertain, when etcd cannot be asked.
         """
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WRITE_TIMEOUT_S):
                 await self._fence_off(planned.fence)
         except (StoreError, TimeoutError) as unsettled:
             self._doubt = planned.fence

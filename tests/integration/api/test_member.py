@@ -326,7 +326,7 @@ def test_the_server_shows_the_ca_that_nodes_pin(control):
     ("changes", "message"),
     [
         (("--name", "Wrong_Name"), "--name 'Wrong_Name'"),
-        (("--name", "other"), "but not this member: --name other"),
+        (("--name", "other"), "but not this member (--name other)"),
         (("--initial-cluster", "nonsense"), "is not NAME=HOST:PORT"),
         (("--grpc-listen", "7443"), "--grpc-listen '7443' is not HOST:PORT"),
         (("--service-cidr", "10.244.0.0/20"), "overlap"),

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from control.api.audit.sink import LOST, AuditLog, Rotation
+from control.api.audit.sink import DROPPED_EVENTS, AuditLog, Rotation
 from steersman.clock import ManualClock
 
 
@@ -54,7 +54,7 @@ def test_what_a_stuck_disk_cannot_take_is_counted_and_nobody_waits(tmp_path):
     os.mkfifo(path)
     reader = os.open(path, os.O_RDONLY | os.O_NONBLOCK)  # it is there, and reads nothing yet
     try:
-        lost = LOST.labels("buffer full")
+        lost = DROPPED_EVENTS.labels("buffer full")
         before = lost._value.get()
         log = AuditLog(str(path), Rotation(max_megabytes=0), ManualClock(), limit=10)
         for number in range(10_000):

@@ -28,6 +28,10 @@ START = dt.datetime(2026, 2, 27, 23, 59, 30, tzinfo=dt.UTC)  # a Friday
         ("0 0 */10 * 2", "2026-03-01T00:00"),  # a step names days: it is no star
         ("0 0 */1 * 2", "2026-03-03T00:00"),
         ("30/10 * * * *", "2026-02-28T00:30"),
+        ("0 0 * * 0", "2026-03-01T00:00"),  # 0 is Sunday
+        ("@weekly", "2026-03-01T00:00"),
+        ("*/120 4-22 * * *", "2026-02-28T04:00"),  # a step may be larger than its range
+        ("0 1 */32,1-7 * 3", "2026-03-01T01:00"),
     ],
 )
 def test_the_next_time_of_a_line(line: str, next_one: str) -> None:
@@ -50,6 +54,7 @@ def test_the_next_time_of_a_line(line: str, next_one: str) -> None:
         ("10-5 * * * *", "after its end"),
         ("a * * * *", "not a number"),
         ("@never", "unrecognized descriptor"),
+        ("TZ=0", "exactly 5 fields"),
         ("@every soon", "duration"),
         ("9999999999 * * * *", "not a number"),
     ],

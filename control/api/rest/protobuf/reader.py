@@ -26,19 +26,19 @@ from steersman.clock import rfc3339, rfc3339_micro
 from steersman.errors import ApiError, bad_request
 
 MAGIC: Final = b"k8s\0"
-DEPTH: Final = 100  # nesting depth of messages, the same as for YAML
-FIELDS: Final = 2 * VALUE_LIMIT  # Go also writes the empty fields that JSON leaves out
+MAX_DEPTH: Final = 100  # nesting depth of messages, the same as for YAML
+MAX_FIELDS: Final = 2 * VALUE_LIMIT  # Go also writes the empty fields that JSON leaves out
 _OPTIONS: Final = ("meta.v1.DeleteOptions", "meta.v1.Preconditions")  # all pointers; the registry knows objects' fields
 _EPOCH: Final = dt.datetime(1970, 1, 1, tzinfo=dt.UTC)
 _NO_TIME: Final = dt.datetime(1, 1, 1, tzinfo=dt.UTC)  # Go's zero
 
 
-class _Room:
+class _Budget:
     """What is left of the limits for one body."""
 
     def __init__(self) -> None:
-        self.levels = DEPTH
-        self.fields = FIELDS
+        self.levels = MAX_DEPTH
+        self.fields = MAX_FIELDS
 
 
 def to_json(data: bytes) -> bytes:
@@ -61,12 +61,12 @@ def to_json(data: bytes) -> bytes:
         if name is None:
             message = f'protobuf is not supported for kind "{kind}" in version "{api_version}": send JSON'
             raise ApiError("UnsupportedMediaType", message)
-        return msgspec.json.encode({"apiVersion": api_version, "kind": kind, **_message(name, raw, _Room())})
+        return msgspec.json.encode({"apiVersion": api_version, "kind": kind, **_message(name, raw, _Budget())})
     except (MalformedError, UnicodeDecodeError, OverflowError) as error:
         raise bad_request(f"the body is not a protobuf-encoded object: {error}") from None
 
 
-def _message(name: str, data: bytes, room: _Room) -> dict[str, Any]:
+def _message(name: str, data: bytes, room: _Budget) -> dict[str, Any]:
     if not room.levels:
         raise MalformedError("the message is nested too deeply")
     room.levels -= 1
@@ -103,7 +103,7 @@ def _is_pointer(message: str, field: Field) -> bool:
     return emptiness(message, field.name, kind, required=False)[0] is Emptiness.KEPT
 
 
-def _entry(kind: str, raw: int | bytes, room: _Room) -> tuple[str, Any]:
+def _entry(kind: str, raw: int | bytes, room: _Budget) -> tuple[str, Any]:
     key, value = "", _absent(kind)
     for number, part in fields(_bytes(raw)):
         if number == 1:
@@ -118,7 +118,7 @@ def _absent(kind: str) -> int | bytes:
     return 0 if kind in ("int", "bool") else b""
 
 
-def _value(kind: str, raw: int | bytes, room: _Room) -> Any:
+def _value(kind: str, raw: int | bytes, room: _Budget) -> Any:
     if kind in _READERS:
         return _READERS[kind](raw)
     if kind in _SCHEMAS:
@@ -198,7 +198,7 @@ def _names(raw: int | bytes) -> list[str]:
     return [_bytes(value).decode() for number, value in fields(_bytes(raw)) if number == 1]
 
 
-def _schema(alternative: str, data: bytes, room: _Room) -> Any:
+def _schema(alternative: str, data: bytes, room: _Budget) -> Any:
     """A JSON schema field that holds either a schema or something else: a boolean, schemas, names."""
     schema: Any = None
     others: list[Any] = []

@@ -23,7 +23,7 @@ from control.api.rest.streams.channels import (
     Channels,
     sizes,
 )
-from control.api.rest.streams.connections import UpgradedConnection, accept_websocket, wants
+from control.api.rest.streams.connections import UpgradedConnection, accept_websocket, requests_upgrade
 from control.api.rest.streams.session import SpdySession, SpdyStream
 from control.duplex import BROKEN, Duplex, refusal
 from steersman.errors import ApiError, bad_request, unavailable
@@ -296,7 +296,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
     """Upgrade a request and serve it over a stream that was opened for it. Raises ApiError when it cannot be
     upgraded.
     """
-    if wants(request, "websocket"):
+    if requests_upgrade(request, "websocket"):
         websocket = await accept_websocket(request, PROTOCOLS)
         client = SocketClient(websocket, start)
         beside = (asyncio.create_task(client.greet(GREETING_S)), asyncio.create_task(client.ping()))
@@ -307,7 +307,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
                 task.cancel()
             await asyncio.gather(*beside, return_exceptions=True)
         return websocket
-    if not wants(request, "spdy/3.1"):
+    if not requests_upgrade(request, "spdy/3.1"):
         raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
     protocol = negotiated(request, SPDY_PROTOCOLS)
     response, transport = await UpgradedConnection.take_over(

@@ -23,10 +23,10 @@ from aiohttp import WSMsgType, web
 from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
 from steersman.errors import ApiError, bad_request
 
-HELD: Final = 64 << 10  # bytes that wait for a reader before the transport is paused
-UNANSWERED: Final = 8  # retransmissions by the kernel, each after twice the delay: most of a minute
+READ_BUFFER_BYTES: Final = 64 << 10  # bytes that wait for a reader before the transport is paused
+MAX_RETRANSMISSIONS: Final = 8  # retransmissions by the kernel, each after twice the delay: most of a minute
 RESET: Final = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
-LISTEN_S: Final = 5.0  # between checks of that state
+TCP_STATE_POLL_S: Final = 5.0  # between checks of that state
 # The first two are seconds, the last is a number of tries.
 KEEPALIVE: Final = ((socket.TCP_KEEPIDLE, 30), (socket.TCP_KEEPINTVL, 10), (socket.TCP_KEEPCNT, 3))
 MAX_MESSAGE: Final = 8 << 20  # bytes of one WebSocket message: some clients send a whole standard input as one
@@ -47,7 +47,7 @@ class InputBuffer:
     def feed_data(self, data: bytes) -> tuple[bool, bytes]:
         """For aiohttp: bytes came."""
         self._data += data
-        if len(self._data) > HELD and not self._paused:
+        if len(self._data) > READ_BUFFER_BYTES and not self._paused:
             self._pause(True)
         self._changed.set()
         return False, b""
@@ -170,10 +170,10 @@ async def keepalive(request: web.BaseRequest) -> AsyncIterator[None]:
 
 async def _listen(transport: Any, sock: socket.socket) -> None:
     while not transport.is_closing():
-        await asyncio.sleep(LISTEN_S)
+        await asyncio.sleep(TCP_STATE_POLL_S)
         # struct tcp_info: state, ca_state, retransmits, probes, one byte each; an answer sets both counts to 0.
         state, _, retransmits, probes = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 4)
-        if state == RESET or max(retransmits, probes) >= UNANSWERED:
+        if state == RESET or max(retransmits, probes) >= MAX_RETRANSMISSIONS:
             transport.abort()
 
 
@@ -225,7 +225,7 @@ def subprotocols(request: web.Request) -> list[str]:
     ]
 
 
-def wants(request: web.Request, protocol: str) -> bool:
+def requests_upgrade(request: web.Request, protocol: str) -> bool:
     """Whether a request asks to be upgraded to a protocol."""
     connection = ",".join(request.headers.getall("Connection", ())).lower()
     return "upgrade" in connection and request.headers.get("Upgrade", "").lower() == protocol

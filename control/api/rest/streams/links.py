@@ -1,4 +1,4 @@
-"""Links in pages that pods serve through a proxy.
+"""Rewrites links in HTML pages that are served through the proxy subresource.
 
 A page knows nothing of the proxy's path: what it links to from the root (`/style.css`) would lead to the API server's
 own paths. Such links are made to begin with the proxy's path, as Kubernetes does; relative ones work as they are.

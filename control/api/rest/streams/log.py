@@ -13,7 +13,7 @@ from typing import Final
 
 from aiohttp import WSCloseCode, web
 
-from control.api.rest.streams.connections import accept_websocket, wants, while_open
+from control.api.rest.streams.connections import accept_websocket, requests_upgrade, while_open
 from control.duplex import BROKEN, Duplex, refusal
 from steersman.clock import parse_time
 from steersman.errors import ApiError, Cause, invalid, unavailable
@@ -24,7 +24,7 @@ BASE64: Final = "base64.binary.k8s.io"
 PROTOCOLS: Final = ("binary.k8s.io", BASE64)  # of WebSockets
 
 
-def truth(value: str | None) -> bool:
+def parse_flag(value: str | None) -> bool:
     """A flag in a query: absent, "0" and "false" are no, everything else is yes."""
     return value is not None and value.lower() not in ("", "0", "false")
 
@@ -35,9 +35,9 @@ def log_request(namespace: str, pod: str, query: Mapping[str, str]) -> LogsReque
         namespace=namespace,
         pod=pod,
         container=query.get("container", ""),
-        follow=truth(query.get("follow")),
-        previous=truth(query.get("previous")),
-        timestamps=truth(query.get("timestamps")),
+        follow=parse_flag(query.get("follow")),
+        previous=parse_flag(query.get("previous")),
+        timestamps=parse_flag(query.get("timestamps")),
         since_time=query.get("sinceTime", ""),
         stream=query.get("stream", ""),
     )
@@ -91,7 +91,7 @@ async def serve_log(request: web.BaseRequest, duplex: Duplex) -> web.StreamRespo
         raise unavailable(BROKEN)
     if first.WhichOneof("frame") == "refused":
         raise refusal(first.refused)
-    if isinstance(request, web.Request) and wants(request, "websocket"):
+    if isinstance(request, web.Request) and requests_upgrade(request, "websocket"):
         return await _in_messages(request, first, duplex)
     response = web.StreamResponse(headers={"Content-Type": "text/plain", "Cache-Control": "no-cache, private"})
     response.enable_chunked_encoding()

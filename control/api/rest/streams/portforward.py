@@ -22,8 +22,8 @@ from control.api.rest.streams.connections import (
     UpgradedConnection,
     WebSocketConnection,
     accept_websocket,
+    requests_upgrade,
     subprotocols,
-    wants,
 )
 from control.api.rest.streams.session import ByteStream, SpdySession, SpdyStream
 from control.duplex import BROKEN, Duplex
@@ -33,8 +33,8 @@ from steersman.v1.streams_pb2 import StreamFrame
 SPDY_PROTOCOL: Final = "portforward.k8s.io"
 TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"
 CHANNEL_PROTOCOLS: Final = ("v4.channel.k8s.io", "v4.base64.channel.k8s.io", "channel.k8s.io", "base64.channel.k8s.io")
-HALVES: Final = 512  # streams that wait for their other half; more are refused
-QUEUED: Final = 16  # messages of one channel that wait for its connection
+MAX_UNPAIRED_STREAMS: Final = 512  # streams that wait for their other half; more are refused
+MAX_QUEUED_MESSAGES: Final = 16  # messages of one channel that wait for its connection
 MAX_PORTS: Final = 64  # of one plain WebSocket: channel numbers are bytes
 
 Dial = Callable[[int], Awaitable[Duplex]]  # raises ApiError
@@ -42,7 +42,7 @@ Dial = Callable[[int], Awaitable[Duplex]]  # raises ApiError
 
 async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResponse:
     """Upgrade a request and serve its connections. Raises ApiError when it cannot be upgraded."""
-    if wants(request, "websocket"):
+    if requests_upgrade(request, "websocket"):
         if TUNNEL in subprotocols(request):
             websocket = await accept_websocket(request, (TUNNEL,))
             await _serve_spdy(WebSocketConnection(websocket), dial)
@@ -51,7 +51,7 @@ async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResp
         websocket = await accept_websocket(request, CHANNEL_PROTOCOLS)
         await _serve_channels(websocket, ports, dial)
         return websocket
-    if not wants(request, "spdy/3.1"):
+    if not requests_upgrade(request, "spdy/3.1"):
         raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
     protocol = negotiated(request, (SPDY_PROTOCOL,))
     response, transport = await UpgradedConnection.take_over(
@@ -72,7 +72,7 @@ async def _serve_spdy(transport: ByteStream, dial: Dial) -> None:
     try:
         while (stream := await session.accept()) is not None:
             kind = stream.headers.get("streamtype", "")
-            if kind not in ("data", "error") or len(halves) >= HALVES:
+            if kind not in ("data", "error") or len(halves) >= MAX_UNPAIRED_STREAMS:
                 await stream.cancel()
                 continue
             number = stream.number if kind == "error" else stream.number - 2
@@ -171,7 +171,7 @@ def _ports(request: web.Request) -> list[int]:
 
 async def _serve_channels(websocket: web.WebSocketResponse, ports: list[int], dial: Dial) -> None:
     channels = Channels(websocket.ws_protocol or "")
-    queues: list[asyncio.Queue[bytes]] = [asyncio.Queue(QUEUED) for _ in ports]
+    queues: list[asyncio.Queue[bytes]] = [asyncio.Queue(MAX_QUEUED_MESSAGES) for _ in ports]
 
     async def send(channel: int, data: bytes) -> None:
         message = channels.encode(channel, data)

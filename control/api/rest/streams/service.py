@@ -16,10 +16,10 @@ from control.api.context import ApiContext
 from control.api.requestinfo import METHODS, Target, unknown_path
 from control.api.rest.streams.command import serve_command
 from control.api.rest.streams.connections import keepalive
-from control.api.rest.streams.log import log_request, serve_log, truth
-from control.api.rest.streams.node_proxy import page_start, require_page, serve_page
+from control.api.rest.streams.log import log_request, parse_flag, serve_log
+from control.api.rest.streams.node_proxy_subresource import page_start, require_page, serve_page
+from control.api.rest.streams.pod_proxy_subresource import ProxySubresource
 from control.api.rest.streams.portforward import serve_port_forward
-from control.api.rest.streams.proxy import Proxy
 from control.api.webhooks.connect import admit, options_of
 from control.duplex import Duplex
 from steersman.client import AsyncClient
@@ -131,7 +131,7 @@ class Streams:
             start = DialStart(namespace=namespace, pod=pod, port=port, pod_address=True)
             return await self._connect(StreamFrame(dial=start))
 
-        proxy = Proxy(self._client, dial, self._context.entropy)
+        proxy = ProxySubresource(self._client, dial, self._context.entropy)
         match target.resource.plural:
             case "pods":
                 return await proxy.to_pod(cast(web.Request, request), target.namespace, target.name, path)
@@ -184,7 +184,7 @@ class Streams:
 
 
 def _streams(query: Mapping[str, str]) -> dict[str, bool]:
-    return {name: truth(query.get(name)) for name in ("stdin", "stdout", "stderr", "tty")}
+    return {name: parse_flag(query.get(name)) for name in ("stdin", "stdout", "stderr", "tty")}
 
 
 def node_path(path: str) -> str:

@@ -1,5 +1,4 @@
-"""The words with which SPDY/3's header compression begins: part of the protocol (draft-mbelshe-httpbis-spdy-00,
-2.6.10.1).
+"""The zlib dictionary for SPDY/3 header compression (draft-mbelshe-httpbis-spdy-00, 2.6.10.1).
 
 Length-prefixed names and values first, in the form that header blocks have, then plain text.
 """

@@ -1,4 +1,4 @@
-"""What a pod asks for and is limited to, all its containers together.
+"""A pod's total resource requests and limits over all of its containers.
 
 Containers run at once, init containers one after the other before them; a sidecar (an init container that is restarted always)
 runs from its turn on. So a pod takes the greater of what its containers and sidecars take together and what any init container
@@ -66,7 +66,7 @@ def _of(container: Mapping[str, Any], kind: str) -> Amounts:
     return parsed(container.get("resources", {}).get(kind, {}))
 
 
-def shown(value: Decimal, like: str = "") -> str:
+def format_quantity(value: Decimal, like: str = "") -> str:
     """A sum as a quantity, with binary suffixes where `like` has one."""
     if like.endswith("i") and value == value.to_integral_value():
         return quantity.canonical(f"{int(value / 1024)}Ki") if value % 1024 == 0 else str(int(value))

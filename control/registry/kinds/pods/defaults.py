@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
-from control.registry.kinds.pods.amounts import of_containers, shown
+from control.registry.kinds.pods.amounts import format_quantity, of_containers
 
 Dict = dict[str, Any]
 
@@ -83,7 +83,7 @@ def _default_requests(spec: Dict) -> None:
     found = {}
     for name, amount in of_containers(spec, "requests").items():
         written = (one.get("resources", {}).get("requests", {}).get(name) for one in containers(spec))
-        found[name] = shown(amount, next(filter(None, written), ""))
+        found[name] = format_quantity(amount, next(filter(None, written), ""))
     requests = {name: amount for name, amount in {**whole["limits"], **found}.items() if _is_shared(name)}
     if requests := {**requests, **whole.get("requests", {})}:
         whole["requests"] = requests

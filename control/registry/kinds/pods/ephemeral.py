@@ -1,4 +1,4 @@
-"""Ephemeral containers: added to a running pod through its subresource, to look at it; never changed, never taken away.
+"""Ephemeral containers: added to a running pod through its subresource for debugging, and never changed or removed.
 
 Source: Kubernetes' core validation. They have no ports, probes, hooks or resources of their own and are never restarted.
 """

@@ -1,4 +1,4 @@
-"""A pod's life at the API: made, bound to a node, deleted.
+"""A pod's life cycle in the API: creation, binding to a node and deletion.
 
 The API server writes spec.nodeName and the PodScheduled condition when a scheduler binds the pod; everything else in the
 status comes from the node's agent, except for the first status, which is written here.

@@ -1,4 +1,4 @@
-"""Resize: other amounts of cpu and memory for the containers of a pod that exists.
+"""In-place resize of the CPU and memory of a pod's containers.
 
 Only amounts change, never which are named at all, nor the pod's quality-of-service class: that decides where the pod's cgroups
 are. Source: KEP-1287, Kubernetes' core validation.

@@ -16,7 +16,7 @@ from control.admission import (
     Request,
     View,
     admit,
-    concerned,
+    applicable_steps,
     namespacelifecycle,
     noderestriction,
     podsecurity,
@@ -61,11 +61,11 @@ def refused(write: Request, view: View = HOME) -> ApiError:
 
 def test_a_request_is_put_only_before_steps_that_have_something_to_decide() -> None:
     config_maps, deployments = REGISTRY.find(kind="ConfigMap"), REGISTRY.find(kind="Deployment")
-    assert concerned(MUTATING, CREATE, config_maps, "alice") == (namespacelifecycle.admit,)
-    assert concerned(MUTATING, UPDATE, config_maps, "alice") == ()
-    assert concerned(VALIDATING, CREATE, config_maps, "alice") == ()
-    assert concerned(VALIDATING, UPDATE, config_maps, "system:node:a") == (noderestriction.admit,)
-    assert concerned(VALIDATING, CREATE, deployments, "alice") == (podsecurity.admit,)
+    assert applicable_steps(MUTATING, CREATE, config_maps, "alice") == (namespacelifecycle.admit,)
+    assert applicable_steps(MUTATING, UPDATE, config_maps, "alice") == ()
+    assert applicable_steps(VALIDATING, CREATE, config_maps, "alice") == ()
+    assert applicable_steps(VALIDATING, UPDATE, config_maps, "system:node:a") == (noderestriction.admit,)
+    assert applicable_steps(VALIDATING, CREATE, deployments, "alice") == (podsecurity.admit,)
 
 
 def test_nothing_is_created_in_a_namespace_that_is_missing_or_going() -> None:

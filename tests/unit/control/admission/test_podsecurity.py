@@ -12,7 +12,7 @@ from control.admission.podsecuritystandards.policy import (
     PREFIX,
     LevelVersion,
     PodSecurityConfig,
-    Policy,
+    PodSecurityLevels,
     policy_of,
     read_config,
 )
@@ -252,7 +252,7 @@ def test_labels_that_mean_nothing_are_refused_once() -> None:
         ("metadata.labels[pod-security.kubernetes.io/warn-version]", "FieldValueInvalid"),
     ]
     assert admit(request("Namespace", bad, UPDATE, space(enforce="silly")), View()) is None
-    policy, _ = policy_of(bad["metadata"]["labels"], Policy())
+    policy, _ = policy_of(bad["metadata"]["labels"], PodSecurityLevels())
     assert policy.enforce == LevelVersion(RESTRICTED)
 
 

@@ -4,7 +4,7 @@ import os
 import pytest
 
 from control.images import contents as module
-from control.images.contents import Contents, DigestError, NoRoomError
+from control.images.contents import Contents, DigestError, RegistryFullError
 from steersman.clock import SystemClock, SystemEntropy
 
 
@@ -40,17 +40,17 @@ async def test_what_is_other_than_promised_leaves_nothing(tmp_path):
 async def test_a_full_registry_refuses_before_and_while_contents_come(tmp_path):
     into = contents(tmp_path, limit=10)
     await put(into, b"12345678")
-    with pytest.raises(NoRoomError, match="steer image remove"):
+    with pytest.raises(RegistryFullError, match="steer image remove"):
         await into.arrival(5)
     arrival = await into.arrival()
-    with pytest.raises(NoRoomError):
+    with pytest.raises(RegistryFullError):
         await arrival.add(b"12345")
     await arrival.give_up()
 
 
 async def test_the_disk_keeps_room_for_the_log(tmp_path, monkeypatch):
     monkeypatch.setattr(module, "RESERVE", 1 << 60)
-    with pytest.raises(NoRoomError, match="reserved for the Raft log"):
+    with pytest.raises(RegistryFullError, match="reserved for the Raft log"):
         await contents(tmp_path).arrival(1)
 
 

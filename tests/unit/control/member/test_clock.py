@@ -5,7 +5,7 @@ import datetime as dt
 import pytest
 from prometheus_client import CollectorRegistry
 
-from control.member.clock import HOLD_S, LOOK_S, STEP_S, SteadyClock
+from control.member.clock import ACCEPT_JUMP_AFTER_S, CHECK_INTERVAL_S, STEP_S, SteadyClock
 
 BEGIN = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
 
@@ -20,7 +20,7 @@ class Machine:
     def set(self, error: float) -> None:
         """Somebody sets the clock, and goes on."""
         self.error = error
-        self.up += 2 * LOOK_S
+        self.up += 2 * CHECK_INTERVAL_S
 
     def now(self) -> dt.datetime:
         return BEGIN + dt.timedelta(seconds=self.up + self.error)
@@ -44,12 +44,12 @@ def test_a_jump_that_is_taken_back_is_never_seen(jump: float) -> None:
     clock.show(registry)
     machine.error = jump
     for _ in range(20):
-        machine.up += HOLD_S / 21
+        machine.up += ACCEPT_JUMP_AFTER_S / 21
         assert seconds(clock) == pytest.approx(machine.up)
     assert registry.get_sample_value("steersman_clock_jump_seconds") == pytest.approx(jump)
     machine.error = 0.0
     for _ in range(20):
-        machine.up += HOLD_S
+        machine.up += ACCEPT_JUMP_AFTER_S
         assert seconds(clock) == pytest.approx(machine.up)
     assert clock.ahead == 0.0
 
@@ -59,11 +59,11 @@ def test_what_stands_is_followed_and_a_second_jump_waits_again() -> None:
     clock = SteadyClock(machine)
     machine.set(7200.0)
     seconds(clock)
-    machine.up += HOLD_S - 1
+    machine.up += ACCEPT_JUMP_AFTER_S - 1
     assert seconds(clock) == pytest.approx(machine.up)
     machine.set(9000.0)
     assert seconds(clock) == pytest.approx(machine.up)
-    machine.up += HOLD_S - 1
+    machine.up += ACCEPT_JUMP_AFTER_S - 1
     assert seconds(clock) == pytest.approx(machine.up)
     machine.up += 1
     assert seconds(clock) == pytest.approx(machine.up + 9000.0)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from control.raft.disk_latency import LONGEST, DiskLatency
+from control.raft.disk_latency import MAX_TIMEOUT_FACTOR, DiskLatency
 
 
 def test_a_quick_disk_changes_nothing() -> None:
@@ -20,7 +20,7 @@ def test_a_slow_disk_gets_time_for_the_three_writes_of_an_election() -> None:
 def test_a_disk_that_is_down_does_not_stop_elections() -> None:
     pace = DiskLatency()
     pace.observe(600.0)
-    assert pace.election_ticks(10, 0.05) == 10 * LONGEST
+    assert pace.election_ticks(10, 0.05) == 10 * MAX_TIMEOUT_FACTOR
 
 
 def test_one_slow_sync_is_forgotten() -> None:

@@ -65,6 +65,7 @@ PATCHES = [
         [{"op": "test", "path": "/b", "value": None}, {"op": "replace", "path": "/b", "value": 2}],
         {"a": 1, "b": 2},
     ),
+    ({"a": [1, 2]}, [{"op": "replace", "path": "/a/-1", "value": 3}], {"a": [1, 3]}),
     ({"a": 1}, [{"op": "add", "path": "/a"}, {"op": "replace", "path": "/b"}], {"a": None, "b": None}),
 ]
 

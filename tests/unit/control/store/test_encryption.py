@@ -140,7 +140,7 @@ def test_a_snapshot_holds_ciphertext_history_included_and_restores_to_the_same()
 
 
 async def test_sizes_are_as_if_the_key_had_always_been_there_and_forgotten_values_wait_for_nothing(monkeypatch) -> None:
-    monkeypatch.setattr("control.store.embedded.PRUNE", 4)
+    monkeypatch.setattr("control.store.embedded.PRUNE_THRESHOLD", 4)
     log = SharedLog()
     leader = await opened(log, "m0", cipher=cipher(NEW), budget=Budget(changes=5))
     lagging = await opened(log, "m1", cipher=cipher(OLD, seed=1), budget=Budget(changes=5))

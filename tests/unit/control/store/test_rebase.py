@@ -6,7 +6,7 @@ import pytest
 
 from control.store.interface import Cause, CompactedError, Delete, Put, Txn
 from control.store.mvcc import Mvcc
-from control.store.rebase import GAP, ORIGIN, rebase
+from control.store.rebase import ORIGIN, REVISION_GAP, rebase
 from control.store.snapshot import SnapshotDamagedError
 
 
@@ -39,8 +39,8 @@ def test_what_lives_is_kept_as_it_was_written() -> None:
 
 def test_watchers_of_the_old_cluster_learn_that_their_revision_is_forgotten() -> None:
     state = renewed(old())
-    assert state.revision == 5 + GAP
-    for seen in (1, 5, 6, 5 + GAP - 2):
+    assert state.revision == 5 + REVISION_GAP
+    for seen in (1, 5, 6, 5 + REVISION_GAP - 2):
         with pytest.raises(CompactedError):
             state.changes(seen)
     assert len(state.changes(state.revision - 1)) == 1
@@ -51,10 +51,10 @@ def test_the_new_cluster_goes_on_from_there_and_can_be_restored_again() -> None:
     state = renewed(old())
     state.apply(Txn((Put("/d", b"1"),)), 2_000)
     again = renewed(state, "recovery")
-    assert again.revision == 6 + 2 * GAP
+    assert again.revision == 6 + 2 * REVISION_GAP
     origin = again.get(ORIGIN)
     assert origin is not None
-    assert origin.value == b'{"cluster":"old","revision":%d,"how":"recovery"}' % (6 + GAP)
+    assert origin.value == b'{"cluster":"old","revision":%d,"how":"recovery"}' % (6 + REVISION_GAP)
     assert sorted(again.keys()) == ["/a", "/c", ORIGIN, "/d"]
 
 

@@ -11,7 +11,7 @@ from control.raft.wal import Wal
 from control.store import commands, recovery
 from control.store.interface import Cause, Put, Txn
 from control.store.mvcc import Mvcc
-from control.store.rebase import GAP, ORIGIN
+from control.store.rebase import ORIGIN, REVISION_GAP
 
 THREE = Membership(frozenset("abc"), frozenset(), {name: f"{name}:1" for name in "abc"}, "old")
 
@@ -83,7 +83,7 @@ def test_a_recovered_member_starts_alone_in_another_cluster_and_the_old_log_is_k
     state = Mvcc()
     state.restore(wal.snapshots.chunks(stored.snapshot))
     wal.close()
-    assert (sorted(state.keys()), state.revision) == ([ORIGIN, "/k0", "/k1"], 2 + GAP)
+    assert (sorted(state.keys()), state.revision) == ([ORIGIN, "/k0", "/k1"], 2 + REVISION_GAP)
 
 
 def test_an_interrupted_recovery_leaves_the_old_log_and_can_be_repeated(log):

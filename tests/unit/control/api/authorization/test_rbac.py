@@ -140,7 +140,7 @@ async def test_a_role_may_hold_what_its_writer_holds(people):
             '{APIGroups:[""], Resources:["secrets"], Verbs:["delete" "get"]}'
         ),
     )
-    with pytest.raises(ApiError):
+    with pytest.raises(ApiError, match="permissions not currently held"):
         await ann.patch("roles", "mine", {"rules": rules("*", "pods")}, "default", format="merge")
 
 
@@ -177,7 +177,7 @@ async def test_the_verbs_escalate_and_bind_allow_more(people):
     await people.write(
         "RoleBinding", "b", "default", by=ann, roleRef={"kind": "ClusterRole", "name": "secrets"}, subjects=[USER]
     )
-    with pytest.raises(ApiError):  # the cluster's roles were not named
+    with pytest.raises(ApiError, match="permissions not currently held"):  # the cluster's roles were not named
         await people.write("ClusterRole", "more", by=ann, rules=rules("get", "secrets"))
 
 

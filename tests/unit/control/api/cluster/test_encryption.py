@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from control.api.cluster.encryption import (
-    REPORTS,
-    ROTATION,
+    REPORTS_PREFIX,
+    ROTATION_KEY,
     EncryptionHandlers,
     KeyRotation,
     Report,
@@ -78,10 +78,10 @@ class Kept:
 
     async def reported(self, name: str, status: pb.MemberEncryption) -> None:
         report = Report(tuple(status.keys), status.seals_with, tuple(status.on_disk), status.rewritten, status.problem)
-        await self.store.commit([Txn((Put(REPORTS + name, msgspec.json.encode(report)),))])
+        await self.store.commit([Txn((Put(REPORTS_PREFIX + name, msgspec.json.encode(report)),))])
 
     async def ask(self) -> int:
-        (result,) = await self.store.commit([Txn((Put(ROTATION, b"{}"),))])
+        (result,) = await self.store.commit([Txn((Put(ROTATION_KEY, b"{}"),))])
         return result.revision
 
 

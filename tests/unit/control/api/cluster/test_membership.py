@@ -149,7 +149,7 @@ async def test_a_leader_that_is_to_go_hands_over_to_the_most_advanced_and_sends_
     with pytest.raises(ApiError) as refused:
         await handlers.remove_member(pb.RemoveMemberRequest(name="a"), ADMIN)
     assert raft.done == [("transfer", "c")]
-    assert (refused.value.reason, "c does" in refused.value.message) == ("ServiceUnavailable", True)
+    assert (refused.value.reason, "current leader: c" in refused.value.message) == ("ServiceUnavailable", True)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import grpc.aio
 import msgspec
 import pytest
 
-from control.api.grpc.forwarding_client import ENOUGH, BrokenError, ForwardingClient
+from control.api.grpc.forwarding_client import FULL_BATCH_SIZE, BrokenError, ForwardingClient
 from control.api.grpc.forwarding_server import ForwardingServicer
 from control.identity import AUTHENTICATED, MEMBERS, Caller
 from steersman import ApiError
@@ -151,14 +151,14 @@ async def test_while_the_leader_works_anyway_writes_wait_a_moment_for_company(en
     while len(wire.sent) < 4:
         await asyncio.sleep(0)
     later = []
-    for number in range(ENOUGH):
+    for number in range(FULL_BATCH_SIZE):
         later.append(create(client, str(number)))
         await asyncio.sleep(0)
         await asyncio.sleep(0)
     await asyncio.gather(*later)
     # All of them at once, or what had come when the pace allowed and the rest: not one by one.
-    assert len(wire.sent) <= 4 + ENOUGH // 2
-    assert sum(len(message.calls) for message in wire.sent) == 4 + ENOUGH
+    assert len(wire.sent) <= 4 + FULL_BATCH_SIZE // 2
+    assert sum(len(message.calls) for message in wire.sent) == 4 + FULL_BATCH_SIZE
     leader.go.set()
     await first
 

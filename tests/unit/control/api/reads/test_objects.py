@@ -68,7 +68,7 @@ async def test_a_list_is_gone_on_with_for_minutes_not_for_an_hour(api):
     for name in "abc":
         await api.config_map(name)
     page = await api.client.list("configmaps", limit=1)
-    api.clock.advance(paging.LIFE_S)
+    api.clock.advance(paging.TOKEN_LIFETIME_S)
     again = await api.client.list("configmaps", limit=1, continue_token=page.continue_token)
     api.clock.advance(1)
     with pytest.raises(ApiError, match="the list was started 301 s ago"):

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from multidict import CIMultiDict
 
-from control.api.rest.connection import PIECE, Connection
+from control.api.rest.connection import REQUEST_BUFFER_BYTES, Connection
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
 
@@ -122,7 +122,7 @@ async def test_what_waits_is_bounded() -> None:
     served = Served()
     served.held = asyncio.Event()
     served.connection.data_received(GET)
-    served.connection.data_received(GET + b"x" * PIECE)
+    served.connection.data_received(GET + b"x" * REQUEST_BUFFER_BYTES)
     assert served.wire.paused
     served.held.set()
     await served.get()
@@ -142,8 +142,8 @@ async def test_what_waits_is_bounded() -> None:
         GET.replace(b"GET", b"HEAD"),
         POST.replace(b"Host: x", b"Expect: 100-continue"),
         POST.replace(b"Content-Length: 4", b"Transfer-Encoding: chunked").replace(b"body", b"4\r\nbody\r\n0\r\n\r\n"),
-        POST.replace(b"Length: 4", b"Length: %d" % (PIECE + 1)),
-        GET.replace(b"Host: x", b"X: " + b"x" * PIECE),
+        POST.replace(b"Length: 4", b"Length: %d" % (REQUEST_BUFFER_BYTES + 1)),
+        GET.replace(b"Host: x", b"X: " + b"x" * REQUEST_BUFFER_BYTES),
         GET.replace(b"Host: x", b"\r\n".join(b"X%d: 1" % number for number in range(300))),
         GET.replace(b"?b=c", b"?watch=1"),
     ],

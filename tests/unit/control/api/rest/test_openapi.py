@@ -95,7 +95,7 @@ def test_versions_are_preferred_by_their_stability_and_number() -> None:
 def test_enums_are_published_where_schemas_have_the_field() -> None:
     definitions = msgspec.json.decode(build(REGISTRY.resources, 0, "v1").v3["api/v1"][0])["components"]["schemas"]
     assert definitions["io.k8s.api.core.v1.ContainerPort"]["properties"]["protocol"]["enum"] == ["SCTP", "TCP", "UDP"]
-    for definition, field in enums.known():
+    for definition, field in enums.enum_values():
         assert field in schemas.published().raw(definition)["properties"], (definition, field)
 
 

@@ -96,5 +96,5 @@ async def test_a_namespace_is_terminating_until_it_is_finalized(api):
     document = deleting.document
     document["spec"]["finalizers"] = []
     await api.client.update(document, subresource="finalize")
-    with pytest.raises(ApiError):
+    with pytest.raises(ApiError, match="not found"):
         await api.client.get("namespaces", "going", "")

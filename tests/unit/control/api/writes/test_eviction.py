@@ -108,7 +108,7 @@ async def test_ephemeral_containers_are_added_one_by_one_and_only_by_their_subre
     pod = await debug(api, {"name": "b", "image": "i", "targetContainerName": "c"})
     assert {one["name"] for one in pod["spec"]["ephemeralContainers"]} == {"a", "b"}
     assert pod["metadata"]["generation"] > 1
-    with pytest.raises(ApiError):
+    with pytest.raises(ApiError, match="ephemeralContainers"):
         await debug(api, {"name": "z", "image": "i"}, subresource="")
     assert len((await api.client.get("pods", "web", "default"))["spec"]["ephemeralContainers"]) == 2
 

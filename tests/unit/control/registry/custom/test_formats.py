@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.registry.custom.formats import fits
+from control.registry.custom.formats import matches_format
 
 
 @pytest.mark.parametrize(
@@ -31,5 +31,5 @@ from control.registry.custom.formats import fits
     ],
 )
 def test_a_text_fits_its_format_or_not(format_name: str, fitting: list[str], others: list[str]) -> None:
-    assert [text for text in fitting if not fits(format_name, text)] == []
-    assert [text for text in others if fits(format_name, text)] == []
+    assert [text for text in fitting if not matches_format(format_name, text)] == []
+    assert [text for text in others if matches_format(format_name, text)] == []

@@ -63,7 +63,7 @@ def test_the_representation_of_a_set_is_unique(left: frozenset[Path], right: fro
         fieldset.without(made(left), made(right)),
     ):
         assert found == made(members(found))
-        assert fieldset.known(found) == found
+        assert fieldset.without_unknown_elements(found) == found
         assert fieldset.problem_of(found) is None
 
 
@@ -91,7 +91,7 @@ def test_an_invalid_set_is_reported(bad: Any) -> None:
 def test_elements_of_later_versions_are_dropped_and_no_problem() -> None:
     fields: Fields = {"z:new": {}, "f:a": {".": {}, "z:other": {}}}
     assert fieldset.problem_of(fields) is None
-    assert fieldset.known(fields) == {"f:a": {}}
+    assert fieldset.without_unknown_elements(fields) == {"f:a": {}}
 
 
 def test_elements_are_kept_in_order_whatever_came_first() -> None:

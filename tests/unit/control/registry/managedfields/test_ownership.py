@@ -8,7 +8,17 @@ from typing import Any
 import pytest
 
 from control.registry import REGISTRY
-from control.registry.managedfields import APPLY, UPDATE, Kind, Version, Who, applied, differences, shape_of, updated
+from control.registry.managedfields import (
+    APPLY,
+    UPDATE,
+    FieldManager,
+    Kind,
+    Version,
+    applied,
+    differences,
+    shape_of,
+    updated,
+)
 from control.registry.schemas import Field, Schema
 from steersman.errors import ApiError
 
@@ -66,8 +76,8 @@ def config(**spec: Any) -> Any:
     return {**made, "spec": spec} if spec else made
 
 
-def who(manager: str, operation: str = APPLY) -> Who:
-    return Who(manager, operation, "x/v2", "", NOW)
+def who(manager: str, operation: str = APPLY) -> FieldManager:
+    return FieldManager(manager, operation, "x/v2", "", NOW)
 
 
 SIZE = {"f:spec": {"f:size": {}}}

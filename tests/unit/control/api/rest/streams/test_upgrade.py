@@ -7,7 +7,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from control.api.rest.streams.links import with_prefix, with_prefix_encoded
-from control.api.rest.streams.proxy import ForwardedResponse, forwarded_headers
+from control.api.rest.streams.pod_proxy_subresource import ForwardedResponse, forwarded_headers
 from control.api.rest.streams.upgrade import join, upgrade_headers
 
 

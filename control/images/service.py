@@ -1,4 +1,4 @@
-"""The registry as one member has it: names from the store, contents from its disk or another member's.
+"""One member's image registry: tags come from the store, and blobs from its own disk or another member.
 
 An image is pushed in three steps: its contents, its manifest, its name. The name is written last, by the leader, once a
 majority of the members have everything that the name stands for. So an image whose push succeeded is still there later,
@@ -17,7 +17,7 @@ from contextlib import suppress
 from typing import Final
 
 from control.images import manifests
-from control.images.contents import ContentError, Contents, NoRoomError, is_digest
+from control.images.contents import ContentError, Contents, RegistryFullError, is_digest
 from control.images.manifests import Manifest, ManifestError
 from control.images.names import ImageNames, NamedImage
 from control.images.peers import Peers
@@ -26,7 +26,7 @@ from steersman.clock import Clock, rfc3339
 log = logging.getLogger("control.images")
 
 LOOK_EVERY_S: Final = 600.0
-REMEMBERED: Final = 10_000  # manifests that are not read again
+MANIFEST_CACHE_SIZE: Final = 10_000  # manifests that are not read again
 
 
 class MissingContentError(Exception):
@@ -42,7 +42,9 @@ class TooFewCopiesError(ContentError):
 
 
 class ImageRegistry:
-    """Attributes:
+    """One member's view of the cluster's image registry.
+
+    Attributes:
     contents, names, peers: its parts, for what needs no more than them.
     """
 
@@ -113,7 +115,7 @@ class ImageRegistry:
     async def _manifest(self, digest: str) -> Manifest:
         known = self._read.get(digest)
         if known is None:
-            if len(self._read) >= REMEMBERED:
+            if len(self._read) >= MANIFEST_CACHE_SIZE:
                 self._read.clear()
             known = self._read[digest] = (await self.manifest(digest))[0]
         return known
@@ -154,7 +156,7 @@ class ImageRegistry:
         """Forget names, and what only they stood for; the leader only. Raises StoreError."""
         unneeded: set[str] = set()
         for image in images:
-            with suppress(MissingContentError, ManifestError, NoRoomError):
+            with suppress(MissingContentError, ManifestError, RegistryFullError):
                 unneeded |= await self._closure(image.digest, image.absent)
         await self.names.remove(images, actor)
         if (kept := await self._kept()) is not None:
@@ -174,7 +176,7 @@ class ImageRegistry:
         if kept is None:
             return
         for digest in kept:
-            with suppress(NoRoomError):
+            with suppress(RegistryFullError):
                 await self.has(digest)
         freed = await self.contents.sweep(kept)
         if freed:
@@ -186,7 +188,7 @@ class ImageRegistry:
         for image in self.names.list():
             try:
                 kept |= await self._closure(image.digest, image.absent)
-            except (MissingContentError, ManifestError, NoRoomError) as error:
+            except (MissingContentError, ManifestError, RegistryFullError) as error:
                 log.warning("image %s:%s is incomplete: %s", image.name, image.tag, error)
                 return None
         return kept

@@ -42,7 +42,7 @@ HOP_BY_HOP: Final = frozenset(
         "upgrade",
     )
 )
-WITHHELD: Final = ("authorization", "content-length", "host")
+STRIPPED_HEADERS: Final = ("authorization", "content-length", "host")
 
 Dial = Callable[[str, str, int], Awaitable[Duplex]]  # namespace, pod, port; raises ApiError
 
@@ -96,7 +96,7 @@ def service_port(service: Service, port: str) -> str:
     raise unavailable(f'no service port "{port}" found for service "{service.name}"', retry_after=0)
 
 
-class Proxy:
+class ProxySubresource:
     """Forwards requests. `client` reads pods, services and their endpoints."""
 
     def __init__(self, client: AsyncClient, dial: Dial, entropy: Entropy) -> None:
@@ -201,7 +201,7 @@ def forwarded_headers(headers: Mapping[str, str], *but: str) -> list[tuple[str, 
     found = []
     for name, value in headers.items():
         lower = name.lower()
-        if lower in HOP_BY_HOP or lower in WITHHELD or lower.startswith(("impersonate-", *but)):
+        if lower in HOP_BY_HOP or lower in STRIPPED_HEADERS or lower.startswith(("impersonate-", *but)):
             continue
         if lower == "sec-websocket-protocol":  # browsers' way to send a token
             kept = (one.strip() for one in value.split(",") if SUBPROTOCOL_PREFIX not in one)

@@ -8,7 +8,7 @@ from control.api.authorization import Access
 from control.api.context import ApiContext
 from control.api.leadership import Leadership
 from control.api.requestinfo import Target
-from control.api.rest.streams.node_proxy import page_start, require_page
+from control.api.rest.streams.node_proxy_subresource import page_start, require_page
 from control.api.rest.streams.service import node_path
 from control.identity import Caller
 from control.registry.kinds.core import NODES

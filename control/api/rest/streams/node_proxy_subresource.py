@@ -12,7 +12,7 @@ from aiohttp import web
 from control.api.authorization.kubelet import rights
 from control.api.context import ApiContext
 from control.api.requestinfo import Target
-from control.api.rest.streams.proxy import split_name
+from control.api.rest.streams.pod_proxy_subresource import split_name
 from control.duplex import BROKEN, Duplex, refusal
 from steersman.errors import ApiError, unavailable
 from steersman.v1.streams_pb2 import PageStart
@@ -24,7 +24,10 @@ def page_start(target: Target, path: str, query: str) -> PageStart:
 
 
 def require_page(context: ApiContext, target: Target, start: PageStart) -> None:
-    """Raises ApiError Forbidden, naming nodes/proxy, unless the caller may read a page."""
+    """Authorize a request for an agent's endpoint.
+
+    Raises ApiError Forbidden, naming nodes/proxy, unless the caller may read a page.
+    """
     refused: ApiError | None = None
     for subresource in rights(start.path):
         try:
