@@ -63,7 +63,7 @@ async function send(path, options) {
     answer = await fetch(path, { cache: 'no-cache', ...options })
   } catch (error) {
     if (error.name === 'AbortError') throw error
-    throw new ApiError(0, 'The cluster does not answer.')
+    throw new ApiError(0, 'Cannot reach the cluster.')
   }
   if (answer.ok) return answer
   const text = await answer.text()

@@ -31,7 +31,7 @@ export function Changes() {
   const shown = found.filter(({ time }) => Date.parse(time) <= now)
   return (
     shown.length > 0 &&
-    html`<${Section} title="Last changes by people">
+    html`<${Section} title="Recent changes by users">
       <ol class="latest">
         ${shown.map(
           (one) => html`<li key=${one.revision}>

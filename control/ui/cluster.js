@@ -143,7 +143,7 @@ export const services = (view) =>
       })
   })
 
-// Why nothing answers for a Service; empty: something does.
+// Why no ready endpoints for a Service; empty: something does.
 function silent({ namespace, selector, selectorText, endpoints, ready, type }, view) {
   if (
     ready ||
@@ -158,8 +158,8 @@ function silent({ namespace, selector, selectorText, endpoints, ready, type }, v
   const matching = view
     .list('pods')
     .filter((pod) => pod.namespace === namespace && !pod.ended && wanted.every(([key, value]) => pod.labels[key] === value))
-  if (!matching.length) return `no pod has the labels ${selectorText}`
-  return matching.length === 1 ? 'the one pod that matches is not ready' : `${matching.length} pods match, none is ready`
+  if (!matching.length) return `no pod matches the selector ${selectorText}`
+  return matching.length === 1 ? 'the only matching pod is not ready' : `${matching.length} pods match, none is ready`
 }
 
 // What a person should look at, the worst first: { about, level, what, message, since }.
@@ -194,7 +194,7 @@ export const problems = (view) =>
       }
       for (const one of services(view)) {
         if (one.message && one.endpoints.every((endpoint) => !silenced.has(`${one.namespace}/${endpoint.pod}`)))
-          found.push({ about: one, level: 'warn', what: 'nothing answers', message: one.message, since: one.created })
+          found.push({ about: one, level: 'warn', what: 'no ready endpoints', message: one.message, since: one.created })
       }
       return found.sort((a, b) => RANK[a.level] - RANK[b.level] || b.since - a.since)
     },

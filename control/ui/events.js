@@ -6,11 +6,11 @@ import { Age, Name, Note, refusal } from './parts.js'
 import { Rows } from './rows.js'
 
 const COLUMNS = [
-  { label: 'When', sort: (one) => one.time },
+  { label: 'Last seen', sort: (one) => one.time },
   { label: 'Reason', sort: (one) => one.reason },
-  { label: 'About', sort: (one) => one.about.name },
+  { label: 'Object', sort: (one) => one.about.name },
   { label: 'Message', sort: (one) => one.message },
-  { label: 'Times', number: true, sort: (one) => one.count },
+  { label: 'Count', number: true, sort: (one) => one.count },
 ]
 
 const cells = (one) => [
@@ -35,7 +35,7 @@ export function Events({ view, inside }) {
       <label>
         <input
           type="checkbox" checked=${onlyWarnings} onChange=${() => setOnlyWarnings(!onlyWarnings)}
-        /> Only warnings (${warnings.length})
+        /> Warnings only (${warnings.length})
       </label>
     </div>
     ${refusal(view, 'events')} ${

@@ -69,7 +69,7 @@ export function Finder({ view }) {
     ${
       open &&
       text.trim() &&
-      html`<ul id="found" role="listbox" aria-label="Found">
+      html`<ul id="found" role="listbox" aria-label="Search results">
       ${found.map(
         (one, index) => html`<li
           id=${`found-${index}`}
@@ -82,7 +82,7 @@ export function Finder({ view }) {
         </li>`,
       )}
       <li class="faint" role="presentation">
-        ${all.length > SHOWN ? `Enter shows all ${all.length}` : all.length ? '' : 'Nothing has this name, label or address.'}
+        ${all.length > SHOWN ? `Press Enter to show all ${all.length}` : all.length ? '' : 'No matching name, label or address.'}
       </li>
     </ul>`
     }
@@ -92,7 +92,7 @@ export function Finder({ view }) {
 const COLUMNS = [
   { label: 'Kind', sort: (one) => one.kind },
   { label: 'Name', sort: (one) => one.name },
-  { label: 'State', sort: (one) => one.word || '' },
+  { label: 'Status', sort: (one) => one.word || '' },
   { label: 'Address', sort: (one) => one.address || '' },
 ]
 
@@ -109,9 +109,9 @@ export function Found({ view, text }) {
     <div class="title"><h1>“${text}” <small>${all.length}</small></h1></div>
     ${all.length
       ? html`<${Rows}
-          kind="found" label="Found" rows=${all} columns=${COLUMNS} cells=${cells}
+          kind="found" label="Search results" rows=${all} columns=${COLUMNS} cells=${cells}
           keyOf=${(one) => one.kind + one.uid}
         />`
-      : html`<${Note}>Nothing has this name, label or address. Kinds that are not searched are under All kinds.<//>`}
+      : html`<${Note}>No results. The search covers common kinds only: see All kinds for the others.<//>`}
   </div>`
 }

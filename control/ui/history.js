@@ -14,7 +14,7 @@ const VERBS = { ADDED: 'created it', MODIFIED: 'changed it', DELETED: 'deleted i
 const telling = (changes = []) => changes.filter(({ path }) => !/\.last\w+Time$/.test(path))
 
 const short = (text) =>
-  text === undefined || text === '' ? 'nothing' : text.length > LONGEST ? `${text.slice(0, LONGEST)}…` : text
+  text === undefined || text === '' ? '(none)' : text.length > LONGEST ? `${text.slice(0, LONGEST)}…` : text
 
 // "user:alice/kubectl" is alice, "node:node-1" the node, anything else a part of the control plane.
 function who(actor) {
@@ -36,7 +36,7 @@ export function History({ object, hidden }) {
       (error) => setMessage(error.message),
     )
   }, [metadata.uid, metadata.resourceVersion])
-  if (!found) return html`<${Note}>${message || 'Reading…'}<//>`
+  if (!found) return html`<${Note}>${message || 'Loading…'}<//>`
   const until = store.past?.time ?? Infinity
   return html`<div class="scroll"><ol class="history">
     ${found.entries
@@ -45,13 +45,13 @@ export function History({ object, hidden }) {
         (entry) => html`<li key=${entry.revision}>
           <button
             type="button"
-            title=${`Show everything as it was: ${fullTime(entry.time)}`}
+            title=${`Show the cluster as of ${fullTime(entry.time)}`}
             onClick=${() => travel(Date.parse(entry.time) + 1)}
           >${clockTime(entry.time)}</button>
           <div>
             <p><strong>${who(entry.cause?.actor)}</strong> ${VERBS[entry.kind] || VERBS.ADDED}${
               entry.chain?.length > 0 &&
-              html`<span class="faint"> after ${entry.chain
+              html`<span class="faint"> caused by ${entry.chain
                 .map((link) => who(link.actor))
                 .filter((name, index, all) => name !== all[index - 1])
                 .join(' ‹ ')}</span>`
@@ -67,12 +67,12 @@ export function History({ object, hidden }) {
               )}
             </dl>`
             }
-            ${entry.beforeForgotten && html`<p class="faint">What it changed is forgotten.</p>`}
+            ${entry.beforeForgotten && html`<p class="faint">The previous version is no longer in the history.</p>`}
           </div>
         </li>`,
       )}
   </ol>
   ${found.more
-    ? html`<${Note}>Older writes follow: steer history ${kind.toLowerCase()}/${metadata.name}<//>`
+    ? html`<${Note}>To see older changes, run: steer history ${kind.toLowerCase()}/${metadata.name}<//>`
     : html`<${Note}>The history begins at ${fullTime(found.oldestTime)}.<//>`}</div>`
 }

@@ -101,7 +101,7 @@ function Kind({ parts, kind }) {
     <h1>${kind?.kind || parts[2]} <small>${table?.rows.length ?? ''}</small></h1>
     <a href=${href(['kinds'])}>All kinds</a>
   </div>`
-  if (!table) return html`<div class="fill">${title}<${Note}>${message || 'Reading…'}<//></div>`
+  if (!table) return html`<div class="fill">${title}<${Note}>${message || 'Loading…'}<//></div>`
   const across = table.columnDefinitions.map((column, index) => ({ ...column, index })).filter((column) => column.priority === 0)
   const columns = across.map(({ name, index }) => ({ label: name, sort: (row) => row.cells[index] ?? '' }))
   if (table.rows.some((row) => row.object.metadata.namespace))
@@ -119,6 +119,6 @@ function Kind({ parts, kind }) {
           kind="any" label=${parts[2]} rows=${table.rows} columns=${columns} cells=${cells}
           keyOf=${(row) => row.object.metadata.uid || row.object.metadata.name}
         />`
-      : html`<${Note}>There are none.<//>`}
+      : html`<${Note}>No objects found.<//>`}
   </div>`
 }

@@ -62,7 +62,7 @@ export function Log({ pods }) {
       }
       wire.onclose = () => {
         if (stopping.signal.aborted) return
-        if (received) setMessage('The output ended.')
+        if (received) setMessage('The log stream has ended.')
         else (asked.delete('follow'), read().catch(fail)) // says why it cannot be followed
       }
     }
@@ -74,7 +74,7 @@ export function Log({ pods }) {
     }
   }, [pod?.uid, name, previous, until])
 
-  if (!pod) return html`<${Note}>There is no pod, so nothing is printed.<//>`
+  if (!pod) return html`<${Note}>No pods, so there are no logs.<//>`
   return html`<div class="fill log">
     <div class="choices">
       ${pods.length > 1 &&
@@ -85,12 +85,12 @@ export function Log({ pods }) {
       html`<label>Container <select onChange=${(event) => setContainer(event.target.value)}>
         ${pod.containerNames.map((one) => html`<option selected=${one === name}>${one}</option>`)}
       </select></label>`}
-      <label><input type="checkbox" checked=${previous} onChange=${() => setPrevious(!previous)} /> The run before</label>
+      <label><input type="checkbox" checked=${previous} onChange=${() => setPrevious(!previous)} /> Previous container</label>
       <label><input type="checkbox" checked=${wraps} onChange=${() => setWraps(!wraps)} /> Wrap lines</label>
       <span class="faint" role="status">
-        ${message || (until ? 'As far as it had come then.' : previous ? '' : 'Following.')}
+        ${message || (until ? 'Logs up to the selected time.' : previous ? '' : 'Following.')}
       </span>
     </div>
-    <pre ref=${box} class=${wraps ? 'wraps' : ''} tabindex="0" role="log" aria-label="Output" aria-live="off"></pre>
+    <pre ref=${box} class=${wraps ? 'wraps' : ''} tabindex="0" role="log" aria-label="Logs" aria-live="off"></pre>
   </div>`
 }

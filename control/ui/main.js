@@ -61,12 +61,12 @@ function Page({ user }) {
   }, [title])
 
   if (!store.signedIn)
-    return html`<${SignIn} message="You are signed out: this page's \`steer ui\` has ended, or its token has." />`
+    return html`<${SignIn} message="You are signed out: \`steer ui\` has stopped, or the token has expired." />`
   const shown = store.view
   const inside = (one) => !store.namespace || one.namespace === store.namespace
   const lost = !store.past && Object.values(shown.of).filter((one) => one.state === 'lost')
   return html`
-    <button type="button" class="skip" onClick=${() => main.current.focus()}>Skip to the content</button>
+    <button type="button" class="skip" onClick=${() => main.current.focus()}>Skip to content</button>
     <header class="top">
       <a class="cluster" href=${href([])}>${about.cluster || 'Cluster'}</a>
       <nav aria-label="Views">
@@ -78,7 +78,7 @@ function Page({ user }) {
       <${Namespaces} view=${shown} />
       <span class="user faint" title=${user.groups.join(', ')}>${user.user}</span>
     </header>
-    ${lost.length > 0 && html`<p class="lost" role="status">${lost[0].message} What is shown may be old; trying again.</p>`}
+    ${lost.length > 0 && html`<p class="lost" role="status">${lost[0].message} The data may be out of date. Reconnecting…</p>`}
     <main ref=${main} tabindex="-1" class=${store.past?.loading ? 'loading' : ''}>
       ${
         view === 'object' && rest.length === 5
@@ -114,14 +114,14 @@ function SignIn({ message }) {
       location.reload()
     } catch (error) {
       signIn('')
-      setRefused(error.code === 401 ? 'This token is not valid here.' : error.message)
+      setRefused(error.code === 401 ? 'This token is not valid for this cluster.' : error.message)
     }
   }
   return html`<main class="sign-in">
     <h1>Sign in</h1>
-    <p>Run <code>steer ui</code> where you use the cluster from: it opens this page signed in as you.</p>
+    <p>Run <code>steer ui</code> on your workstation. It opens the dashboard and signs you in.</p>
     <form onSubmit=${submit}>
-      <label>Or give a token <input name="token" type="password" autocomplete="off" required /></label>
+      <label>Or enter a token <input name="token" type="password" autocomplete="off" required /></label>
       <button>Sign in</button>
     </form>
     ${refused && html`<p class="bad" role="alert">${refused}</p>`}
@@ -137,7 +137,7 @@ async function begin() {
     render(
       error.code === 401
         ? html`<${SignIn} message=${refused} />`
-        : html`<main class="sign-in"><h1>No answer</h1><p>${error.message}</p></main>`,
+        : html`<main class="sign-in"><h1>Connection failed</h1><p>${error.message}</p></main>`,
       document.body,
     )
     return

@@ -38,7 +38,7 @@ function useObject(parts) {
         if (revision) {
           const list = await get(`${many}${revisionQuery(revision)}&${only}`)
           const object = list.items[0] && { kind: list.kind.replace(/List$/, ''), apiVersion: list.apiVersion, ...list.items[0] }
-          if (!left) setFound({ object, message: object ? '' : 'It was not there then.' })
+          if (!left) setFound({ object, message: object ? '' : 'This object did not exist at the selected time.' })
           return
         }
         const object = await get(path)
@@ -68,7 +68,7 @@ function useObject(parts) {
 
 export function ObjectPage({ view, parts, asked }) {
   const { object, message, gone } = useObject(parts)
-  if (!object) return html`<div class="scroll"><h1>${parts[4]}</h1><${Note}>${message || 'Reading…'}<//></div>`
+  if (!object) return html`<div class="scroll"><h1>${parts[4]}</h1><${Note}>${message || 'Loading…'}<//></div>`
   const { kind, metadata } = object
   const one = { kind, namespace: metadata.namespace || '', name: metadata.name, apiVersion: object.apiVersion }
   const about = known(view, one)
@@ -79,7 +79,7 @@ export function ObjectPage({ view, parts, asked }) {
       : [])
   const tabs = {
     '': 'Overview',
-    ...((pods.length || kind === 'Pod') && kind !== 'Node' && { log: 'Log' }),
+    ...((pods.length || kind === 'Pod') && kind !== 'Node' && { log: 'Logs' }),
     history: 'History',
     yaml: 'YAML',
   }
@@ -92,7 +92,7 @@ export function ObjectPage({ view, parts, asked }) {
         ${one.namespace && html` in <a href=${hrefOf({ kind: 'Namespace', name: one.namespace })}>${one.namespace}</a>`}
       </p>
       <h1>${about && html`<${Mark} level=${about.level} />`}${one.name}</h1>
-      ${gone && html`<p class="bad">It is deleted; this is how it was last.</p>`}
+      ${gone && html`<p class="bad">This object has been deleted. Its last state is shown.</p>`}
       <nav aria-label="About this object">
         ${Object.entries(tabs).map(
           ([name, label]) =>
@@ -129,7 +129,7 @@ function Summary({ view, parts, object, one, about, pods }) {
   return html`<div class="scroll summary">
     <div>
       <${Why} parts=${parts} object=${object} about=${about} />
-      ${one.kind === 'Service' && about && html`<${Section} title="The way to its pods"><${Way} service=${about} /><//>`}
+      ${one.kind === 'Service' && about && html`<${Section} title="Endpoints"><${Way} service=${about} /><//>`}
       ${one.kind === 'Pod' && html`<${Containers} pod=${object} />`}
       ${one.kind !== 'Pod' && pods.length > 0 &&
       html`<${Section} title="Pods" note=${pods.length}>
@@ -190,11 +190,11 @@ function Use({ one, pods, asked }) {
   const until = store.now()
   const of = (what) => together(keys, what).filter(([time]) => time <= until + STEP_MS)
   const cpu = of(1)
-  return html`<${Section} title="Use">
+  return html`<${Section} title="Resource usage">
     ${cpu.length
       ? html`<${Graph} title="CPU" samples=${cpu} say=${cores} asked=${sum('cpu')} />
         <${Graph} title="Memory" samples=${of(2)} say=${bytes} asked=${sum('memory')} />`
-      : html`<${Note}>Not measured${store.past ? ' then' : ' yet'}.<//>`}
+      : html`<${Note}>No metrics${store.past ? ' for the selected time' : ' yet'}.<//>`}
   <//>`
 }
 
@@ -226,12 +226,12 @@ function Containers({ pod }) {
         return html`<li key=${one.name}>
           <p>
             <${Mark} level=${level} /><strong>${one.name}</strong> ${
-              one.first && html`<span class="faint">${one.restartPolicy === 'Always' ? 'sidecar' : 'before the others'}</span>`
+              one.first && html`<span class="faint">${one.restartPolicy === 'Always' ? 'sidecar' : 'init container'}</span>`
             } <span class=${level}>${detail.reason || how}</span>
             ${how === 'terminated' && html` <span class="faint">exit code ${detail.exitCode}</span>`}
             ${state?.restartCount > 0 && html` <span class="faint">${plural(state.restartCount, 'restart')}</span>`}
           </p>
-          <p class="faint"><code>${one.image}</code>${ports && ` · port ${ports}`}${limits && ` · at most ${limits}`}</p>
+          <p class="faint"><code>${one.image}</code>${ports && ` · port ${ports}`}${limits && ` · limits ${limits}`}</p>
           ${detail.message && html`<p class=${level}>${detail.message}</p>`}
         </li>`
       })}
@@ -252,20 +252,20 @@ function Facts({ object, about }) {
       </time>`,
     ],
     owner && [
-      'Belongs to',
+      'Owner',
       html`<${Name} one=${{ ...owner, namespace: metadata.namespace }} plain /> <span class="faint">${owner.kind}</span>`,
     ],
     spec.nodeName && ['Node', html`<${Name} one=${{ kind: 'Node', name: spec.nodeName }} />`],
     about?.address && ['Address', html`<code>${about.address}</code>`],
     about?.version && ['Version', about.version],
     spec.serviceAccountName && [
-      'Account',
+      'Service account',
       html`<a href=${href(['object', 'core', 'v1', 'serviceaccounts', metadata.namespace, spec.serviceAccountName])}>
         ${spec.serviceAccountName}
       </a>`,
     ],
   ].filter(Boolean)
-  return html`<${Section} title="Facts">
+  return html`<${Section} title="Details">
       <dl class="facts">${facts.map(([name, fact]) => html`<div><dt>${name}</dt><dd>${fact}</dd></div>`)}</dl>
     <//>
     ${
@@ -334,7 +334,7 @@ function Yaml({ object, isSecret }) {
     <div class="choices">
       <button type="button" onClick=${copy}>${copied ? 'Copied' : 'Copy'}</button>
       ${isSecret &&
-      html`<label><input type="checkbox" checked=${shows} onChange=${() => setShows(!shows)} /> Show the values</label>`}
+      html`<label><input type="checkbox" checked=${shows} onChange=${() => setShows(!shows)} /> Show values</label>`}
     </div>
     <pre class="yaml" tabindex="0">
       ${lines(shown).map(([before, name, after]) => html`${before}${name !== null && html`<b>${name}</b>`}${after}${'\n'}`)}

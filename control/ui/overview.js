@@ -13,7 +13,7 @@ import { WorkloadRows } from './workloads.js'
 const SHOWN = 8 // problems, before more are asked for
 const LATEST = 12 // events
 const FEW = 15 // workloads that are shown here, too
-const NO_NODE = html`<${Note}>No node has joined yet, so nothing can run. <code>steer token create</code> shows how one does.<//>`
+const NO_NODE = html`<${Note}>The cluster has no nodes. Run <code>steer token create</code> to get a join command.<//>`
 const LEGEND = html`<i class="used"></i>used <i class="asked"></i>requested`
 
 export function Overview({ view, inside }) {
@@ -26,13 +26,13 @@ export function Overview({ view, inside }) {
   const summary = [view.of.nodes.state !== 'refused' && plural(all.length, 'node'), plural(running, 'pod')]
     .filter(Boolean)
     .join(', ')
-  if (!isRead) return html`<div class="scroll"><h1>Reading…</h1></div>`
+  if (!isRead) return html`<div class="scroll"><h1>Loading…</h1></div>`
   return html`<div class="scroll overview">
     <h1>
       ${summary}
       ${ill.length
         ? html` <small class="ill">${ill.length} ${ill.length === 1 ? 'needs' : 'need'} attention</small>`
-        : running > 0 && html` <small>all well</small>`}
+        : running > 0 && html` <small>all healthy</small>`}
     </h1>
     <div class="columns">
       <div>
@@ -42,7 +42,7 @@ export function Overview({ view, inside }) {
           : html`<${Section} title="Nodes">${refusal(view, 'nodes') || NO_NODE}<//>`}
         ${all.length > 0 && !runs.length &&
         html`<${Section} title="Workloads">
-          <${Note}>Nothing runs here yet. Start something: <code>steer create deployment web --image IMAGE</code><//>
+          <${Note}>No workloads yet. To create one, run: <code>steer create deployment web --image IMAGE</code><//>
         <//>`}
         ${runs.length > 0 && runs.length <= FEW &&
         html`<${Section} title="Workloads"><div class="table"><${WorkloadRows} found=${runs} whole /></div><//>`}
@@ -68,7 +68,7 @@ function Problems({ found }) {
     </ul>
     ${found.length > SHOWN &&
     html`<button type="button" class="more" onClick=${() => setMore(!more)}>
-      ${more ? 'Fewer' : `${found.length - SHOWN} more`}
+      ${more ? 'Show fewer' : `${found.length - SHOWN} more`}
     </button>`}
   <//>`
 }
@@ -92,7 +92,7 @@ function Nodes({ view, all, inside }) {
       ${
         waiting.length > 0 &&
         html`<article class="node">
-        <header><span class="name">No node yet</span></header><span></span><span></span>
+        <header><span class="name">Unscheduled</span></header><span></span><span></span>
         <${Squares} pods=${waiting} width=${width} lit=${lit} onPoint=${point} />
       </article>`
       }
@@ -134,10 +134,10 @@ function Latest({ view, inside }) {
     .slice(0, LATEST)
   return html`<aside>
     <${Changes} />
-    <${Section} title="Last events">
+    <${Section} title="Recent events">
       ${refusal(view, 'events')}
       <ol class="latest">
-        ${!found.length && view.of.events.state !== 'refused' && html`<${Note}>None in the last hour.<//>`}
+        ${!found.length && view.of.events.state !== 'refused' && html`<${Note}>No events in the last hour.<//>`}
         ${found.map(
           (event) => html`<li key=${event.uid}>
             <${Age} since=${event.time} />

@@ -5,7 +5,7 @@ import { fullTime, span } from './format.js'
 import { hrefOf } from './route.js'
 import { store } from './store.js'
 
-const SAID = { ok: 'well', new: 'on its way', warn: 'not ready', bad: 'failing', done: 'ended' }
+const SAID = { ok: 'healthy', new: 'in progress', warn: 'not ready', bad: 'failing', done: 'finished' }
 
 // A mark that says how something is; to those who do not see it, in a word.
 export const Mark = ({ level }) => html`<i class="mark ${level}" role="img" aria-label=${SAID[level]}></i>`
@@ -61,7 +61,7 @@ export function Squares({ pods, width, lit, onPoint }) {
     width=${Math.min(across, pods.length) * STEP}
     height=${Math.ceil(pods.length / across) * STEP}
     role="img"
-    aria-label=${`${pods.length} pods${ill ? `, ${ill} not well` : ''}`}
+    aria-label=${`${pods.length} pods${ill ? `, ${ill} unhealthy` : ''}`}
     onPointerMove=${(event) => onPoint?.(at(event), event)}
     onPointerLeave=${() => onPoint?.(null)}
     onClick=${(event) => at(event)?.name && (location.hash = hrefOf(at(event)))}

@@ -18,9 +18,9 @@ export function entries({ name, namespace, type, address, outside, externalName,
   for (const { port, protocol } of ports)
     found.push([
       `${address || `${name}.${namespace}`}:${port}${protocol === 'TCP' ? '' : `/${protocol.toLowerCase()}`}`,
-      type === 'Headless' ? 'the pods themselves' : 'inside',
+      type === 'Headless' ? 'headless' : 'cluster IP',
     ])
-  if (externalName) found.push([externalName, 'another name'])
+  if (externalName) found.push([externalName, 'external name'])
   return found
 }
 
@@ -32,7 +32,7 @@ export function Services({ view, inside }) {
   return html`<div class="scroll">
     <div class="title"><h1>Services <small>${all.length}</small></h1></div>
     ${refusal(view, 'services')}
-    ${!all.length && view.of.services.state !== 'refused' && html`<${Note}>There is no Service here.<//>`}
+    ${!all.length && view.of.services.state !== 'refused' && html`<${Note}>No Services found.<//>`}
     <ul class="services">
       ${all.map(
         (one) => html`<li key=${one.uid}>
@@ -40,7 +40,7 @@ export function Services({ view, inside }) {
           <ul class="entries">
             ${entries(one).map(([address, where]) => html`<li><code>${address}</code> <span class="faint">${where}</span></li>`)}
           </ul>
-          <span class="way" aria-label="leads to">${target(one)}</span>
+          <span class="way" aria-label="routes to">${target(one)}</span>
           <div class="ends">
             ${
               one.message

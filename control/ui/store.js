@@ -146,7 +146,7 @@ class Collection {
         code = this.take(JSON.parse(data)) || code
       }
       wire.onclose = () => {
-        setTimeout(() => this.wire === wire && this.state === 'live' && this.become('lost', 'The cluster does not answer.'), 1500)
+        setTimeout(() => this.wire === wire && this.state === 'live' && this.become('lost', 'Cannot reach the cluster.'), 1500)
         done(begun && code !== EXPIRED && !this.moved)
       }
     })

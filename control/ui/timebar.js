@@ -17,7 +17,7 @@ export function TimeBar() {
   }, [])
   if (!oldest)
     return html`<footer class="timebar">
-      <span class="faint">${oldest === 0 && 'Now. This cluster keeps no history, so the page cannot go back.'}</span>
+      <span class="faint">${oldest === 0 && 'This cluster keeps no history, so only the current state can be shown.'}</span>
     </footer>`
   const now = store.present()
   const reach = Math.max(60, Math.floor((now - oldest) / 1000 / STEP_S) * STEP_S)
@@ -41,9 +41,9 @@ export function TimeBar() {
     <output>
       ${past
         ? html`<strong>${clockTime(past.time)}</strong> <span>
-            ${past.message || (past.loading ? 'reading…' : `${span(now - past.time)} ago`)}
+            ${past.message || (past.loading ? 'loading…' : `${span(now - past.time)} ago`)}
           </span>`
-        : html`<strong>Now</strong> <span class="faint">drag to go back</span>`}
+        : html`<strong>Now</strong> <span class="faint">drag for history</span>`}
     </output>
     <div class="track">
       <svg viewBox=${`0 0 ${BINS} 20`} preserveAspectRatio="none" aria-hidden="true">
@@ -51,7 +51,7 @@ export function TimeBar() {
       </svg>
       <input
         type="range"
-        aria-label="Time that the page shows"
+        aria-label="Point in time"
         aria-valuetext=${said}
         min=${-reach}
         max="0"

@@ -31,7 +31,7 @@ export function Why({ parts, object, about }) {
     <p><${Mark} level=${LEVELS[found.state] || 'new'} /><span>${found.answer}</span></p>
     <${Findings} found=${found.findings} namespace=${namespace} />
     ${found.hidden?.length > 0 &&
-    html`<p class="faint">You may not read ${found.hidden.join(', ')}: there may be more to it.</p>`}
+    html`<p class="faint">This answer may be incomplete: you have no permission to read ${found.hidden.join(', ')}.</p>`}
   </section>`
 }
 

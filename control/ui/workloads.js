@@ -32,7 +32,7 @@ export const podCells = (pod) => {
     used ? cores(used.cpu) : '',
     used ? bytes(used.memory) : '',
     pod.restarts || '',
-    html`<span class="faint">${pod.node || 'no node yet'}</span>`,
+    html`<span class="faint">${pod.node || 'unscheduled'}</span>`,
     html`<${Age} since=${pod.created} />`,
   ]
 }
@@ -97,13 +97,13 @@ export function Workloads({ view, inside }) {
     <div class="title">
       <h1>Workloads <small>${all.length}</small></h1>
       <label>
-        <input type="checkbox" checked=${onlyIll} onChange=${() => setOnlyIll(!onlyIll)} /> Only what is not well (${ill.length})
+        <input type="checkbox" checked=${onlyIll} onChange=${() => setOnlyIll(!onlyIll)} /> Unhealthy only (${ill.length})
       </label>
     </div>
     ${refusal(view, 'pods', 'deployments')}
     ${shown.length
       ? html`<${WorkloadRows} found=${shown} />`
-      : html`<${Note}>${onlyIll ? 'All is well.' : 'Nothing runs here.'}<//>`}
+      : html`<${Note}>${onlyIll ? 'All workloads are healthy.' : 'No workloads found.'}<//>`}
   </div>`
 }
 

@@ -34,12 +34,12 @@ from grafana_foundation_sdk.models.dashboard import (
     VariableRefresh,
 )
 
-FOLDER: Final = Path(__file__).with_name("dashboards")
+DIRECTORY: Final = Path(__file__).with_name("dashboards")
 SOURCE: Final = DataSourceRef(type_val="prometheus", uid="prometheus")  # as provisioning/datasources names it
 Panel = stat.Panel | timeseries.Panel
 
 # Units, as Grafana names them.
-BYTES, BYTES_A_SECOND, SECONDS, SHARE, EACH_SECOND, COUNT = "bytes", "Bps", "s", "percentunit", "ops", "short"
+BYTES, BYTES_PER_SECOND, SECONDS, RATIO, PER_SECOND, COUNT = "bytes", "Bps", "s", "percentunit", "ops", "short"
 CORES = "none"
 
 
@@ -63,9 +63,9 @@ def number(title: str, query: str, unit: str = COUNT, *, bad: float | None = Non
 
 
 def graph(
-    title: str, queries: Mapping[str, str], unit: str = COUNT, words: str = "", *, stacked: bool = False
+    title: str, queries: Mapping[str, str], unit: str = COUNT, description: str = "", *, stacked: bool = False
 ) -> Panel:
-    """Lines over time; `stacked`, where their sum means something. `words` appear under the panel's (i)."""
+    """Lines over time; `stacked`, where their sum means something. `description` appear under the panel's (i)."""
     panel = (
         timeseries.Panel()
         .title(title)
@@ -80,8 +80,8 @@ def graph(
         .legend(looks.VizLegendOptions().display_mode(LegendDisplayMode.LIST).show_legend(True))
         .tooltip(looks.VizTooltipOptions().mode(TooltipDisplayMode.MULTI).sort(SortOrder.DESCENDING))
     )
-    if words:
-        panel.description(words)
+    if description:
+        panel.description(description)
     if stacked:
         panel.stacking(looks.StackingConfig().mode(StackingMode.NORMAL))
     for place, (legend, query) in enumerate(queries.items()):
@@ -109,8 +109,8 @@ def unless_none(query: str, there: str) -> str:
     return f"{query} or 0 * {there}"
 
 
-IN: Final = 'namespace=~"$namespace"'
-ON: Final = 'node=~"$node"'
+IN_NS: Final = 'namespace=~"$namespace"'
+ON_NODE: Final = 'node=~"$node"'
 
 CLUSTER: Final = (
     number("Nodes ready", 'sum(kube_node_status_condition{condition="Ready", status="true"})', good=1),
@@ -119,7 +119,7 @@ CLUSTER: Final = (
         'count(kube_node_status_condition{condition="Ready", status="true"} == 0) or vector(0)',
         bad=1,
     ),
-    number("Members that answer", "count(max by (member) (steersman_raft_member_reachable) == 1)", good=1),
+    number("Members reachable", "count(max by (member) (steersman_raft_member_reachable) == 1)", good=1),
     number("Pods running", 'sum(kube_pod_status_phase{phase="Running"})'),
     number("Pods pending", 'sum(kube_pod_status_phase{phase="Pending"})', bad=1),
     number("Alerts firing", 'count(ALERTS{alertstate="firing"}) or vector(0)', bad=1),
@@ -128,17 +128,17 @@ CLUSTER: Final = (
         {
             "used": 'sum(rate(container_cpu_usage_seconds_total{id="/"}[$__rate_interval]))',
             "requested": 'sum(kube_pod_container_resource_requests{resource="cpu"})',
-            "there is": 'sum(kube_node_status_allocatable{resource="cpu"})',
+            "allocatable": 'sum(kube_node_status_allocatable{resource="cpu"})',
         },
         CORES,
-        "Cores of all nodes: what is used, what pods requested, what could be promised to them.",
+        "CPU cores of all nodes: used, requested by pods, and allocatable.",
     ),
     graph(
         "Memory",
         {
             "used": 'sum(container_memory_working_set_bytes{id="/"})',
             "requested": 'sum(kube_pod_container_resource_requests{resource="memory"})',
-            "there is": 'sum(kube_node_status_allocatable{resource="memory"})',
+            "allocatable": 'sum(kube_node_status_allocatable{resource="memory"})',
         },
         BYTES,
     ),
@@ -146,37 +146,37 @@ CLUSTER: Final = (
     graph(
         "Alerts",
         {"{{alertname}} ({{alertstate}})": "count by (alertname, alertstate) (ALERTS)"},
-        words="Pending ones fire if they last.",
+        description="A pending alert fires if its condition persists.",
     ),
 )
 
 CONTROL_PLANE: Final = (
-    number("Members that lead", "sum(steersman_raft_is_leader)", good=1),
-    number("Members that answer", "count(max by (member) (steersman_raft_member_reachable) == 1)", good=1),
+    number("Leaders", "sum(steersman_raft_is_leader)", good=1),
+    number("Members reachable", "count(max by (member) (steersman_raft_member_reachable) == 1)", good=1),
     number("Term", "max(steersman_raft_term)"),
-    number("Store's quota used", "max(steersman_store_live_bytes / steersman_store_quota_bytes)", SHARE, bad=0.8),
-    number("Errors of the server", "cluster:apiserver_request_errors:ratio_rate5m or vector(0)", SHARE, bad=0.05),
+    number("Store quota used", "max(steersman_store_live_bytes / steersman_store_quota_bytes)", RATIO, bad=0.8),
+    number("Server error rate (5xx)", "cluster:apiserver_request_errors:ratio_rate5m or vector(0)", RATIO, bad=0.05),
     number(
-        "First certificate ends in", "min(steersman_certificate_expiration_seconds) - time()", SECONDS, good=30 * 86400
+        "Next certificate expiry", "min(steersman_certificate_expiration_seconds) - time()", SECONDS, good=30 * 86400
     ),
     graph(
-        "Raft: writing the log, p99",
+        "Raft: log sync latency, p99",
         {"{{instance}}": p99("steersman_raft_save_seconds", "instance")},
         SECONDS,
-        "Each batch of entries is synced to disk before anybody counts it.",
+        "Each batch of entries is synced to disk before it is acknowledged.",
     ),
     graph(
-        "Raft: from proposal to applied, p99",
+        "Raft: commit latency, p99",
         {"{{instance}}": p99("steersman_raft_commit_seconds", "instance")},
         SECONDS,
     ),
-    graph("Raft: proposals", {"{{result}}": rate("steersman_raft_proposals_total", "result")}, EACH_SECOND),
+    graph("Raft: proposals", {"{{result}}": rate("steersman_raft_proposals_total", "result")}, PER_SECOND),
     graph(
         "Raft: entries behind the leader",
         {"{{instance}}": "scalar(max(steersman_raft_commit_index)) - steersman_raft_applied_index"},
     ),
     graph(
-        "Store: what it holds",
+        "Store: size",
         {"live objects": "max(steersman_store_live_bytes)", "history": "max(steersman_store_history_bytes)"},
         BYTES,
         stacked=True,
@@ -184,163 +184,173 @@ CONTROL_PLANE: Final = (
     graph(
         "Store: revisions",
         {"revisions": "max(rate(steersman_store_revision[$__rate_interval]))"},
-        EACH_SECOND,
-        "Changes of the cluster's state.",
+        PER_SECOND,
+        "Changes to the cluster's state per second.",
     ),
     graph("Store: watchers", {"{{instance}}": "steersman_store_watchers"}),
-    graph("API: requests by verb", {"{{verb}}": rate("apiserver_request_total", "verb")}, EACH_SECOND, stacked=True),
-    graph("API: requests by code", {"{{code}}": rate("apiserver_request_total", "code")}, EACH_SECOND, stacked=True),
+    graph("API: requests by verb", {"{{verb}}": rate("apiserver_request_total", "verb")}, PER_SECOND, stacked=True),
+    graph("API: requests by code", {"{{code}}": rate("apiserver_request_total", "code")}, PER_SECOND, stacked=True),
     graph(
-        "API: time to answer, p99",
+        "API: request latency, p99",
         {"{{verb}}": p99("apiserver_request_duration_seconds", "verb", where='verb!~"WATCH|CONNECT"')},
         SECONDS,
     ),
     graph(
-        "API: under way",
+        "API: requests in flight",
         {
             "{{request_kind}}": "sum by (request_kind) (apiserver_current_inflight_requests)",
             "watches and streams": "sum(apiserver_longrunning_requests)",
         },
     ),
-    graph("Controllers: keys that wait", {"{{name}}": "sum by (name) (workqueue_depth)"}),
+    graph("Controllers: work queue depth", {"{{name}}": "sum by (name) (workqueue_depth)"}),
     graph(
-        "Controllers: a decision, p99",
+        "Controllers: reconcile time, p99",
         {"{{controller}}": p99("steersman_controller_reconcile_seconds", "controller")},
         SECONDS,
     ),
     graph(
         "Controllers: writes",
         {"{{controller}}": rate("steersman_controller_writes_total", "controller")},
-        EACH_SECOND,
+        PER_SECOND,
         stacked=True,
     ),
     graph(
-        "CPU of members", {"{{instance}}": 'rate(process_cpu_seconds_total{job="apiserver"}[$__rate_interval])'}, CORES
+        "Member CPU usage",
+        {"{{instance}}": 'rate(process_cpu_seconds_total{job="apiserver"}[$__rate_interval])'},
+        CORES,
     ),
-    graph("Memory of members", {"{{instance}}": 'process_resident_memory_bytes{job="apiserver"}'}, BYTES),
+    graph("Member memory usage", {"{{instance}}": 'process_resident_memory_bytes{job="apiserver"}'}, BYTES),
 )
 
 SCHEDULING: Final = (
-    number("Pods without a node", "sum(kube_pod_status_unschedulable) or vector(0)", bad=1),
+    number("Unschedulable pods", "sum(kube_pod_status_unschedulable) or vector(0)", bad=1),
     number(
         "Pods bound in the last hour",
         'sum(increase(steersman_scheduler_attempts_total{result="scheduled"}[1h])) or vector(0)',
     ),
-    graph("Decisions", {"{{result}}": rate("steersman_scheduler_attempts_total", "result")}, EACH_SECOND, stacked=True),
     graph(
-        "Pods that wait, by queue",
+        "Scheduling attempts",
+        {"{{result}}": rate("steersman_scheduler_attempts_total", "result")},
+        PER_SECOND,
+        stacked=True,
+    ),
+    graph(
+        "Pending pods by queue",
         {"{{queue}}": "sum by (queue) (steersman_scheduler_pending_pods)"},
-        words="Those that fit nowhere sleep until something changes.",
+        description="Unschedulable pods are retried when the cluster changes.",
     ),
-    graph("From creation to a node, p99", {"p99": p99("steersman_scheduler_pod_seconds")}, SECONDS),
-    graph("A decision, p99", {"p99": p99("steersman_scheduler_decision_seconds")}, SECONDS),
+    graph("Pod scheduling latency, p99", {"p99": p99("steersman_scheduler_pod_seconds")}, SECONDS),
+    graph("Scheduling attempt duration, p99", {"p99": p99("steersman_scheduler_decision_seconds")}, SECONDS),
     graph(
-        "Why pods fit nowhere",
+        "Unschedulable reasons",
         {"{{plugin}}: {{reason}}": "sum by (plugin, reason) (steersman_scheduler_refusals_total)"},
-        words="Refusals since the leader began to lead.",
+        description="Failed scheduling attempts, as counted by the leader.",
     ),
-    graph("CPU requested of what there is", {"{{node}}": 'node:container_requests:ratio{resource="cpu"}'}, SHARE),
-    graph("Memory requested of what there is", {"{{node}}": 'node:container_requests:ratio{resource="memory"}'}, SHARE),
+    graph("CPU requests / allocatable", {"{{node}}": 'node:container_requests:ratio{resource="cpu"}'}, RATIO),
+    graph("Memory requests / allocatable", {"{{node}}": 'node:container_requests:ratio{resource="memory"}'}, RATIO),
 )
 
 NODES: Final = (
-    graph("CPU used", {"{{node}}": f"node:cpu_utilization:ratio_rate1m{{{ON}}}"}, SHARE),
-    graph("Memory used", {"{{node}}": f"node:memory_utilization:ratio{{{ON}}}"}, SHARE),
+    graph("CPU used", {"{{node}}": f"node:cpu_utilization:ratio_rate1m{{{ON_NODE}}}"}, RATIO),
+    graph("Memory used", {"{{node}}": f"node:memory_utilization:ratio{{{ON_NODE}}}"}, RATIO),
     graph(
         "Ready",
-        {"{{node}}": f'kube_node_status_condition{{condition="Ready", status="true", {ON}}}'},
-        words="1: Ready.",
+        {"{{node}}": f'kube_node_status_condition{{condition="Ready", status="true", {ON_NODE}}}'},
+        description="1: Ready.",
     ),
-    graph("Pods", {"{{node}}": f"sum by (node) (steersman_node_pods{{{ON}}})"}, stacked=True),
+    graph("Pods", {"{{node}}": f"sum by (node) (steersman_node_pods{{{ON_NODE}}})"}, stacked=True),
     graph(
-        "Start of a pod, p99",
-        {"{{phase}}": p99("steersman_node_pod_start_phase_seconds", "phase", where=ON)},
+        "Pod startup latency, p99",
+        {"{{phase}}": p99("steersman_node_pod_start_phase_seconds", "phase", where=ON_NODE)},
         SECONDS,
-        "From being assigned to running, and the parts of it.",
-    ),
-    graph(
-        "Calls of containerd, p99",
-        {"{{operation}}": p99("steersman_runtime_operation_seconds", "operation", where=ON)},
-        SECONDS,
+        "Time from assignment to running, in total and by phase.",
     ),
     graph(
-        "Heartbeats, p99",
-        {"{{node}}": p99("steersman_node_heartbeat_seconds", "node", where=ON)},
+        "containerd call latency, p99",
+        {"{{operation}}": p99("steersman_runtime_operation_seconds", "operation", where=ON_NODE)},
         SECONDS,
-        "Until the leader acknowledges. A node that gets none within its lease stops its pods.",
+    ),
+    graph(
+        "Heartbeat latency, p99",
+        {"{{node}}": p99("steersman_node_heartbeat_seconds", "node", where=ON_NODE)},
+        SECONDS,
+        "Time until the leader acknowledges. A node whose lease expires stops its fenced pods.",
     ),
     graph(
         "Probes",
-        {"{{kind}}: {{outcome}}": rate("steersman_node_probes_total", "kind", "outcome", where=ON)},
-        EACH_SECOND,
+        {"{{kind}}: {{outcome}}": rate("steersman_node_probes_total", "kind", "outcome", where=ON_NODE)},
+        PER_SECOND,
     ),
-    graph("Containers started again", {"{{node}}": f"sum by (node) (steersman_node_container_restarts_total{{{ON}}})"}),
+    graph("Container restarts", {"{{node}}": f"sum by (node) (steersman_node_container_restarts_total{{{ON_NODE}}})"}),
     graph(
-        "CPU of agents",
-        {"{{node}}": f'rate(process_cpu_seconds_total{{job="kubelet", {ON}}}[$__rate_interval])'},
+        "Agent CPU usage",
+        {"{{node}}": f'rate(process_cpu_seconds_total{{job="kubelet", {ON_NODE}}}[$__rate_interval])'},
         CORES,
     ),
-    graph("Memory of agents", {"{{node}}": f'process_resident_memory_bytes{{job="kubelet", {ON}}}'}, BYTES),
+    graph("Agent memory usage", {"{{node}}": f'process_resident_memory_bytes{{job="kubelet", {ON_NODE}}}'}, BYTES),
 )
 
 WORKLOADS: Final = (
     graph(
         "CPU",
-        {"{{pod}}": f"sum by (pod) (namespace_pod:container_cpu_usage_seconds:rate1m{{{IN}}})"},
+        {"{{pod}}": f"sum by (pod) (namespace_pod:container_cpu_usage_seconds:rate1m{{{IN_NS}}})"},
         CORES,
         stacked=True,
     ),
     graph(
         "Memory",
-        {"{{pod}}": f"sum by (pod) (namespace_pod:container_memory_working_set_bytes:sum{{{IN}}})"},
+        {"{{pod}}": f"sum by (pod) (namespace_pod:container_memory_working_set_bytes:sum{{{IN_NS}}})"},
         BYTES,
         stacked=True,
     ),
     graph(
-        "Deployments: pods available of those desired",
+        "Deployments: available / desired replicas",
         {
             "{{namespace}}/{{deployment}}": (
-                f"kube_deployment_status_replicas_available{{{IN}}} / (kube_deployment_spec_replicas{{{IN}}} > 0)"
+                f"kube_deployment_status_replicas_available{{{IN_NS}}} / (kube_deployment_spec_replicas{{{IN_NS}}} > 0)"
             )
         },
-        SHARE,
+        RATIO,
     ),
-    graph("Pods not ready", {"{{namespace}}/{{pod}}": f'kube_pod_status_ready{{condition="false", {IN}}} == 1'}),
+    graph("Pods not ready", {"{{namespace}}/{{pod}}": f'kube_pod_status_ready{{condition="false", {IN_NS}}} == 1'}),
     graph(
-        "Containers started again", {"{{pod}} {{container}}": f"kube_pod_container_status_restarts_total{{{IN}}} > 0"}
+        "Container restarts",
+        {"{{pod}} {{container}}": f"kube_pod_container_status_restarts_total{{{IN_NS}}} > 0"},
     ),
     graph(
-        "What containers wait for",
-        {"{{reason}}": f"sum by (reason) (kube_pod_container_status_waiting_reason{{{IN}}})"},
+        "Waiting containers by reason",
+        {"{{reason}}": f"sum by (reason) (kube_pod_container_status_waiting_reason{{{IN_NS}}})"},
         stacked=True,
     ),
     graph(
-        "Held back by CPU limits",
-        {
-            "{{pod}} {{container}}": f'rate(container_cpu_cfs_throttled_seconds_total{{container!="", {IN}}}[$__rate_interval])'
-        },
-        SHARE,
-        "Seconds that containers had to wait, each second.",
-    ),
-    graph(
-        "Memory used of its limit",
+        "CPU throttling",
         {
             "{{pod}} {{container}}": (
-                f'container_memory_working_set_bytes{{metrics_path="/metrics/cadvisor", container!="", {IN}}} / '
-                f'(container_spec_memory_limit_bytes{{container!="", {IN}}} > 0)'
+                f'rate(container_cpu_cfs_throttled_seconds_total{{container!="", {IN_NS}}}[$__rate_interval])'
             )
         },
-        SHARE,
+        RATIO,
+        "Fraction of time for which each container was throttled.",
+    ),
+    graph(
+        "Memory usage / limit",
+        {
+            "{{pod}} {{container}}": (
+                f'container_memory_working_set_bytes{{metrics_path="/metrics/cadvisor", container!="", {IN_NS}}} / '
+                f'(container_spec_memory_limit_bytes{{container!="", {IN_NS}}} > 0)'
+            )
+        },
+        RATIO,
         "At 100 % the kernel kills the container.",
     ),
     graph(
         "Jobs",
         {
-            "active": f"sum(kube_job_status_active{{{IN}}})",
-            "succeeded": f"sum(kube_job_status_succeeded{{{IN}}})",
-            "failed": f"sum(kube_job_status_failed{{{IN}}})",
+            "active": f"sum(kube_job_status_active{{{IN_NS}}})",
+            "succeeded": f"sum(kube_job_status_succeeded{{{IN_NS}}})",
+            "failed": f"sum(kube_job_status_failed{{{IN_NS}}})",
         },
-        words="Pods of the Jobs that there are.",
+        description="Pods of all existing Jobs.",
     ),
 )
 
@@ -349,38 +359,38 @@ NETWORK: Final = (
         "Received by pods",
         {
             "{{namespace}}/{{pod}}": rate(
-                "container_network_receive_bytes_total", "namespace", "pod", where=f'pod!="", {IN}'
+                "container_network_receive_bytes_total", "namespace", "pod", where=f'pod!="", {IN_NS}'
             )
         },
-        BYTES_A_SECOND,
+        BYTES_PER_SECOND,
     ),
     graph(
         "Sent by pods",
         {
             "{{namespace}}/{{pod}}": rate(
-                "container_network_transmit_bytes_total", "namespace", "pod", where=f'pod!="", {IN}'
+                "container_network_transmit_bytes_total", "namespace", "pod", where=f'pod!="", {IN_NS}'
             )
         },
-        BYTES_A_SECOND,
+        BYTES_PER_SECOND,
     ),
     graph(
-        "Packets lost",
+        "Dropped packets",
         {
-            "received": f"sum(rate(container_network_receive_packets_dropped_total{{{IN}}}[$__rate_interval]))",
-            "sent": f"sum(rate(container_network_transmit_packets_dropped_total{{{IN}}}[$__rate_interval]))",
+            "received": f"sum(rate(container_network_receive_packets_dropped_total{{{IN_NS}}}[$__rate_interval]))",
+            "sent": f"sum(rate(container_network_transmit_packets_dropped_total{{{IN_NS}}}[$__rate_interval]))",
         },
-        EACH_SECOND,
+        PER_SECOND,
     ),
     graph(
         "Services: ready pods",
-        {"{{namespace}}/{{endpoint}}": f"kube_endpoint_address_available{{{IN}}}"},
-        words="A Service with none refuses connections.",
+        {"{{namespace}}/{{endpoint}}": f"kube_endpoint_address_available{{{IN_NS}}}"},
+        description="A Service without ready pods refuses connections.",
     ),
-    graph("DNS: queries", {"{{rcode}}": rate("steersman_dns_queries_total", "rcode")}, EACH_SECOND, stacked=True),
-    graph("DNS: time to answer, p99", {"{{node}}": p99("steersman_dns_seconds", "node")}, SECONDS),
-    graph("Services: changing the rules, p99", {"{{node}}": p99("steersman_proxy_sync_seconds", "node")}, SECONDS),
-    graph("Services: changes", {"{{node}}": rate("steersman_proxy_services_changed_total", "node")}, EACH_SECOND),
-    graph("Pods: joining the network, p99", {"{{node}}": p99("steersman_network_attach_seconds", "node")}, SECONDS),
+    graph("DNS: queries", {"{{rcode}}": rate("steersman_dns_queries_total", "rcode")}, PER_SECOND, stacked=True),
+    graph("DNS: query latency, p99", {"{{node}}": p99("steersman_dns_seconds", "node")}, SECONDS),
+    graph("Services: rule sync latency, p99", {"{{node}}": p99("steersman_proxy_sync_seconds", "node")}, SECONDS),
+    graph("Services: changes", {"{{node}}": rate("steersman_proxy_services_changed_total", "node")}, PER_SECOND),
+    graph("Pods: network setup latency, p99", {"{{node}}": p99("steersman_network_attach_seconds", "node")}, SECONDS),
 )
 
 ROUTE: Final = 'envoy_route=~"$route"'
@@ -389,17 +399,17 @@ ROUTES: Final = (
     graph(
         "Requests",
         {"{{envoy_route}}": rate("envoy_vhost_route_upstream_rq", "envoy_route", where=ROUTE)},
-        EACH_SECOND,
+        PER_SECOND,
         stacked=True,
     ),
     graph(
-        "Requests by answer",
+        "Requests by status code",
         {"{{envoy_response_code}}": rate("envoy_vhost_route_upstream_rq", "envoy_response_code", where=ROUTE)},
-        EACH_SECOND,
+        PER_SECOND,
         stacked=True,
     ),
     graph(
-        "Errors of the server",
+        "Server error rate (5xx)",
         {
             "{{envoy_route}}": rate(
                 "envoy_vhost_route_upstream_rq", "envoy_route", where=f'{ROUTE}, envoy_response_code=~"5.."'
@@ -407,51 +417,51 @@ ROUTES: Final = (
             + " / "
             + rate("envoy_vhost_route_upstream_rq", "envoy_route", where=ROUTE)
         },
-        SHARE,
+        RATIO,
     ),
     graph(
-        "Time to answer, p99",
+        "Request latency, p99",
         {"{{envoy_route}}": f"{p99('envoy_vhost_route_upstream_rq_time', 'envoy_route', where=ROUTE)} / 1000"},
         SECONDS,
     ),
     graph(
-        "Tried again",
+        "Retries",
         {
             "{{envoy_route}}": unless_none(
                 rate("envoy_vhost_route_upstream_rq_retry", "envoy_route", where=ROUTE),
                 rate("envoy_vhost_route_upstream_rq", "envoy_route", where=ROUTE),
             )
         },
-        EACH_SECOND,
+        PER_SECOND,
     ),
     graph(
-        "Pods left out",
+        "Ejected pods (outlier detection)",
         {
             "{{envoy_cluster_name}}": unless_none(
                 "sum by (envoy_cluster_name) (envoy_cluster_outlier_detection_ejections_active)", CLUSTERS
             )
         },
-        words="Of the mesh: they failed several times in a row. Counted by each node.",
+        description="Mesh backends that failed several times in a row. Each node counts separately.",
     ),
     graph(
-        "Refused: too many under way",
+        "Rejected by the circuit breaker",
         {
             "{{envoy_cluster_name}}": unless_none(
                 rate("envoy_cluster_upstream_rq_pending_overflow", "envoy_cluster_name"), CLUSTERS
             )
         },
-        EACH_SECOND,
+        PER_SECOND,
     ),
 )
 
-OF: Final = f'{IN}, horizontalpodautoscaler=~"$autoscaler"'
+OF_HPA: Final = f'{IN_NS}, horizontalpodautoscaler=~"$autoscaler"'
 AUTOSCALING: Final = (
     graph(
         "Pods",
         {
-            "{{horizontalpodautoscaler}}: there are": f"kube_horizontalpodautoscaler_status_current_replicas{{{OF}}}",
-            "{{horizontalpodautoscaler}}: wanted": f"kube_horizontalpodautoscaler_status_desired_replicas{{{OF}}}",
-            "{{horizontalpodautoscaler}}: at most": f"kube_horizontalpodautoscaler_spec_max_replicas{{{OF}}}",
+            "{{horizontalpodautoscaler}}: current": f"kube_horizontalpodautoscaler_status_current_replicas{{{OF_HPA}}}",
+            "{{horizontalpodautoscaler}}: desired": f"kube_horizontalpodautoscaler_status_desired_replicas{{{OF_HPA}}}",
+            "{{horizontalpodautoscaler}}: maximum": f"kube_horizontalpodautoscaler_spec_max_replicas{{{OF_HPA}}}",
         },
     ),
     graph(
@@ -459,29 +469,31 @@ AUTOSCALING: Final = (
         {
             (
                 "{{horizontalpodautoscaler}}: {{metric_name}} ({{metric_target_type}})"
-            ): f"kube_horizontalpodautoscaler_status_target_metric{{{OF}}}",
+            ): f"kube_horizontalpodautoscaler_status_target_metric{{{OF_HPA}}}",
             (
                 "{{horizontalpodautoscaler}}: {{metric_name}} ({{metric_target_type}}), target"
-            ): f"kube_horizontalpodautoscaler_spec_target_metric{{{OF}}}",
+            ): f"kube_horizontalpodautoscaler_spec_target_metric{{{OF_HPA}}}",
         },
-        words="More pods are started while a metric is above its target.",
+        description="More pods are started while a metric is above its target.",
     ),
     graph(
-        "Able to scale",
+        "Autoscaler conditions",
         {
-            "{{horizontalpodautoscaler}} {{condition}}": f'kube_horizontalpodautoscaler_status_condition{{status="true", {OF}}}'
+            "{{horizontalpodautoscaler}} {{condition}}": (
+                f'kube_horizontalpodautoscaler_status_condition{{status="true", {OF_HPA}}}'
+            )
         },
-        words="ScalingActive 0: a metric is missing. ScalingLimited 1: at the minimum or maximum.",
+        description="ScalingActive 0: a metric is missing. ScalingLimited 1: at the minimum or maximum.",
     ),
     graph(
-        "Age of what is known of nodes",
+        "Age of node metrics",
         {"{{node}}": "max by (node) (steersman_usage_age_seconds)"},
         SECONDS,
-        "Autoscalers see what agents measure at every interval; older than three intervals does not count.",
+        "Agents send usage metrics at every interval. Autoscalers ignore metrics older than three intervals.",
     ),
     graph(
-        "CPU of pods",
-        {"{{pod}}": f"sum by (pod) (namespace_pod:container_cpu_usage_seconds:rate1m{{{IN}}})"},
+        "Pod CPU usage",
+        {"{{pod}}": f"sum by (pod) (namespace_pod:container_cpu_usage_seconds:rate1m{{{IN_NS}}})"},
         CORES,
         stacked=True,
     ),
@@ -557,7 +569,7 @@ def files() -> dict[str, str]:
 def main() -> None:
     """Write the files."""
     for name, content in files().items():
-        (FOLDER / name).write_text(content)
+        (DIRECTORY / name).write_text(content)
 
 
 if __name__ == "__main__":

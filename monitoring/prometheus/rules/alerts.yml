@@ -1,7 +1,7 @@
-# What somebody should look at, most urgent first in each group.
-#   critical   something is failing, or the next fault will make it fail: now
-#   warning    it will get worse if nobody looks: today
-#   info       good to know, no harm done
+# Alerting rules, the most urgent first in each group. The severities:
+#   critical   something is failing, or the next fault causes an outage: act now
+#   warning    it will get worse without intervention: act today
+#   info       no action is required
 # Names that kubernetes-mixin has too mean the same here. Tests: tests/integration/monitoring/test_rules.py.
 groups:
   - name: control-plane
@@ -13,37 +13,38 @@ groups:
         annotations:
           summary: The control plane has no leader
           description: >-
-            Nothing can be written, and no pod is moved. `steer cluster status` says which members do not answer: start them, so
-            that more than half run. If their disks are lost, restore a snapshot.
+            Writes fail and no pods are rescheduled. Run `steer cluster status` to find the unreachable members, and start them
+            until a majority is running. If their disks are lost, restore a snapshot.
 
       - alert: SteersmanMemberDown
         expr: max by (member) (steersman_raft_member_reachable == 0 and on (instance) steersman_raft_is_leader == 1) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Member {{ $labels.member }} of the control plane is down"
+          summary: "Control plane member {{ $labels.member }} is down"
           description: >-
-            The cluster goes on as long as more than half of its members answer; of three, the next loss stops it. Look at the
-            host and at the member's log, and start it. If the host is gone for good, remove the member and add another.
+            The cluster works while a majority of members is reachable. With three members, one more failure stops it. Check the
+            host and the member's log, and start the member. If the host is permanently lost, remove the member and add a new
+            one.
 
       - alert: SteersmanDiskFailing
         expr: increase(steersman_raft_disk_failures_total[5m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The disk of member {{ $labels.instance }} fails"
+          summary: "The disk of member {{ $labels.instance }} is failing"
           description: >-
-            Its log cannot be written, so it takes no part. `steer cluster status` tells the error: make room, or move the member
-            to a sound disk.
+            The member cannot write its Raft log and does not take part in the cluster. `steer cluster status` shows the error.
+            Free disk space, or move the member to a healthy disk.
 
       - alert: SteersmanSlowDisk
         expr: instance:steersman_raft_save_seconds:p99_5m > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Syncing the log takes {{ $value | humanizeDuration }} on member {{ $labels.instance }}"
+          summary: "Syncing the Raft log takes {{ $value | humanizeDuration }} on member {{ $labels.instance }}"
           description: >-
-            Every write waits for the disks of more than half of the members, and a leader this slow loses its followers. Find
-            what else writes to that disk, or give the log a faster one.
+            Every write waits for the disks of a majority of members, and a slow leader can lose its leadership. Look for other
+            processes that write to this disk, or move the log to a faster disk.
 
       - alert: SteersmanLeaderChanges
         expr: max(increase(steersman_raft_leader_changes_total[15m])) > 3
@@ -51,8 +52,8 @@ groups:
         annotations:
           summary: "The leader changed {{ $value | printf \"%.0f\" }} times within 15 minutes"
           description: >-
-            Writes wait during each election. Look for slow disks (SteersmanSlowDisk), members short of CPU, or a network that
-            loses packets.
+            Writes are blocked during each election. Look for slow disks (SteersmanSlowDisk), CPU starvation on the members, or
+            packet loss.
 
       - alert: SteersmanMemberBehind
         expr: scalar(max(steersman_raft_commit_index)) - steersman_raft_applied_index > 5000
@@ -61,17 +62,17 @@ groups:
         annotations:
           summary: "Member {{ $labels.instance }} is {{ $value }} entries behind"
           description: >-
-            What is read there is old, and it could not lead. It catches up by itself unless its disk, CPU or network is too slow:
-            see its log.
+            Reads from this member are stale, and it is not ready to become the leader. It catches up automatically unless its
+            disk, CPU or network is too slow. Check its log.
 
       - alert: SteersmanStoreFull
         expr: steersman_store_live_bytes > steersman_store_quota_bytes
         labels: {severity: critical}
         annotations:
-          summary: The store is full and refuses new objects
+          summary: "The store is full and rejects new objects"
           description: >-
-            Delete what nobody needs: the dashboard "Control plane" shows what there is most of, and finished Jobs, old
-            ReplicaSets and big ConfigMaps are the usual finds.
+            Delete unused objects. Common causes are finished Jobs, old ReplicaSets and large ConfigMaps. The "Control plane"
+            dashboard shows the size of the store.
 
       - alert: SteersmanStoreNearQuota
         expr: max(steersman_store_live_bytes / steersman_store_quota_bytes) > 0.8
@@ -80,8 +81,8 @@ groups:
         annotations:
           summary: "The store has used {{ $value | humanizePercentage }} of its quota"
           description: >-
-            At 100 % new objects are refused. Find out what grows (often a controller that creates without end) and delete what
-            nobody needs.
+            New objects are rejected at 100 %. Find out which objects are accumulating (often a controller creates them in a
+            loop), and delete the unused ones.
 
       - alert: SteersmanCertificateExpiring
         expr: |
@@ -89,17 +90,19 @@ groups:
           or kubelet_certificate_manager_client_expiration_seconds - time() < 2 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
-            It should have been renewed at half of its life. The log there says why it was not; without a certificate the host is
-            cut off.
+            The certificate should have been renewed at half of its lifetime. Check the log on that host for the renewal error.
+            When the certificate expires, the host loses its connection to the cluster.
 
       - alert: SteersmanAuthorityExpiring
         expr: min(steersman_certificate_expiration_seconds{certificate="ca"}) - time() < 180 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The cluster's CA ends in {{ $value | humanizeDuration }}"
-          description: With it end all certificates that it signed. Plan to replace it, and every certificate, before.
+          summary: "The cluster's CA expires in {{ $value | humanizeDuration }}"
+          description: >-
+            All certificates that the CA signed become invalid when it expires. Replace the CA and every certificate before
+            then.
 
       - alert: KubeClientCertificateExpiration
         expr: |
@@ -107,27 +110,29 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A client uses a certificate that ends within a week
+          summary: "A client certificate expires within a week"
           description: >-
-            The API will refuse that client then. Certificates of users and of Prometheus are not renewed by themselves: see who
-            has an old one, and renew it with `steer-control pki renew`.
+            The API will reject the client when its certificate expires. Certificates of users and of Prometheus are not renewed
+            automatically. Find the old certificate and renew it with `steer-control pki renew`.
 
       - alert: KubeAPIErrors
         expr: cluster:apiserver_request_errors:ratio_rate5m > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the API's answers are errors of the server"
-          description: The members' logs name each. Without a leader, or over the store's quota, writes fail.
+          summary: "{{ $value | humanizePercentage }} of API requests fail with a server error"
+          description: >-
+            Check the members' logs for the errors. Writes fail when there is no leader or the store exceeds its quota.
 
       - alert: KubeWebhookFailing
         expr: sum by (name) (increase(apiserver_admission_webhook_rejection_count{error_type="calling_webhook_error"}[10m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The webhook {{ $labels.name }} does not answer, so writes are refused"
+          summary: "Calls to the webhook {{ $labels.name }} fail, so writes are rejected"
           description: >-
-            See whether the pods behind its Service run. If nobody needs it any more, delete its ValidatingWebhookConfiguration or
-            MutatingWebhookConfiguration; with `failurePolicy: Ignore` writes go on without it.
+            Check that the pods behind the webhook's Service are running. If the webhook is no longer needed, delete its
+            ValidatingWebhookConfiguration or MutatingWebhookConfiguration. With `failurePolicy: Ignore`, writes continue
+            without it.
 
       - alert: SteersmanClockJumped
         expr: steersman_clock_jump_seconds != 0
@@ -136,14 +141,16 @@ groups:
         annotations:
           summary: "The clock of member {{ $labels.instance }} jumped by {{ $value | humanizeDuration }}"
           description: >-
-            The member follows it only when it has stood for 5 minutes. Until then set it right; see that its time daemon runs.
+            The member accepts the new time only after it has been stable for 5 minutes. If the time is wrong, correct it before
+            then, and check that the host's time daemon is running.
 
       - alert: SteersmanAuditLost
         expr: increase(steersman_audit_lost_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Member {{ $labels.instance }} lost audit events: {{ $labels.why }}"
-          description: See that the folder of `--audit-log-path` can be written, has room, and is fast enough.
+          description: >-
+            Check that the directory of `--audit-log-path` is writable, has free space, and is on a fast enough disk.
 
   - name: nodes
     rules:
@@ -154,25 +161,26 @@ groups:
         annotations:
           summary: "Node {{ $labels.node }} is not Ready"
           description: >-
-            Its pods are replaced elsewhere if there is room. `steer describe node {{ $labels.node }}` says why: look at the host
-            and at the log of steer-node there. If it is gone for good, `steer delete node {{ $labels.node }}`.
+            Its pods are replaced on other nodes if there is capacity. Run `steer describe node {{ $labels.node }}`, and check
+            the host and its steer-node log. If the host is permanently lost, run `steer delete node {{ $labels.node }}`.
 
       - alert: SteersmanPodsFenced
         expr: increase(steersman_node_fenced_pods_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} stopped pods that are fenced by its lease because it had lost the control plane"
+          summary: "Node {{ $labels.node }} lost the control plane and stopped its fenced pods"
           description: >-
-            Their replacements run elsewhere by now. Find out what cut the node off: its network, or members that were down.
+            The node's lease expired, and the pods are replaced on other nodes. Check the node's network, and whether the
+            control plane members were down.
 
       - alert: SteersmanServicesStale
         expr: increase(steersman_proxy_sync_failures_total[10m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Services cannot be brought up to date on {{ $labels.node }}"
+          summary: "Service rules cannot be updated on {{ $labels.node }}"
           description: >-
-            nftables refused their rules, so connections from there may go to pods that are gone. The log of steer-node names the
-            rule; look for other programs that change the table.
+            nftables rejected the rules, so connections from this node may be routed to deleted pods. The steer-node log shows
+            the failing rule. Look for other programs that modify the table.
 
       - alert: NodeMemoryHigh
         expr: node:memory_utilization:ratio > 0.9
@@ -180,7 +188,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} uses {{ $value | humanizePercentage }} of its memory"
-          description: The kernel will soon kill containers. Move pods away, set limits where there are none, or add a node.
+          description: >-
+            The kernel may soon OOM-kill containers. Move pods to other nodes, set missing memory limits, or add a node.
 
       - alert: KubeNodePressure
         expr: kube_node_status_condition{condition=~"(Memory|Disk|PID)Pressure",status="true"} == 1
@@ -188,16 +197,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} has {{ $labels.condition }}"
-          description: The node evicts pods and refuses new ones. `steer describe node` shows its events.
+          description: >-
+            The node evicts pods and rejects new ones. `steer describe node` shows its events.
 
       - alert: SteersmanAgentReconnects
         expr: increase(steersman_node_sessions_total[15m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "The agent of {{ $labels.node }} keeps losing the control plane"
+          summary: "The agent of {{ $labels.node }} keeps reconnecting to the control plane"
           description: >-
-            Each time it comes close to stopping its pods. Look for a network that loses packets, a leader that changes often, or
-            a host without free CPU.
+            If a disconnection outlasts the node's lease, the agent stops its fenced pods. Look for packet loss, frequent leader
+            changes, or CPU starvation on the host.
 
   - name: workloads
     rules:
@@ -206,10 +216,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} keeps ending"
+          summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} is crash looping"
           description: >-
-            `steer logs -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }} --previous` shows its last words,
-            `steer describe pod` its exit code.
+            `steer logs -n {{ $labels.namespace }} {{ $labels.pod }} -c {{ $labels.container }} --previous` shows the log of its
+            last run. `steer describe pod` shows its exit code.
 
       - alert: KubePodPending
         expr: max by (namespace, pod) (kube_pod_status_phase{phase="Pending"}) == 1
@@ -218,8 +228,8 @@ groups:
         annotations:
           summary: "Pod {{ $labels.namespace }}/{{ $labels.pod }} has been pending for 10 minutes"
           description: >-
-            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` says what it waits for: room on a node, an image, a
-            volume.
+            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows whether it is waiting for node capacity, an
+            image or a volume.
 
       - alert: KubeImagePull
         expr: >-
@@ -230,8 +240,8 @@ groups:
         annotations:
           summary: "An image of {{ $labels.namespace }}/{{ $labels.pod }} cannot be pulled"
           description: >-
-            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the registry's answer: check the name, the
-            tag, imagePullSecrets, and that the registry can be reached from the node.
+            `steer describe pod -n {{ $labels.namespace }} {{ $labels.pod }}` shows the registry's error. Check the image name
+            and tag, imagePullSecrets, and that the node can reach the registry.
 
       - alert: ContainerOOMKilled
         expr: increase(container_oom_events_total{container!=""}[10m]) > 0
@@ -239,7 +249,8 @@ groups:
         annotations:
           summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} ran out of memory"
           description: >-
-            The kernel killed it at its limit. Raise resources.limits.memory, or find out why it needs more than it did.
+            The container was OOM-killed at its memory limit. Raise resources.limits.memory, or find out why its memory usage
+            has grown.
 
       - alert: KubeServiceWithoutBackends
         expr: kube_endpoint_address_available == 0
@@ -248,42 +259,44 @@ groups:
         annotations:
           summary: "Service {{ $labels.namespace }}/{{ $labels.endpoint }} has no ready pod"
           description: >-
-            Connections to it are refused. See whether its selector matches any pods (`steer describe service`) and whether those
-            are Ready; delete the Service if nobody needs it.
+            Connections to the Service are refused. Check that its selector matches pods (`steer describe service`) and that the
+            pods are Ready. Delete the Service if it is unused.
 
       - alert: KubeDeploymentReplicasMismatch
         expr: kube_deployment_spec_replicas > kube_deployment_status_replicas_available
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Deployment {{ $labels.namespace }}/{{ $labels.deployment }} has fewer pods than it should"
-          description: "`steer describe deployment` and `steer get events` say what its pods fail at, or which quota is used up."
+          summary: "Deployment {{ $labels.namespace }}/{{ $labels.deployment }} has fewer available replicas than desired"
+          description: >-
+            Run `steer describe deployment` and `steer get events` to find failing pods or an exhausted quota.
 
       - alert: KubeDeploymentRolloutStuck
         expr: kube_deployment_status_condition{condition="Progressing", status="false"} == 1
         labels: {severity: warning}
         annotations:
-          summary: "The rollout of {{ $labels.namespace }}/{{ $labels.deployment }} does not get on"
+          summary: "The rollout of {{ $labels.namespace }}/{{ $labels.deployment }} is not progressing"
           description: >-
-            The new pods do not become Ready. `steer rollout undo deployment/{{ $labels.deployment }} -n {{ $labels.namespace }}`
-            brings the old ones back.
+            The new pods do not become Ready. To roll back, run `steer rollout undo deployment/{{ $labels.deployment }} -n
+            {{ $labels.namespace }}`.
 
       - alert: KubeJobFailed
         expr: kube_job_failed{condition="true"} > 0
         labels: {severity: warning}
         annotations:
           summary: "Job {{ $labels.namespace }}/{{ $labels.job_name }} failed"
-          description: Its pods' logs say why. Delete the Job when it was looked at; that ends this alert.
+          description: >-
+            Check the logs of the Job's pods. Then delete the Job to clear this alert.
 
       - alert: KubeHpaNotScaling
         expr: kube_horizontalpodautoscaler_status_condition{condition="ScalingActive", status="false"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} cannot measure"
+          summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} cannot get its metrics"
           description: >-
-            The number of pods stays as it is. `steer describe hpa` tells which metric is missing: pods need requests for Resource
-            metrics, and rules in the file of `--autoscaler-metrics` for others.
+            The replica count stays unchanged. `steer describe hpa` shows which metric is missing. Resource metrics need
+            requests on the pods. Other metrics need a rule in the `--autoscaler-metrics` file.
 
       - alert: SteersmanUsageUnknown
         expr: |
@@ -292,10 +305,10 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "What {{ $labels.node }} and its pods use is not known, though it is Ready"
+          summary: "Node {{ $labels.node }} is Ready but reports no usage metrics"
           description: >-
-            `steer top` and autoscalers leave them out. See the log of steer-node there: it cannot read its control groups, or
-            measures too seldom.
+            `steer top` and autoscalers omit the node and its pods. Check its steer-node log. Either the agent cannot read
+            cgroups, or its metrics interval is too long.
 
       - alert: KubeHpaMaxedOut
         expr: |
@@ -305,7 +318,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The autoscaler {{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} is at its maximum"
-          description: More load than now will not be answered by more pods. Raise maxReplicas if there is room on the nodes.
+          description: >-
+            The autoscaler cannot add pods if the load increases. Raise maxReplicas if the nodes have capacity.
 
       - alert: KubePersistentVolumeClaimPending
         expr: kube_persistentvolumeclaim_status_phase{phase="Pending"} == 1
@@ -313,7 +327,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Claim {{ $labels.namespace }}/{{ $labels.persistentvolumeclaim }} is not bound"
-          description: "`steer describe pvc` says why: no volume fits, or it waits for a pod that uses it."
+          description: >-
+            `steer describe pvc` shows the reason. Either no volume matches, or the claim is waiting for a pod that uses it.
 
       - alert: KubePersistentVolumeFillingUp
         expr: kubelet_volume_stats_available_bytes / (kubelet_volume_stats_capacity_bytes > 0) < 0.1
@@ -339,7 +354,8 @@ groups:
         annotations:
           summary: >-
             Namespace {{ $labels.namespace }} has used {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }}
-          description: At 100 % new objects are refused. Delete what nobody needs, or raise the ResourceQuota.
+          description: >-
+            New objects are rejected at 100 %. Delete unused objects, or raise the ResourceQuota.
 
       - alert: CPUThrottlingHigh
         expr: |
@@ -348,10 +364,10 @@ groups:
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} is held back by its CPU limit"
+          summary: "Container {{ $labels.container }} of {{ $labels.namespace }}/{{ $labels.pod }} is throttled by its CPU limit"
           description: >-
-            It had to wait in {{ $value | humanizePercentage }} of all periods. Raise resources.limits.cpu if it shall answer
-            faster.
+            The container was throttled in {{ $value | humanizePercentage }} of its CPU periods. Raise resources.limits.cpu if
+            its latency matters.
 
   - name: monitoring
     rules:
@@ -362,4 +378,5 @@ groups:
         annotations:
           summary: "{{ $labels.job }} of {{ $labels.instance }} cannot be scraped"
           description: >-
-            What it would tell is missing, and alerts about it stay silent. The page /targets of Prometheus shows the error.
+            The target's metrics are missing, so alerts that depend on them cannot fire. The /targets page of Prometheus shows
+            the error.

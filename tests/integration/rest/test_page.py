@@ -100,7 +100,7 @@ async def test_the_page_follows_the_cluster_and_shows_it_as_it_was(rest: Rest, p
         now = (await rest.get("/ui/api/moment")).json["time"]
 
         await rest.ask("DELETE", f"{path}/late")
-        await page.get_by_text("It is deleted").wait_for()
+        await page.get_by_text("This object has been deleted").wait_for()
         await page.get_by_role("link", name="Workloads").click()
         await link.wait_for(state="detached")
         await page.evaluate("time => { location.hash = `#/workloads?at=${time}` }", now)
@@ -139,9 +139,9 @@ async def test_a_member_serves_the_page_to_who_has_a_token(rest: Rest, place: st
         context.set_default_timeout(PATIENCE_S * 1000)
         page = await context.new_page()
         await page.goto(f"{rest.base}/ui/#/workloads?namespace={namespace}")
-        await page.get_by_label("Or give a token").fill(token)
+        await page.get_by_label("Or enter a token").fill(token)
         await page.get_by_role("button", name="Sign in").click()
-        await page.get_by_text("Nothing runs here.").wait_for()
+        await page.get_by_text("No workloads found.").wait_for()
         await rest.made(f"{place}/pods", {"metadata": {"name": "later"}, "spec": {"containers": CONTAINERS}})
         await page.get_by_role("link", name="later").wait_for()
 
