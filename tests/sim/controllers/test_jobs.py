@@ -110,7 +110,7 @@ async def test_a_deleted_job_leaves_no_finalizer(node: Any, propagation: Any) ->
     await end(node, running(node)[0])
     await node.client.delete(Job, "work", propagation=propagation)
     await node.advance(2.0)
-    with pytest.raises(ApiError):
+    with pytest.raises(ApiError, match="not found"):
         await node.client.get(Job, "work")
     left = node.pods()
     assert len(left) == (3 if propagation == "Orphan" else 0)
@@ -124,7 +124,7 @@ async def test_a_finished_job_is_orphaned_and_deleted(node: Any) -> None:
     await node.fixpoint()
     await node.client.delete(Job, "work", propagation="Orphan")
     await node.fixpoint()
-    with pytest.raises(ApiError):
+    with pytest.raises(ApiError, match="not found"):
         await node.client.get(Job, "work")
 
 
@@ -151,7 +151,7 @@ async def test_a_finished_job_goes_with_its_pods_when_its_time_is_over(node: Any
     assert len(node.pods()) == 1
     await node.advance(2.0)
     assert node.pods() == []
-    with pytest.raises(ApiError):
+    with pytest.raises(ApiError, match="not found"):
         await node.client.get(Job, "work")
 
 

@@ -103,7 +103,7 @@ def test_selectors_become_matchers(selector: str, expected: str) -> None:
 
 @pytest.mark.parametrize("selector", ["example.com/tier=a", "cores>4"])
 def test_what_promql_cannot_say_is_refused(selector: str) -> None:
-    with pytest.raises(UnusableMetricError):
+    with pytest.raises(UnusableMetricError, match="Prometheus"):
         matchers(parse(selector))
 
 

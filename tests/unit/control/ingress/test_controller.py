@@ -131,6 +131,8 @@ async def test_a_node_is_excluded_by_its_label(plane: Plane) -> None:
     node = Node(plane)
     await make(plane, "a")
     await plane.until(lambda: node.has("ProxyHost/http-80/a.example"))
+    await plane.until(lambda: node.has("ProxyPorts//ports"))
+    assert not ProxyPorts.decode(node.objects["ProxyPorts//ports"]).excluded
     label = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
     await plane.client.patch("v1/Node", "node-1", {"metadata": {"labels": label}})
     await plane.until(

@@ -74,7 +74,8 @@ def test_no_node_is_ever_overbooked(cpus: list[int], requests: list[int]) -> Non
             need = one.pod.requests["cpu"]
             assert all(refused.count for refused in one.refused)
             assert sum(refused.count for refused in one.refused) >= len(cpus)
-            assert (nodes.free("cpu")[: len(cpus)] < need).any() or len(requests) > 10 * len(cpus)
+            full = (nodes.free("cpu") < need) | (nodes.free("pods") < 1)
+            assert full[: len(cpus)].all(), "a pod is refused only if it fits on no node"
     assert all(amount <= cpus[int(name[1:])] * 1000 for name, amount in booked.items())
 
 

@@ -181,7 +181,7 @@ def test_the_oldest_finished_jobs_above_the_limits_go(good: int, bad: int, left:
     assert len(jobs) - 1 - len(gone) == left
     assert "uid--9" not in gone
     assert ("uid--1" in gone) == (good == 0)
-    assert "uid--4" in gone or good > 3
+    assert "uid--4" in gone
 
 
 def test_too_many_missed_times_are_reported_and_the_last_made_up_for() -> None:

@@ -29,7 +29,7 @@ NO_IMAGE = (
         ),
         (
             waiting("CreateContainerConfigError", "couldn't find key colour in ConfigMap default/known"),
-            "ConfigMap known has no key color",
+            "ConfigMap known has no key colour (its keys: color)",
             "add the key",
         ),
         (crashed(1), "exits with code 1", "logs"),
@@ -50,7 +50,7 @@ def test_a_container_that_does_not_start_or_stay_says_why(state: dict[str, Any],
     world.put(pod(state=state, container={"resources": {"limits": {"memory": "64Mi"}}}))
     answer = world.why("Pod", "web")
     assert answer.state == "wrong"
-    assert cause.replace("color", "colour") in answer.cause or cause in answer.cause
+    assert cause in answer.cause
     assert remedy in answer.remedy
 
 

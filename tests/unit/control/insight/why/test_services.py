@@ -70,7 +70,7 @@ def test_a_port_that_leads_nowhere_is_reported(target: int | str, ports: dict[An
     world.put(service(WEB, target))
     answer = world.why("Service", "web")
     assert cause in answer.cause
-    assert "fix targetPort" in answer.remedy or "listen on 0.0.0.0" in answer.remedy
+    assert ("listen on 0.0.0.0" if "localhost" in cause else "fix targetPort") in answer.remedy
 
 
 def test_a_policy_that_lets_nobody_in_is_named_and_one_client_can_be_asked_about() -> None:
