@@ -135,7 +135,7 @@ def _notes(view: View, resource: Resource, document: Document) -> Iterator[Findi
     metadata = document["metadata"]
     if resource.kind == "Pod":
         yield from pods.notes(view, types.Pod.from_dict(document))
-    writes = view.writes(resource, metadata.get("namespace", ""), metadata["name"])
+    writes = view.current_writes(resource, metadata.get("namespace", ""), metadata["name"])
     if writes and writes[-1].kv.create_revision == writes[-1].kv.mod_revision:
         made = story.story(view, resource, metadata.get("namespace", ""), metadata["name"], writes[-1].kv.mod_revision)
         if made is not None:

@@ -89,7 +89,7 @@ def terminating(view: View, resource: Resource, document: Document) -> Iterator[
     if not metadata.get("deletionTimestamp"):
         return
     namespace, name = metadata.get("namespace", ""), metadata["name"]
-    writes = view.writes(resource, namespace, name)
+    writes = view.current_writes(resource, namespace, name)
     marked = [write for write in writes if DELETION_MARK in write.kv.value]
     findings = []
     if marked:

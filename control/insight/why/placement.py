@@ -6,7 +6,7 @@ state; for one that has a node, on the state just before it got it, as far as hi
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -16,10 +16,10 @@ from control.insight.why import claims
 from control.insight.why.explanation import Explanation, Grade, listed, several
 from control.insight.why.story import writer
 from control.insight.why.view import View
-from control.scheduler.decide import FilterCache, Profile, RefusalCount, place, rate
+from control.scheduler.decide import FilterCache, Profile, RefusalCount, explained, passing, place, rate
 from control.scheduler.explain import explain
 from control.scheduler.filters.node_ports import clash
-from control.scheduler.nodes import NodeTable
+from control.scheduler.nodes import Mask, NodeTable
 from control.scheduler.pod import PodInfo, pod_info
 from control.scheduler.volumes import VolumeLookup
 from control.store.interface import CompactedError
@@ -95,15 +95,35 @@ def pending(view: View, pod: Pod, place_of: str) -> Explanation:
         return Explanation(
             grade=Grade.WRONG, state=STATE, cause="the cluster has no nodes", remedy="add a node (steer token create)"
         )
-    ranked = sorted(decision.refused, key=lambda one: (not one.of_pod, -one.count))
-    cause, remedy = _refused(view, nodes, info, ranked[0], place_of)
+    refused, eligible = _decisive_refusal(nodes, info, decision.refused)
+    cause, remedy = _refused(view, nodes, info, refused, eligible, place_of)
     return Explanation(
         grade=Grade.WRONG,
         state=STATE,
         cause=cause,
         remedy=remedy,
-        findings=(Finding(text=explain(decision)), *_claim_findings(view, info, ranked[0])),
+        findings=(Finding(text=explain(decision)), *_claim_findings(view, info, refused)),
     )
+
+
+def _decisive_refusal(nodes: NodeTable, pod: PodInfo, refused: Sequence[RefusalCount]) -> tuple[RefusalCount, Mask]:
+    """The refusal to explain, and the nodes that passed the filters before it.
+
+    The most frequent refusal often misleads: a node selector rejects most nodes on purpose. So this takes the filter
+    that rejected the last of the selected nodes.
+    """
+    most_frequent = min(refused, key=lambda refusal: (not refusal.of_pod, -refusal.count))
+    _, refusals = passing(nodes, pod, PROFILE, FilterCache(), whole=True)
+    selected = nodes.alive.copy()
+    for rule, refusal, _ in refusals:
+        if rule.name == "NodeAffinity":
+            selected &= ~refusal.nodes
+    if most_frequent.of_pod or most_frequent.plugin == "VolumeBinding" or not selected.any():
+        return most_frequent, nodes.alive
+    narrowed = [(rule, refusal, before & selected) for rule, refusal, before in refusals]
+    last, _, eligible = next(entry for entry in reversed(narrowed) if (entry[1].nodes & entry[2]).any())
+    counts = explained([entry for entry in narrowed if entry[0] is last])
+    return max(counts, key=lambda refusal: refusal.count), eligible
 
 
 def _claim_findings(view: View, pod: PodInfo, refused: RefusalCount) -> tuple[Finding, ...]:
@@ -113,22 +133,25 @@ def _claim_findings(view: View, pod: PodInfo, refused: RefusalCount) -> tuple[Fi
     return found.findings if found is not None else ()
 
 
-def _refused(view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, place_of: str) -> tuple[str, str]:
-    """The reason that keeps a pod from most nodes, and what to do about it."""
+def _refused(
+    view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, place_of: str
+) -> tuple[str, str]:
+    """The cause and the remedy for a refusal of the eligible nodes."""
+    noun = "node" if eligible.sum() == nodes.count else "eligible node"
     match refused.plugin:
         case "NodeResourcesFit":
-            return _insufficient_resources(nodes, pod, refused, place_of)
+            return _insufficient_resources(nodes, pod, refused, eligible, noun, place_of)
         case "NodeUnschedulable":
-            names = nodes.named(nodes.unschedulable & nodes.alive)
+            names = nodes.named(nodes.unschedulable & eligible)
             return f"node {listed(names)} is cordoned", f"uncordon it: steer uncordon {names[0]}"
         case "TaintToleration":
-            return _taint(view, nodes, pod, refused)
+            return _taint(view, set(nodes.named(eligible)), refused)
         case "NodeAffinity":
             return _labels(nodes, pod, place_of)
         case "NodeName":
             return f"its nodeName is {pod.node_name}, and that node does not exist", f"fix nodeName in {place_of}"
         case "NodePorts":
-            return _ports(nodes, pod)
+            return _ports(nodes, pod, noun)
         case "VolumeBinding":
             found = claims.of_pod(view, pod.namespace, [one.name for one in pod.claims])
             if found is not None and found.cause:
@@ -139,40 +162,45 @@ def _refused(view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, 
             rule = "anti-affinity" if "anti-affinity" in refused.reason else "affinity"
             rule = "topology spread" if refused.plugin == "PodTopologySpread" else rule
             return (
-                f"no node satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})",
+                f"no {noun} satisfies its pod {rule} rules (the cluster has {several(nodes.count, 'node')})",
                 f"run fewer replicas, add nodes, or make the rule preferred instead of required in {place_of}",
             )
     return refused.reason, ""
 
 
-def _insufficient_resources(nodes: NodeTable, pod: PodInfo, refused: RefusalCount, place_of: str) -> tuple[str, str]:
+def _insufficient_resources(
+    nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, noun: str, place_of: str
+) -> tuple[str, str]:
     resource = refused.reason.removeprefix("Insufficient ")
     if refused.reason == "Too many pods":
-        return "every node has reached its pod limit", "delete some pods, or add a node"
-    requested, alive = pod.requests[resource], nodes.alive
+        return f"every {noun} has reached its pod limit", "delete some pods, or add a node"
+    requested = pod.requests[resource]
     row = nodes.resources[resource]
-    largest = int(nodes.allocatable[row][alive].max(initial=0))
-    free = int(np.where(alive, nodes.free(resource), 0).max(initial=0))
+    largest = int(nodes.allocatable[row][eligible].max(initial=0))
+    free = int(np.where(eligible, nodes.free(resource), 0).max(initial=0))
     text = quantity.render(resource, requested)
     if not largest:
-        return f"it requests {text} {resource}, and no node provides that resource", f"fix the requests in {place_of}"
+        return f"it requests {text} {resource}, and no {noun} provides that resource", f"fix the requests in {place_of}"
     if requested > largest:
         most = quantity.render(resource, largest)
-        return f"it requests {text} {resource}, and the largest node has {most}", (
+        return f"it requests {text} {resource}, and the largest {noun} has {most}", (
             f"lower the request in {place_of}, or add a larger node"
         )
     left = quantity.render(resource, max(free, 0))
-    return f"it requests {text} {resource}, and no node has more than {left} free", (
+    return f"it requests {text} {resource}, and no {noun} has more than {left} free", (
         f"lower the request in {place_of}, delete other pods, or add a node"
     )
 
 
-def _taint(view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount) -> tuple[str, str]:
+def _taint(view: View, eligible: set[str], refused: RefusalCount) -> tuple[str, str]:
     key = refused.reason.partition("{")[2].partition(":")[0]
-    names = [node.name for node in view.list(Node) if any(taint.key == key for taint in node.spec.taints)]
+    names = [
+        node.name
+        for node in view.list(Node)
+        if node.name in eligible and any(taint.key == key for taint in node.spec.taints)
+    ]
     if key in ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"):
         return f"node {listed(names)} is not ready", f"check the node: steer why node/{names[0]}"
-    del nodes, pod
     return (
         f"node {listed(names)} has the taint {key}, which the pod does not tolerate",
         f"add a toleration to the pod, or remove the taint: steer taint node {names[0]} {key}-",
@@ -195,7 +223,7 @@ def _labels(nodes: NodeTable, pod: PodInfo, place_of: str) -> tuple[str, str]:
     return "no node matches its node selector and node affinity", (f"fix them in {place_of}, or label a node")
 
 
-def _ports(nodes: NodeTable, pod: PodInfo) -> tuple[str, str]:
+def _ports(nodes: NodeTable, pod: PodInfo, noun: str) -> tuple[str, str]:
     wanted = ", ".join(str(port) for _, _, port in sorted(pod.ports))
     holders = [
         nodes.pods[uid][1].key
@@ -203,7 +231,7 @@ def _ports(nodes: NodeTable, pod: PodInfo) -> tuple[str, str]:
         for uid, ports in by_pod.items()
         if uid != pod.uid and clash(pod.ports, ports)
     ]
-    return f"its host port {wanted} is in use on every node, by {listed(holders)}", (
+    return f"its host port {wanted} is in use on every {noun}, by {listed(holders)}", (
         "replace hostPort with a Service, or run at most one of these pods per node"
     )
 
@@ -216,7 +244,7 @@ def chosen(view: View, pod: Pod) -> Finding | None:
     node, resource = pod.spec.node_name, view.resource(Pod)
     if not node or resource is None:
         return None
-    writes = view.writes(resource, pod.namespace, pod.name)
+    writes = view.current_writes(resource, pod.namespace, pod.name)
     first = next((one for one in reversed(writes) if Pod.decode(one.kv.value).spec.node_name), None) if writes else None
     if first is None:
         return None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Any, TypeVar, cast, overload
 
 import msgspec
@@ -110,6 +111,10 @@ class View:
     def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
         """An object's writes, newest first, as far as they are remembered."""
         return self._seen(resource, lambda: self._source.writes(resource, namespace, name), ())
+
+    def current_writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
+        """An object's writes, newest first, without those of deleted objects that had the same name."""
+        return list(takewhile(lambda write: not write.deleted, self.writes(resource, namespace, name)))
 
     def written(self, revision: int) -> Written | None:
         """What a revision was; None: it is forgotten."""

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+import pytest
+
 from tests.unit.control.insight.why.world import START, World, node, pod, texts
 
 GOING = {"deletionTimestamp": "2026-01-01T12:00:00Z"}
@@ -123,3 +127,31 @@ def test_any_kind_gets_an_honest_answer() -> None:
     assert answer.answer == "ConfigMap c has no known problems."
     assert "no pod uses it" in texts(answer)
     assert answer.time == START.isoformat().replace("+00:00", "Z")
+
+
+@pytest.mark.parametrize("selector", [{}, {"matchExpressions": [{"key": "app", "operator": "Exists"}]}])
+def test_a_budget_blocks_a_drain_whatever_the_form_of_its_selector(selector: dict[str, Any]) -> None:
+    world = World()
+    world.put(node(unschedulable=True))
+    world.put(pod(ready=True, labels={"app": "web"}))
+    status = {"disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1}
+    budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "keep"}}
+    world.put({**budget, "spec": {"minAvailable": 1, "selector": selector}, "status": status})
+    assert "PodDisruptionBudget keep blocks the eviction of pod web" in world.why("Node", "node-1").cause
+
+
+def test_an_old_warning_does_not_count_against_a_healthy_budget() -> None:
+    world = World()
+    status = {"disruptionsAllowed": 1, "currentHealthy": 2, "desiredHealthy": 1, "expectedPods": 2}
+    budget = {"apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": {"name": "keep"}}
+    world.put({**budget, "spec": {"minAvailable": 1, "selector": {}}, "status": status})
+    world.event("PodDisruptionBudget", "keep", "NoPods", "No matching pods found")
+    assert world.why("PodDisruptionBudget", "keep").state == "fine"
+
+
+def test_a_killed_sidecar_does_not_count_against_a_succeeded_pod() -> None:
+    world = World()
+    killed = {"name": "sidecar", "ready": False, "restartCount": 0, "state": {"terminated": {"exitCode": 255}}}
+    sidecar = {"name": "sidecar", "image": "proxy", "restartPolicy": "Always"}
+    world.put(pod(initContainers=[sidecar], status={"phase": "Succeeded", "initContainerStatuses": [killed]}))
+    assert world.why("Pod", "web").answer == "Pod web completed successfully."

@@ -110,3 +110,43 @@ def test_the_node_that_a_volume_ties_a_pod_to_is_named() -> None:
     world.put(pod(on="", volumes=[{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}]))
     assert "the volume of its claim data is on node node-1, which is cordoned" in world.why("Pod", "web").cause
     assert "on node node-1" in world.why("PersistentVolumeClaim", "data").answer
+
+
+@pytest.mark.parametrize(
+    ("selected", "container", "cause"),
+    [
+        ({}, {"ports": [{"containerPort": 53, "hostPort": 53}]}, "its host port 53 is in use on every eligible node"),
+        (
+            {},
+            {"resources": {"requests": {"cpu": "1"}}},
+            "it requests 1 cpu, and no eligible node has more than 500m free",
+        ),
+        ({"taints": [{"key": "gpu", "effect": "NoSchedule"}]}, {}, "node node-1 has the taint gpu"),
+        ({"unschedulable": True}, {}, "node node-1 is cordoned"),
+    ],
+)
+def test_a_node_selector_is_not_blamed_when_a_node_matches_it(
+    selected: dict[str, Any], container: dict[str, Any], cause: str
+) -> None:
+    world = World()
+    world.put(node("node-1", labels={"disk": "ssd"}, **selected))
+    world.put(node("node-2"))
+    world.put(node("node-3"))
+    busy = {"ports": [{"containerPort": 53, "hostPort": 53}], "resources": {"requests": {"cpu": "1500m"}}}
+    world.put(pod("other", ready=True, container=busy))
+    world.put(pod(on="", nodeSelector={"disk": "ssd"}, container=container))
+    assert cause in world.why("Pod", "web").cause
+
+
+def test_a_recreated_pod_is_not_explained_by_its_predecessor() -> None:
+    world = World()
+    world.put(node("node-1"))
+    world.put(node("node-2"))
+    world.put(pod(on="node-1"), "user:bob")
+    world.delete("Pod", "web")
+    created = world.put(pod(on=""))
+    world.put(pod(on="node-2", ready=True), "scheduler", created)
+    answer = texts(world.why("Pod", "web"))
+    assert "the scheduler chose node-2" in answer
+    assert "alice created Pod web" in answer
+    assert "bob" not in answer
