@@ -111,7 +111,7 @@ def _start(configuration: dict[str, Any]) -> subprocess.Popen[bytes]:
     return subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
-def _ingress(number: int, path: str = "/") -> ingresses.Served:
+def _ingress(number: int, path: str = "/") -> ingresses.TranslatedIngress:
     """Translated by itself, as the leader does it when it changes."""
     backend = {"service": {"name": "web", "port": {"number": 80}}}
     paths = [{"path": path, "pathType": "Prefix", "backend": backend}]
@@ -132,7 +132,7 @@ class Node:
         objects["EndpointSlice"]["default/web"] = EndpointSlice.from_dict(endpoints)
         self.proxy = EnvoyManager(folder, "bench", self.assignments, CLOCK, lambda _reason, message: print(message))
 
-    def serve(self, served: Sequence[ingresses.Served]) -> None:
+    def serve(self, served: Sequence[ingresses.TranslatedIngress]) -> None:
         """Join all, and send the differences."""
         tables, ports = ingresses.join(served)
         hosts = self.assignments.objects[ProxyHost.KIND]
@@ -157,7 +157,7 @@ async def _ask(path: str, tls: ssl.SSLContext | None = None) -> bytes:
     return line
 
 
-async def _arrival(node: Node, served: list[ingresses.Served]) -> list[float]:
+async def _arrival(node: Node, served: list[ingresses.TranslatedIngress]) -> list[float]:
     """Milliseconds from changing an Ingress to the first response that reflects it, without TLS and with it."""
     anybody = ssl.create_default_context()
     anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE

@@ -17,7 +17,7 @@ OLDEST_S: Final = MAX_SAMPLES * 60.0
 Key = tuple[str, str]  # namespace and name of a pod; of a node the namespace is empty
 
 
-class Used(NamedTuple):
+class UsageSample(NamedTuple):
     """Seconds since 1970, billionths of a core, bytes."""
 
     at: float
@@ -45,11 +45,11 @@ class UsageHistory:
         for key in [key for key, past in self._past.items() if at - past[-3] > OLDEST_S]:
             del self._past[key]
 
-    def of(self, namespace: str, name: str) -> Iterator[Used]:
+    def of(self, namespace: str, name: str) -> Iterator[UsageSample]:
         """Of a pod or a node, the oldest first."""
         past = self._past.get((namespace, name), ())
         for index in range(0, len(past), 3):
-            yield Used(past[index], int(past[index + 1]), int(past[index + 2]))
+            yield UsageSample(past[index], int(past[index + 1]), int(past[index + 2]))
 
     def clear(self) -> None:
         """Forget everything."""

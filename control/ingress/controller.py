@@ -15,7 +15,7 @@ from typing import Any, Final
 from control.events import EventRecorder, reference
 from control.ingress import ingresses, proxyservice, rules
 from control.ingress.gateway.statuses import Status
-from control.ingress.gateway.translation import Outcome, Translator, World
+from control.ingress.gateway.translation import GatewayInputs, Outcome, Translator
 from control.ingress.gatewayobjects import GatewayObjects, Lookup
 from control.ingress.ingressclass import served
 from control.ingress.ports import merged
@@ -43,7 +43,7 @@ NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a
 WRITES_MAX: Final = 200  # in one call
 NODE_PAUSE_S = 0.001  # per node: how long node changes are gathered, since each look goes through all nodes
 
-TranslatedIngresses = list[tuple[Ingress, ingresses.Served]]
+TranslatedIngresses = list[tuple[Ingress, ingresses.TranslatedIngress]]
 Tables = Mapping[str, Iterable[rules.Rule]]
 
 
@@ -78,7 +78,7 @@ class IngressController:
         self._translator = Translator()
         self._outcome = Outcome()
         self._service = proxyservice.ProxyService(client.acting_as(ACTOR))
-        self._translated: dict[str, tuple[Ingress, ingresses.Served]] = {}
+        self._translated: dict[str, tuple[Ingress, ingresses.TranslatedIngress]] = {}
         self._hosts: dict[str, tuple[Route, ...]] = {}
         self._ports: tuple[Port, ...] | None = None
         self._excluded: tuple[str, ...] = ()
@@ -138,7 +138,7 @@ class IngressController:
     def _translate(self) -> TranslatedIngresses:
         """The Ingresses that are served here, the oldest first, each with what it asks for."""
         controllers = {one.name: one.spec.controller for one in self._classes.list()}
-        kept: dict[str, tuple[Ingress, ingresses.Served]] = {}
+        kept: dict[str, tuple[Ingress, ingresses.TranslatedIngress]] = {}
         for ingress in self._ingresses.list():
             if not served(ingress.spec.ingress_class_name, ingress.metadata.annotations, controllers):
                 continue
@@ -167,7 +167,7 @@ class IngressController:
             return Outcome()
         claims = {("TCP", ingresses.HTTP_PORT): "http", ("TCP", ingresses.HTTPS_PORT): "tls"} if found else {}
         labels = {one.key: one.metadata.labels for one in self._feeds.documents("Namespace")}
-        world = World(objects, self._look, labels, addresses, claims)
+        world = GatewayInputs(objects, self._look, labels, addresses, claims)
         try:
             self._outcome = WATCHDOG.call(None, self._translator.translate, world, rfc3339(self._clock.now()))
         except Exception:

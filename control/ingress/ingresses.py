@@ -64,7 +64,7 @@ class IngressRoute:
 
 
 @dataclass(frozen=True, slots=True)
-class Served:
+class TranslatedIngress:
     """What one Ingress asks for.
 
     Attributes:
@@ -80,11 +80,11 @@ class Served:
     problems: tuple[str, ...]
 
 
-def translate(ingress: Ingress) -> Served:
+def translate(ingress: Ingress) -> TranslatedIngress:
     """What an Ingress asks for. Never raises for what a user wrote: that is reported as a problem."""
     settings = settings_of(ingress)
     if problem := _too_many_routes(ingress):
-        return Served((), (), (), None, (f"the Ingress is ignored: {problem}",))
+        return TranslatedIngress((), (), (), None, (f"the Ingress is ignored: {problem}",))
     problems = list(settings.problems)
     routes = tuple(_routes(ingress, settings, problems))
     hosts = tuple(rule.host or ALL for rule in ingress.spec.rules) or (ALL,)
@@ -99,7 +99,7 @@ def translate(ingress: Ingress) -> Served:
     if settings.ssl_passthrough:
         first = {one.rule.domain: one.rule.route.backends for one in reversed(routes)}
         passed = tuple((domain, backends[0]) for domain, backends in first.items() if domain != ALL and backends)
-    return Served(routes, certificates, passed, settings.canary, tuple(dict.fromkeys(problems)))
+    return TranslatedIngress(routes, certificates, passed, settings.canary, tuple(dict.fromkeys(problems)))
 
 
 def size_problem(ingress: Ingress, settings: Settings) -> str:
@@ -212,7 +212,7 @@ def _substitution(target: str) -> str:
 # --- all of them ----------------------------------------------------------------------------------------------------
 
 
-def join(everything: Sequence[Served]) -> tuple[dict[str, list[Rule]], tuple[Port, ...]]:
+def join(everything: Sequence[TranslatedIngress]) -> tuple[dict[str, list[Rule]], tuple[Port, ...]]:
     """The rules of both tables, and the two ports; nothing without any Ingress. The older Ingresses come first."""
     if not everything:
         return {}, ()
@@ -255,7 +255,7 @@ def _chains(certificates: Mapping[str, str], passed: Mapping[str, Backend]) -> I
 # --- canaries -------------------------------------------------------------------------------------------------------
 
 
-def _with_canaries(everything: Sequence[Served]) -> list[IngressRoute]:
+def _with_canaries(everything: Sequence[TranslatedIngress]) -> list[IngressRoute]:
     """The routes of all Ingresses, where those of canaries take their part of others' requests."""
     routes = [route for one in everything if one.canary is None for route in one.routes]
     canaries = {

@@ -28,8 +28,15 @@ from steersman.undoing import Step
 Document = dict[str, Any]
 CLEANERS: Final = ("namespace-controller", "garbage-collector")  # who deletes what a deletion takes with it
 # Of metadata, what people write; the rest is the system's and stays as it is.
-OURS: Final = ("labels", "annotations", "finalizers", "ownerReferences")
-PASSING: Final = ("uid", "resourceVersion", "generation", "creationTimestamp", "managedFields", "deletionTimestamp")
+USER_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences")
+SERVER_METADATA: Final = (
+    "uid",
+    "resourceVersion",
+    "generation",
+    "creationTimestamp",
+    "managedFields",
+    "deletionTimestamp",
+)
 DERIVED: Final = frozenset(("Event", "Endpoints", "EndpointSlice", "Lease", "PodMetrics"))
 
 
@@ -144,7 +151,9 @@ def _create(about: ObjectReference, before: Document, now: Document | None, reso
         return Inverse(
             Step(object=about, action="create", conflicts=("it is still terminating: try again when it is gone",))
         )
-    kept = {key: value for key, value in metadata.items() if key not in (*PASSING, "deletionGracePeriodSeconds")}
+    kept = {
+        key: value for key, value in metadata.items() if key not in (*SERVER_METADATA, "deletionGracePeriodSeconds")
+    }
     kept.pop("ownerReferences", None)  # owners that went, too, have other uids now
     document = {key: value for key, value in before.items() if key != "status"} | {"metadata": kept}
     if resource.kind == "Namespace":
@@ -174,14 +183,14 @@ def _change(
     ours = restored.pop("metadata")
     if LAST_APPLIED in (ours.get("annotations") or {}):
         ours["annotations"][LAST_APPLIED] = str(ours["annotations"][LAST_APPLIED])
-    metadata = {key: value for key, value in now["metadata"].items() if key not in OURS} | ours
+    metadata = {key: value for key, value in now["metadata"].items() if key not in USER_METADATA} | ours
     document = {**restored, "metadata": metadata, **({"status": now["status"]} if "status" in now else {})}
     return Inverse(Step(object=about, action="change", fields=fields), document)
 
 
 def _user_fields(document: Document) -> Document:
     """What users specify in an object: without its status and what the system notes."""
-    metadata = {key: value for key, value in document["metadata"].items() if key in OURS}
+    metadata = {key: value for key, value in document["metadata"].items() if key in USER_METADATA}
     if LAST_APPLIED in (metadata.get("annotations") or {}):  # a manifest in itself
         applied = metadata["annotations"][LAST_APPLIED]
         metadata["annotations"] = {**metadata["annotations"], LAST_APPLIED: _Applied(applied)}

@@ -52,8 +52,8 @@ QUIET_S: Final = (
 LIMIT_S: Final = 3600.0  # for what never comes to rest
 POLL_INTERVAL_S: Final = 1.0
 # What these do is triggered by the clock alone, and is no consequence of anything that is tried here.
-BY_THE_CLOCK: Final = (cronjob.NAME, eventexpiry.NAME, nodelease.NAME, ttlafterfinished.NAME)
-NOISE: Final = ("/core/events/", "/coordination.k8s.io/leases/")  # changes that no decision depends on
+TIME_DRIVEN_CONTROLLERS: Final = (cronjob.NAME, eventexpiry.NAME, nodelease.NAME, ttlafterfinished.NAME)
+IGNORED_PREFIXES: Final = ("/core/events/", "/coordination.k8s.io/leases/")  # changes that no decision depends on
 
 
 class SimulatedCluster:
@@ -156,7 +156,7 @@ class SimulatedCluster:
         if events is None:
             self._changes = self.store.watch("", self.store.revision)
             return True
-        return any(not event.key.startswith(NOISE) for event in events)
+        return any(not event.key.startswith(IGNORED_PREFIXES) for event in events)
 
     async def settle(self) -> float:
         """Let time pass until nothing changes any more; returns how many seconds later the last change was."""

@@ -29,7 +29,7 @@ from control.api.pythonpolicies.definition import definition
 from control.api.simulations import OUT_OF_MEMORY, Start
 from control.registry import Resource
 from control.simulation import forecast
-from control.simulation.cluster import BY_THE_CLOCK, SimulatedCluster
+from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.loop import SimulatedLoop
 from control.store.interface import KeyValue
 from control.views import Pod
@@ -57,7 +57,9 @@ class Simulation:
 
     def __init__(self, start: Start, clock: ManualClock) -> None:
         self._start = start
-        self._cluster = SimulatedCluster(start.seed, clock=clock, settings=start.settings, without=BY_THE_CLOCK)
+        self._cluster = SimulatedCluster(
+            start.seed, clock=clock, settings=start.settings, without=TIME_DRIVEN_CONTROLLERS
+        )
         self._transport = LocalTransport(self._cluster.handlers, start.caller)
         self._before: dict[str, KeyValue] = {}
         self._refused: dict[tuple[str, ...], forecast.Thing] = {}

@@ -31,7 +31,7 @@ SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - the owner is checked, an
 MARKER_PREFIX: Final = "steersman-watchdog-"
 MARKER_SIZE: Final = 256  # a length byte, then the name
 MARKER_KEPT_S: Final = 3600  # after which the marker of a member that was killed and never came back is deleted
-REMEMBERED: Final = 1000  # names with strikes; the oldest are forgotten
+MAX_NAMES: Final = 1000  # names with strikes; the oldest are forgotten
 
 
 class _Saved(msgspec.Struct):
@@ -80,7 +80,7 @@ class Strikes:
 
     def add(self, name: str) -> None:
         self.counts[name] = self.counts.pop(name, 0) + 1
-        if len(self.counts) > REMEMBERED:
+        if len(self.counts) > MAX_NAMES:
             del self.counts[next(iter(self.counts))]
         self._save()
 

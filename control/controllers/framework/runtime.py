@@ -49,7 +49,7 @@ log = logging.getLogger(__name__)
 
 KEYS_PER_ROUND = 64  # decisions between two yields to the event loop's other work
 BATCH_MAX = 200  # writes per call: about 100 ms of the API's time, so that others get their turn in between
-LONG_S = 0.01  # a decision that takes longer is made in a thread the next time
+SLOW_RECONCILE_S = 0.01  # a decision that takes longer is made in a thread the next time
 STALE_WARNING_S = 10.0  # say so when a cache does not show our writes after this long
 OVER_QUOTA = re.compile(r"exceeded quota: ([a-z0-9.-]+)")
 
@@ -223,7 +223,7 @@ class ControllerRuntime(Generic[Key, View]):
         decide, now, started = self._controller.reconcile, self._clock.now(), self._clock.monotonic()
         # Decisions are pure: one about very many objects does not need the event loop, and must not block it.
         result = await asyncio.to_thread(decide, view, now) if key in self._long else decide(view, now)
-        if self._clock.monotonic() - started > LONG_S:
+        if self._clock.monotonic() - started > SLOW_RECONCILE_S:
             self._long.add(key)
         else:
             self._long.discard(key)

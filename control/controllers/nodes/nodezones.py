@@ -4,8 +4,9 @@ one that is cut off.
 Nodes are counted by zone (the labels `topology.kubernetes.io/region` and `…/zone`), as Kubernetes' node life cycle
 controller does it:
 
-- Usually a node's turn comes every `EVERY_S` seconds in each zone; the first has it at once.
-- While `MANY` of a zone's nodes or more are not ready, turns come rarely in a large zone, and none in a small one.
+- Usually a node's turn comes every `EVICTION_INTERVAL_S` seconds in each zone; the first has it at once.
+- While `UNHEALTHY_ZONE_THRESHOLD` of a zone's nodes or more are not ready, turns come rarely in a large zone,
+  and none in a small one.
 - While no node of the cluster is ready, there are no turns: the control plane is probably the one that is cut off.
 
 Source of the rules and numbers: k8s.io/kubernetes/pkg/controller/nodelifecycle.
@@ -20,11 +21,11 @@ from typing import Final
 from steersman._shared.labels import REGION_LABEL, ZONE_LABEL
 from steersman.types import Node
 
-EVERY_S: Final = 10.0  # --node-eviction-rate=0.1
-RARELY_S: Final = 100.0  # --secondary-node-eviction-rate=0.01
-MANY: Final = 0.55  # --unhealthy-zone-threshold
-FEW: Final = 2  # this many lost nodes never slow eviction down
-LARGE: Final = 50  # --large-cluster-size-threshold, in nodes of a zone
+EVICTION_INTERVAL_S: Final = 10.0  # --node-eviction-rate=0.1
+SLOW_EVICTION_INTERVAL_S: Final = 100.0  # --secondary-node-eviction-rate=0.01
+UNHEALTHY_ZONE_THRESHOLD: Final = 0.55  # --unhealthy-zone-threshold
+MAX_IGNORED_LOST_NODES: Final = 2  # this many lost nodes never slow eviction down
+LARGE_ZONE_SIZE: Final = 50  # --large-cluster-size-threshold, in nodes of a zone
 
 Zone = tuple[str, str]
 
@@ -84,6 +85,6 @@ class Zones:
         if all(len(self._lost[one]) == len(nodes) for one, nodes in self._nodes.items()):
             return math.inf
         lost, there = len(self._lost[zone]), len(self._nodes[zone])
-        if lost == there or lost <= FEW or lost < MANY * there:
-            return EVERY_S
-        return RARELY_S if there > LARGE else math.inf
+        if lost == there or lost <= MAX_IGNORED_LOST_NODES or lost < UNHEALTHY_ZONE_THRESHOLD * there:
+            return EVICTION_INTERVAL_S
+        return SLOW_EVICTION_INTERVAL_S if there > LARGE_ZONE_SIZE else math.inf

@@ -18,7 +18,7 @@ from control.events import reference
 from control.views import Deployment, ReplicaSet
 from steersman._shared.annotations import ROLLBACK, ROLLED_BACK
 
-KEPT: Final = 10  # how many names of failed ReplicaSets are noted; the same as the number of revisions kept
+MAX_FAILED_NAMES: Final = 10  # how many names of failed ReplicaSets are noted; the same as the number of revisions kept
 
 
 def target(deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> ReplicaSet | None:
@@ -42,7 +42,7 @@ def target(deployment: Deployment, new: ReplicaSet | None, old: Sequence[Replica
 def go_back(deployment: Deployment, new: ReplicaSet, to: ReplicaSet, plan: Plan) -> None:
     """Put an older template in the place of the one that failed."""
     about, number = reference(deployment), rollout.revision(to.metadata.annotations)
-    failed = ",".join((*_failed(deployment), new.name)[-KEPT:])
+    failed = ",".join((*_failed(deployment), new.name)[-MAX_FAILED_NAMES:])
     patch: list[dict[str, Any]] = [
         {"op": "test", "path": "/metadata/uid", "value": deployment.uid},
         {"op": "replace", "path": "/spec/template", "value": rollout.template_document(to.spec.template)},

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from control.ingress.gateway.listeners import Entry, Labels, admits
+from control.ingress.gateway.listeners import Labels, ListenerState, admits
 from control.ingress.gateway.references import Problem
 from control.ingress.gateway.views import GROUP, AnyRoute, ParentReference, TCPRoute, UDPRoute
 from control.ingress.rules import ALL
@@ -14,7 +14,7 @@ Owner = tuple[str, str]  # kind and "namespace/name" of a Gateway or ListenerSet
 
 
 @dataclass(frozen=True, slots=True)
-class Attached:
+class RouteAttachment:
     """A route at one of its parents.
 
     Attributes:
@@ -23,11 +23,13 @@ class Attached:
     """
 
     parent: ParentReference
-    listeners: tuple[tuple[Entry, tuple[str, ...]], ...]
+    listeners: tuple[tuple[ListenerState, tuple[str, ...]], ...]
     problem: Problem | None = None
 
 
-def attach(route: AnyRoute, owners: Mapping[Owner, Sequence[Entry]], labels: Labels) -> Iterator[Attached]:
+def attach(
+    route: AnyRoute, owners: Mapping[Owner, Sequence[ListenerState]], labels: Labels
+) -> Iterator[RouteAttachment]:
     """The route at each parent that is ours; the listeners count it."""
     for parent in route.spec.parent_refs:
         owner = parent.kind, f"{parent.namespace or route.namespace}/{parent.name}"
@@ -36,16 +38,16 @@ def attach(route: AnyRoute, owners: Mapping[Owner, Sequence[Entry]], labels: Lab
         try:
             found = tuple(_reached(route, parent, owners[owner], labels))
         except Problem as problem:
-            yield Attached(parent, (), problem)
+            yield RouteAttachment(parent, (), problem)
             continue
         for entry, _ in found:
             entry.routes.add(f"{route.KIND}/{route.key}")
-        yield Attached(parent, found)
+        yield RouteAttachment(parent, found)
 
 
 def _reached(
-    route: AnyRoute, parent: ParentReference, entries: Iterable[Entry], labels: Labels
-) -> list[tuple[Entry, tuple[str, ...]]]:
+    route: AnyRoute, parent: ParentReference, entries: Iterable[ListenerState], labels: Labels
+) -> list[tuple[ListenerState, tuple[str, ...]]]:
     """Raises Problem."""
     named = [
         entry

@@ -22,7 +22,13 @@ KINDS: Final[Mapping[str, tuple[str, ...]]] = {  # protocol -> the kinds of its 
     "TCP": ("TCPRoute",),
     "UDP": ("UDPRoute",),
 }
-CARRIES: Final = {"HTTP": "http", "HTTPS": "tls", "TLS": "tls", "TCP": "tcp", "UDP": "udp"}  # what a port is then for
+PORT_PROTOCOLS: Final = {
+    "HTTP": "http",
+    "HTTPS": "tls",
+    "TLS": "tls",
+    "TCP": "tcp",
+    "UDP": "udp",
+}  # what a port is then for
 # Ports that the cluster itself needs on its hosts: SSH, DNS, the control plane's, the agent's.
 RESERVED: Final = frozenset((22, 53, 6443, 7443, 7444, 7445, 8472, 9100, 10250))
 
@@ -31,7 +37,7 @@ Labels = Mapping[str, Mapping[str, str]]  # of namespaces
 
 
 @dataclass(slots=True)
-class Entry:
+class ListenerState:
     """A listener, and what was found about it.
 
     Attributes:
@@ -101,10 +107,12 @@ def _resolved(problem: Problem | None) -> Condition:
     return condition("ResolvedRefs", False, problem.reason, problem.message)
 
 
-def examine(gateway: Gateway, sets: Iterable[ListenerSet], references: References, claims: Claims) -> list[Entry]:
+def examine(
+    gateway: Gateway, sets: Iterable[ListenerSet], references: References, claims: Claims
+) -> list[ListenerState]:
     """The listeners of a Gateway and of its ListenerSets. What they need of the ports is added to `claims`."""
     everybody: list[Gateway | ListenerSet] = [gateway, *sets]
-    entries = [Entry(owner, gateway, one) for owner in everybody for one in owner.spec.listeners]
+    entries = [ListenerState(owner, gateway, one) for owner in everybody for one in owner.spec.listeners]
     for number, entry in enumerate(entries):
         _validate(entry, references)
         for earlier in entries[:number]:
@@ -119,7 +127,7 @@ def examine(gateway: Gateway, sets: Iterable[ListenerSet], references: Reference
     return entries
 
 
-def _validate(entry: Entry, references: References) -> None:
+def _validate(entry: ListenerState, references: References) -> None:
     listener = entry.listener
     possible = KINDS.get(listener.protocol)
     if possible is None:
@@ -151,20 +159,20 @@ def _validate(entry: Entry, references: References) -> None:
         )
 
 
-def _conflict(earlier: Entry, later: Entry) -> Problem | None:
+def _conflict(earlier: ListenerState, later: ListenerState) -> Problem | None:
     a, b = earlier.listener, later.listener
     if a.port != b.port or earlier.transport != later.transport or earlier.refused or earlier.conflict:
         return None
-    if CARRIES.get(a.protocol) != CARRIES.get(b.protocol):
+    if PORT_PROTOCOLS.get(a.protocol) != PORT_PROTOCOLS.get(b.protocol):
         return Problem("ProtocolConflict", f"listener {a.name} already uses port {a.port} for {a.protocol}")
     if a.hostname == b.hostname:
         return Problem("HostnameConflict", f"listener {a.name} already uses port {a.port} with the same hostname")
     return None
 
 
-def _claim(entry: Entry, claims: Claims) -> None:
+def _claim(entry: ListenerState, claims: Claims) -> None:
     """Take a listener's port, or find that it is taken: by another Gateway or by Ingresses."""
-    place, carries = (entry.transport, entry.listener.port), CARRIES[entry.listener.protocol]
+    place, carries = (entry.transport, entry.listener.port), PORT_PROTOCOLS[entry.listener.protocol]
     if entry.listener.port in RESERVED:
         entry.refused = Problem("PortUnavailable", f"port {entry.listener.port} is reserved on the cluster's hosts")
     elif place in claims and (claims[place] != carries or carries in ("tcp", "udp")):

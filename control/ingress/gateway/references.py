@@ -23,7 +23,7 @@ from steersman.types import ConfigMap, Secret, Service
 from steersman.types.proxy import Backend, BackendTLS
 
 CERTIFICATE, KEY, AUTHORITY = "tls.crt", "tls.key", "ca.crt"
-NOWHERE: Final = Backend()  # requests for it are answered by 500
+INVALID_BACKEND: Final = Backend()  # requests for it are answered by 500
 
 Lookup = Callable[[str, str], Any]
 
@@ -83,7 +83,7 @@ class References:
         try:
             tls = self._tls(key, port.name)
         except Problem:  # which the policy's own status reports; nothing is sent to a server that cannot be verified
-            return replace(NOWHERE, weight=ref.weight)
+            return replace(INVALID_BACKEND, weight=ref.weight)
         return Backend(service=key, port=str(ref.port), weight=ref.weight, tls=tls)
 
     def _tls(self, service: str, port: str) -> BackendTLS | None:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from control.ingress.annotations import IDLE_S
 from control.ingress.expressions import Expressions
-from control.ingress.gateway.references import NOWHERE, Problem, References
+from control.ingress.gateway.references import INVALID_BACKEND, Problem, References
 from control.ingress.gateway.views import (
     BackendRef,
     CORSFilter,
@@ -43,8 +43,8 @@ from steersman.types.proxy import (
 )
 
 PATHS: Final = {"PathPrefix": "prefix", "Exact": "exact", "RegularExpression": "regex"}
-TEXTS: Final = {"Exact": "exact", "RegularExpression": "regex"}
-WHOLE: Final = 1_000_000
+MATCH_TYPES: Final = {"Exact": "exact", "RegularExpression": "regex"}
+PARTS_PER_MILLION: Final = 1_000_000
 
 
 @dataclass(slots=True)
@@ -109,7 +109,7 @@ def _backends(
             backend = references.backend(ref, kind, namespace)
         except Problem as problem:
             found.unresolved.append(problem)
-            yield replace(NOWHERE, weight=ref.weight)
+            yield replace(INVALID_BACKEND, weight=ref.weight)
             continue
         request, response = None, None
         for one in ref.filters:
@@ -146,7 +146,7 @@ def _matches(matches: Iterable[HTTPRouteMatch | GRPCRouteMatch]) -> Iterator[Req
 
 
 def _text(match: ValueMatch, *, lower: bool = False) -> TextMatch:
-    return TextMatch(name=match.name.lower() if lower else match.name, value=match.value, kind=TEXTS[match.type])
+    return TextMatch(name=match.name.lower() if lower else match.name, value=match.value, kind=MATCH_TYPES[match.type])
 
 
 def _method(match: GRPCRouteMatch) -> PathMatch:
@@ -238,5 +238,10 @@ def _cors(spec: CORSFilter) -> CrossOrigin:
 
 def _mirror(spec: MirrorFilter, backend: Backend) -> Mirror:
     if spec.fraction is not None:
-        return Mirror(backend=backend, per_million=WHOLE * spec.fraction.numerator // spec.fraction.denominator)
-    return Mirror(backend=backend, per_million=WHOLE if spec.percent is None else WHOLE // 100 * spec.percent)
+        return Mirror(
+            backend=backend, per_million=PARTS_PER_MILLION * spec.fraction.numerator // spec.fraction.denominator
+        )
+    return Mirror(
+        backend=backend,
+        per_million=PARTS_PER_MILLION if spec.percent is None else PARTS_PER_MILLION // 100 * spec.percent,
+    )

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from control.ingress.gateway.attachment import Attached
+from control.ingress.gateway.attachment import RouteAttachment
 from control.ingress.gateway.listeners import Labels
 from control.ingress.gateway.references import Lookup, Problem
 from control.ingress.gateway.views import GRPCRoute, HTTPRoute, ParentReference
@@ -20,15 +20,17 @@ from steersman.types import Service
 from steersman.types.proxy import Backend, Route
 
 
-def attach(route: HTTPRoute | GRPCRoute, lookup: Lookup, labels: Labels) -> Iterator[tuple[Attached, tuple[str, ...]]]:
+def attach(
+    route: HTTPRoute | GRPCRoute, lookup: Lookup, labels: Labels
+) -> Iterator[tuple[RouteAttachment, tuple[str, ...]]]:
     """The route at each Service that it names, and the tables that it belongs to there."""
     for parent in route.spec.parent_refs:
         if (parent.group, parent.kind) != ("", "Service"):
             continue
         try:
-            yield Attached(parent, ()), tuple(_tables(route, parent, lookup, labels))
+            yield RouteAttachment(parent, ()), tuple(_tables(route, parent, lookup, labels))
         except Problem as problem:
-            yield Attached(parent, (), problem), ()
+            yield RouteAttachment(parent, (), problem), ()
 
 
 def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Lookup, labels: Labels) -> list[str]:

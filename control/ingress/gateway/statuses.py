@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from control.ingress.gateway.attachment import Attached
+from control.ingress.gateway.attachment import RouteAttachment
 from control.ingress.gateway.conditions import condition, dated, same
-from control.ingress.gateway.listeners import Entry
+from control.ingress.gateway.listeners import ListenerState
 from control.ingress.gateway.references import Problem, References, resolved
 from control.ingress.gateway.routes import Rules
 from control.ingress.gateway.views import (
@@ -59,7 +59,7 @@ LISTS: Final = ("parents", "ancestors")  # which controllers share
 Status = tuple[GatewayObject, dict[str, Any]]
 
 
-def _accepted(entries: Sequence[Entry]) -> list[Condition]:
+def _accepted(entries: Sequence[ListenerState]) -> list[Condition]:
     """The condition Accepted for the owner of these listeners."""
     served = [entry for entry in entries if entry.serves]
     names = ", ".join(entry.listener.name for entry in entries if not entry.serves)
@@ -73,7 +73,7 @@ def _accepted(entries: Sequence[Entry]) -> list[Condition]:
 
 def gateway_status(
     gateway: Gateway,
-    entries: Sequence[Entry],
+    entries: Sequence[ListenerState],
     sets: Iterable[tuple[ListenerSet, Problem | None]],
     addresses: tuple[str, ...],
 ) -> dict[str, Any]:
@@ -107,7 +107,7 @@ def gateway_status(
     }
 
 
-def set_status(entries: Sequence[Entry] | None, problem: Problem | None) -> dict[str, Any]:
+def set_status(entries: Sequence[ListenerState] | None, problem: Problem | None) -> dict[str, Any]:
     if problem is not None or entries is None:
         reason, message = (problem.reason, problem.message) if problem is not None else ("Pending", "")
         conditions = [condition(kind, False, reason, message) for kind in ("Accepted", "Programmed")]
@@ -128,7 +128,7 @@ def class_status() -> dict[str, Any]:
 # --- the statuses of what attaches ----------------------------------------------------------------------------------
 
 
-def route_status(attached: Iterable[Attached], rules: Rules) -> dict[str, Any]:
+def route_status(attached: Iterable[RouteAttachment], rules: Rules) -> dict[str, Any]:
     """Our entries of `parents`; `changed` joins them with others'."""
     parents = []
     for one in attached:

@@ -10,8 +10,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from control.ingress.gateway import routes, services
-from control.ingress.gateway.attachment import Attached, Owner, attach
-from control.ingress.gateway.listeners import Claims, Entry, Labels, admits, by_gateway, examine, ordered
+from control.ingress.gateway.attachment import Owner, RouteAttachment, attach
+from control.ingress.gateway.listeners import Claims, Labels, ListenerState, admits, by_gateway, examine, ordered
 from control.ingress.gateway.references import Lookup, Problem, References, by_service
 from control.ingress.gateway.statuses import (
     CONTROLLER,
@@ -44,7 +44,7 @@ log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class World:
+class GatewayInputs:
     """The input of a translation.
 
     Attributes:
@@ -86,7 +86,7 @@ class Translator:
     def __init__(self) -> None:
         self._rules: dict[str, _CachedRules] = {}
 
-    def translate(self, world: World, now: str) -> Outcome:
+    def translate(self, world: GatewayInputs, now: str) -> Outcome:
         """Everything as it is now."""
         outcome = Outcome()
         classes = {one.name for one in world.all(GatewayClass) if one.spec.controller_name == CONTROLLER}
@@ -160,7 +160,9 @@ def _cached_rules(held: _CachedRules | None, route: HTTPRoute | GRPCRoute, refer
     return _CachedRules(route, context, seen, routes.translate(route, References(lookup, *context)))
 
 
-def _place(route: HTTPRoute | GRPCRoute, attached: Iterable[Attached], rules: routes.Rules, outcome: Outcome) -> None:
+def _place(
+    route: HTTPRoute | GRPCRoute, attached: Iterable[RouteAttachment], rules: routes.Rules, outcome: Outcome
+) -> None:
     """Put a route's rules into the tables of the listeners that it reaches, once in each."""
     places = {
         (f"{'https' if entry.terminates else 'http'}-{entry.listener.port}", domain): None
@@ -185,7 +187,7 @@ def _at_port(route: Route, port: int) -> Route:
     return replace(route, redirect=replace(redirect, port=port))
 
 
-def _note_users(route: AnyRoute, attached: Iterable[Attached], users: dict[str, set[str]]) -> None:
+def _note_users(route: AnyRoute, attached: Iterable[RouteAttachment], users: dict[str, set[str]]) -> None:
     """Whose routes lead to which Services: the ancestors of policies about them."""
     gateways = {entry.gateway.key for one in attached for entry, _ in one.listeners}
     for ref in (ref for rule in route.spec.rules for ref in rule.backend_refs):
@@ -201,7 +203,7 @@ class _PassthroughRoutes:
         self._outcome = outcome
         self._taken: set[tuple[str, int, str]] = set()
 
-    def place(self, route: TLSRoute | TCPRoute | UDPRoute, attached: Iterable[Attached]) -> routes.Rules:
+    def place(self, route: TLSRoute | TCPRoute | UDPRoute, attached: Iterable[RouteAttachment]) -> routes.Rules:
         found = routes.Rules()
         backends = []
         for ref in (ref for rule in route.spec.rules[:1] for ref in rule.backend_refs):
@@ -216,7 +218,7 @@ class _PassthroughRoutes:
                     self._open(entry, domains, served)
         return found
 
-    def _open(self, entry: Entry, domains: Iterable[str], backends: tuple[Backend, ...]) -> None:
+    def _open(self, entry: ListenerState, domains: Iterable[str], backends: tuple[Backend, ...]) -> None:
         chains = []
         for domain in domains:
             place = entry.transport, entry.listener.port, domain
@@ -238,7 +240,7 @@ class _PassthroughRoutes:
             self._outcome.ports.append(port)
 
 
-def _http_ports(entry: Entry) -> Iterator[Port]:
+def _http_ports(entry: ListenerState) -> Iterator[Port]:
     listener = entry.listener
     if not entry.serves or listener.protocol not in ("HTTP", "HTTPS"):
         return
@@ -257,10 +259,10 @@ def _http_ports(entry: Entry) -> Iterator[Port]:
 
 
 def _owners(
-    gateways: Iterable[Gateway], world: World, references: References
-) -> tuple[dict[Owner, list[Entry]], list[tuple[ListenerSet, Problem | None]]]:
+    gateways: Iterable[Gateway], world: GatewayInputs, references: References
+) -> tuple[dict[Owner, list[ListenerState]], list[tuple[ListenerSet, Problem | None]]]:
     """The listeners by owner, and the ListenerSets of our Gateways with why one may not have any."""
-    owners: dict[Owner, list[Entry]] = {}
+    owners: dict[Owner, list[ListenerState]] = {}
     found: list[tuple[ListenerSet, Problem | None]] = []
     by_parent: dict[str, list[ListenerSet]] = {}
     for key, one in by_gateway(world.all(ListenerSet)):

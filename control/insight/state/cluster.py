@@ -374,7 +374,7 @@ CERTIFICATE_REQUESTS: Final = KindFamilies(
     ),
 )
 
-EVERY: Final = (
+ALL_KINDS: Final = (
     NODES,
     NAMESPACES,
     SERVICES,

@@ -23,7 +23,7 @@ from control.insight.state.pods import PODS
 log = logging.getLogger(__name__)
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
-EVERY: Final[tuple[KindFamilies, ...]] = (PODS, *workloads.EVERY, *cluster.EVERY)
+ALL_KINDS: Final[tuple[KindFamilies, ...]] = (PODS, *workloads.ALL_KINDS, *cluster.ALL_KINDS)
 # Documents rendered at once, some milliseconds; between portions other threads get the interpreter.
 BATCH_SIZE: Final = 100
 CACHE_TTL_S: Final = 600.0  # without a request; a Prometheus asks every minute or more often
@@ -59,7 +59,7 @@ class Collector:
         self,
         present: Callable[[str], Sequence[Stored]],
         revision: Callable[[], int],
-        kinds: Sequence[KindFamilies] = EVERY,
+        kinds: Sequence[KindFamilies] = ALL_KINDS,
     ) -> None:
         self._present = present
         self._revision = revision

@@ -296,7 +296,7 @@ BUDGETS: Final = KindFamilies(
     ),
 )
 
-EVERY: Final = (
+ALL_KINDS: Final = (
     DEPLOYMENTS,
     REPLICA_SETS,
     REPLICATION_CONTROLLERS,

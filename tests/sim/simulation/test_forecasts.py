@@ -17,7 +17,7 @@ import pytest
 
 from control.api.simulations import Start, chunks_of
 from control.identity import MASTERS, Caller
-from control.simulation.cluster import BY_THE_CLOCK, SimulatedCluster
+from control.simulation.cluster import TIME_DRIVEN_CONTROLLERS, SimulatedCluster
 from control.simulation.forecast import forecast
 from control.simulation.loop import SimulatedLoop
 from control.simulation.process import Simulation
@@ -142,7 +142,7 @@ def test_what_is_foretold_is_what_happens(seed: int) -> None:
     others += [quota(dice)] if dice.random() < 0.3 else []
 
     async def made() -> SimulatedCluster:
-        cluster = SimulatedCluster(seed, clock=clock, without=BY_THE_CLOCK)
+        cluster = SimulatedCluster(seed, clock=clock, without=TIME_DRIVEN_CONTROLLERS)
         await cluster.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
         await cluster.start()
         for name in dice.sample(names, len(names)):

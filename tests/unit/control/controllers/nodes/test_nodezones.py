@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from control.controllers.nodes.nodezones import EVERY_S, RARELY_S, Zones
+from control.controllers.nodes.nodezones import EVICTION_INTERVAL_S, SLOW_EVICTION_INTERVAL_S, Zones
 from steersman.types import Node
 
 
@@ -26,11 +26,11 @@ def zones(**counts: tuple[int, int]) -> Zones:
     ("counts", "turns"),
     [
         ({"a": (1, 3)}, [0.0]),
-        ({"a": (2, 3)}, [0.0, EVERY_S]),  # few: whatever their share
-        ({"a": (3, 10)}, [0.0, EVERY_S, 2 * EVERY_S]),
+        ({"a": (2, 3)}, [0.0, EVICTION_INTERVAL_S]),  # few: whatever their share
+        ({"a": (3, 10)}, [0.0, EVICTION_INTERVAL_S, 2 * EVICTION_INTERVAL_S]),
         ({"a": (6, 10)}, [math.inf] * 6),
-        ({"a": (40, 60)}, [0.0, RARELY_S, 2 * RARELY_S]),
-        ({"a": (3, 3), "b": (0, 3)}, [0.0, EVERY_S, 2 * EVERY_S]),  # a zone without power
+        ({"a": (40, 60)}, [0.0, SLOW_EVICTION_INTERVAL_S, 2 * SLOW_EVICTION_INTERVAL_S]),
+        ({"a": (3, 3), "b": (0, 3)}, [0.0, EVICTION_INTERVAL_S, 2 * EVICTION_INTERVAL_S]),  # a zone without power
         ({"a": (1, 1)}, [math.inf]),  # more likely our fault than everybody's
         ({"a": (3, 3), "b": (2, 2)}, [math.inf] * 3),
     ],
@@ -42,7 +42,11 @@ def test_turns_come_slowly_or_not_at_all_when_many_nodes_are_lost(counts: Any, t
 
 def test_a_node_keeps_its_turn_until_it_is_back() -> None:
     found = zones(a=(2, 9))
-    assert [found.turn("a0", 0.0), found.turn("a1", 0.0), found.turn("a1", 4.0)] == [0.0, EVERY_S, EVERY_S - 4]
+    assert [found.turn("a0", 0.0), found.turn("a1", 0.0), found.turn("a1", 4.0)] == [
+        0.0,
+        EVICTION_INTERVAL_S,
+        EVICTION_INTERVAL_S - 4,
+    ]
     found.note(node("a1", "a"), ready=True)
     found.note(node("a1", "a"), ready=False)
     assert found.turn("a1", 100.0) == 0.0

@@ -9,7 +9,7 @@ import msgspec
 import yaml
 
 from control.ingress import rules
-from control.ingress.gateway.translation import Translator, World
+from control.ingress.gateway.translation import GatewayInputs, Translator
 from control.ingress.gateway.views import KINDS, GatewayObject
 from control.ingress.ports import merged
 from steersman.types import ConfigMap, Secret, Service
@@ -67,7 +67,7 @@ class Cluster:
         held = {(kind.KIND, one.key): one for kind, objects in self.objects.items() for one in objects}
         labels = {"default": {"team": "a"}, "elsewhere": {"team": "b"}}
         gateway = {kind: objects for kind, objects in self.objects.items() if issubclass(kind, GatewayObject)}
-        world = World(gateway, lambda kind, key: held.get((kind, key)), labels, addresses, claims or {})
+        world = GatewayInputs(gateway, lambda kind, key: held.get((kind, key)), labels, addresses, claims or {})
         self.outcome = Translator().translate(world, "2026-02-02T00:00:00Z")
         self.ports = {(port.protocol, port.number): port for port in merged(self.outcome.ports)}
         self.tables = {name: rules.table(members) for name, members in self.outcome.tables.items()}

@@ -192,6 +192,6 @@ async def test_an_odd_object_costs_its_own_lines_alone() -> None:
 
 
 def test_no_name_is_exported_by_two_kinds() -> None:
-    names = [family.name for described in collector.EVERY for family in described.families]
+    names = [family.name for described in collector.ALL_KINDS for family in described.families]
     assert len(names) == len(set(names))
     assert len(names) > 150
