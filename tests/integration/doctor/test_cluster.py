@@ -27,7 +27,8 @@ CLIENT_ONLY = f"""
 import sys
 sys.modules.update(dict.fromkeys(["cryptography", "aiohttp", "steersman_servers", "lab", "node", "net", "control"]))
 from steersman._doctor import cluster, endpoints
-from steersman.cli import doctor, main
+from steersman.cli import main
+from steersman.cli.admin import doctor
 doctor.entry_points = lambda **_: ()
 cluster.STATUS_TIMEOUT_S = endpoints.TIMEOUT_S = {PATIENCE_S}
 main.main()

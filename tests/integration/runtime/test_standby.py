@@ -17,7 +17,7 @@ from tests.patience import PATIENCE_S, wait_until
 AGENT = """
 import signal, sys
 from pathlib import Path
-from node.runtime import standby
+from node.runtime.stdio import standby
 
 standby.lock(Path(sys.argv[1]))
 standby.start(Path(sys.argv[1]))
