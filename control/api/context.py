@@ -26,9 +26,7 @@ if TYPE_CHECKING:
     from control.api.selection import Selection
     from control.api.virtual import SubresourceAction, Virtual
 
-PERMISSION_GRANTING_GROUPS: Final = frozenset(
-    (certificates.GROUP, rbac.GROUP)
-)  # groups with kinds that hand out rights
+PERMISSION_GRANTING_GROUPS: Final = frozenset((certificates.GROUP, rbac.GROUP))
 CACHED_NAMESPACES: Final = 10_000  # above this the cache is cleared, which also drops deleted ones
 
 INDEXED_AT_ONCE = 200  # objects: about 2 ms

@@ -27,9 +27,8 @@ log = logging.getLogger("control.clock")
 STEP_S: Final = 2.0  # what time daemons correct by steps now and then, and does no harm
 DRIFT: Final = 0.001  # seconds a second: twice the fastest that kernels slew a clock
 CHECK_INTERVAL_S: Final = 0.05  # between looks at the machine's clock: hundreds of writes are given a time in it
-ACCEPT_JUMP_AFTER_S: Final = (
-    300.0  # long enough to set a clock right again; certificates and tokens forgive five minutes
-)
+# long enough to set a clock right again; certificates and tokens forgive five minutes
+ACCEPT_JUMP_AFTER_S: Final = 300.0
 
 
 class Source(Clock, Protocol):

@@ -15,9 +15,8 @@ import math
 WRITES_IN_TURN = 3  # candidate's vote, voter's vote, first entry
 DECAY_FACTOR = 0.9  # per sync: after some twenty quick ones a slow one is forgotten
 FORGET_LATE = 0.98  # per tick: the pause of a member that starts is forgotten in seconds, also when nothing is written
-MAX_TIMEOUT_FACTOR = (
-    10  # times the configured time-out: beyond, a disk is down rather than slow, and must not hold the others up
-)
+# times the configured time-out: beyond, a disk is down rather than slow, and must not hold the others up
+MAX_TIMEOUT_FACTOR = 10
 # A large state counts as a slow disk: its leader has longer pauses, and a new one takes a minute to read it. From 85 MiB on this
 # stretches time-outs, by a second for each 170 MiB.
 STATE_BYTES_PER_S = 512 << 20

@@ -13,9 +13,8 @@ OPERATIONS_MAX: Final = 10_000  # of one JSON patch: Kubernetes' limit
 INDEX_DIGITS_MAX: Final = 9  # more than any list's length has
 # Bytes that "copy" operations of one patch may add, which could double at each step.
 COPIED_MAX: Final = 2 * DOCUMENT_LIMIT
-SAFE_PATH_DEPTH: Final = (
-    10  # parts of a path: operations above this level cannot build on each other to nest without end
-)
+# parts of a path: operations above this level cannot build on each other to nest without end
+SAFE_PATH_DEPTH: Final = 10
 
 
 class PatchError(ValueError):

@@ -73,9 +73,8 @@ from steersman.clock import Clock, Entropy
 GIB = 1 << 30
 QUOTA_BYTES = 2 * GIB  # of live keys and values: all of it is in memory, and a snapshot of it must fit the disk twice
 PROGRESS_S = 5.0  # how often idle watchers learn the newest revision: bookmarks stay this fresh, at one wake-up
-PRUNE_THRESHOLD = (
-    1_000  # undecrypted values before those that history forgot are looked for, and again at twice what is left
-)
+# undecrypted values before those that history forgot are looked for, and again at twice what is left
+PRUNE_THRESHOLD = 1_000
 REFRESH_KEYS = 500  # index work per slice of an idle moment: about 2 ms of the event loop
 
 

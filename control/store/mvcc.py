@@ -48,9 +48,8 @@ from control.store.keys import SortedKeys
 MIB = 1 << 20
 # What a version costs beside its key and value: structs, tuple, dictionary and list slots (measured).
 VERSION_BYTES = 400
-TRIM_THRESHOLD = (
-    4096  # forgotten slots at the head of the list of changes before they are cut off: amortises moving the rest
-)
+# forgotten slots at the head of the list of changes before they are cut off: amortises moving the rest
+TRIM_THRESHOLD = 4096
 
 
 Encrypt = Callable[[str, bytes], bytes]  # key, value -> what is written

@@ -21,9 +21,8 @@ from control.store import snapshot
 
 ORIGIN: Final = "/cluster/origin"
 MEMBERS: Final = "/cluster/members/"  # addresses of the old members: the new ones announce themselves
-REVISION_GAP: Final = (
-    1_000_000_000  # revisions: more than a cluster writes in a year at 30 a second, nothing of 63 bits
-)
+# revisions: more than a cluster writes in a year at 30 a second, nothing of 63 bits
+REVISION_GAP: Final = 1_000_000_000
 ACTOR: Final = "system:recovery"
 
 

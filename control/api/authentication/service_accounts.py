@@ -37,9 +37,8 @@ DEFAULT_LIFE_S: Final = 3600
 # A deleted object's tokens stay valid this long after its grace period, so that it can clean up.
 MARGIN_S: Final = 60.0
 SKEW_S: Final = 30.0  # clocks of hosts may differ
-TOKEN_CACHE_SIZE: Final = (
-    4_096  # cached tokens; above this the cache is cleared, which costs one verification per token
-)
+# cached tokens; above this the cache is cleared, which costs one verification per token
+TOKEN_CACHE_SIZE: Final = 4_096
 
 BOUND_OBJECT_CLAIMS: Final[Mapping[str, tuple[str, str]]] = {  # claim -> store prefix, whether namespaced
     "pod": ("/core/pods/", "namespaced"),

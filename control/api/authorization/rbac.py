@@ -30,9 +30,8 @@ from control.registry.kinds.rbac import CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, GR
 from control.store.interface import Event, Store, Watch
 
 PREFIX: Final = f"/{GROUP}/"  # of the store's keys of all four kinds
-CALLER_CACHE_SIZE: Final = (
-    10_000  # callers in the cache; above this it is cleared, and each caller's rules are collected again
-)
+# callers in the cache; above this it is cleared, and each caller's rules are collected again
+CALLER_CACHE_SIZE: Final = 10_000
 DECISION_CACHE_SIZE: Final = 5_000  # cached decisions per caller, cleared likewise
 
 Subject = tuple[str, str]  # "User" or "Group", and the name

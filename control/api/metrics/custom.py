@@ -35,9 +35,8 @@ if TYPE_CHECKING:
     from control.api.requestinfo import RequestInfo
 
 ALL: Final = "*"
-OBJECT_LISTER: Final = identity.member(
-    "measurements"
-)  # lists objects by their labels: the caller's right is to their metrics
+# Lists objects by their labels: the caller needs permission only for their metrics.
+OBJECT_LISTER: Final = identity.member("measurements")
 
 Document = dict[str, Any]
 

@@ -26,12 +26,7 @@ log = logging.getLogger("control.policies")
 
 FAILURES_MAX: Final = 3  # in a row
 AT_ONCE: Final = 8  # questions to different policies
-IMMUTABLE_METADATA: Final = (
-    "name",
-    "namespace",
-    "uid",
-    "resourceVersion",
-)  # of metadata: no policy changes what an object is
+IMMUTABLE_METADATA: Final = ("name", "namespace", "uid", "resourceVersion")
 Document = dict[str, Any]
 Function = Mapping[str, Any]
 

@@ -16,9 +16,8 @@ from steersman.frames import LENGTH, framed
 from steersman.policyworker import COMMAND
 
 START_S: Final = 5.0  # for Python itself and the file
-WALL_CLOCK_FACTOR: Final = (
-    10  # multiple of the limit allowed in wall-clock time: a process may be waiting, also for a processor
-)
+# multiple of the limit allowed in wall-clock time: a process may be waiting, also for a processor
+WALL_CLOCK_FACTOR: Final = 10
 USAGE_POLL_S: Final = 0.05  # between checks of a process's usage
 READ_BYTES: Final = 1 << 16
 TICKS: Final = os.sysconf("SC_CLK_TCK")

@@ -244,7 +244,7 @@ VOLUME_ATTACHMENTS = Resource(
         NAME,
         Column("Attacher", description="The driver that attaches the volume"),
         Column("PV", description="The PersistentVolume to attach"),
-        Column("Node", description="Where"),
+        Column("Node", description="The node that the volume is attached to"),
         Column("Attached", "boolean", "Whether the API is available"),
         AGE,
     ),

@@ -67,9 +67,8 @@ MAX_IN_FLIGHT: Final = 128  # transactions under way: etcd groups what comes tog
 MAX_TXN_BYTES: Final = 1_400_000  # etcd takes 1.5 MiB by default (--max-request-bytes), headers included
 # The quota of live keys and values; etcd's file may hold twice that by default, history and waste included.
 QUOTA_BYTES: Final = 1 << 30
-WRITE_TIMEOUT_S: Final = (
-    6.0  # a write waits this long for an etcd that elects or restarts; less than clients' time-outs
-)
+# a write waits this long for an etcd that elects or restarts; less than clients' time-outs
+WRITE_TIMEOUT_S: Final = 6.0
 CONFIRM_S: Final = 5.0  # likewise a barrier
 RETRY_S: Final = 0.1
 COMPACT_EVERY_S: Final = 60.0  # how often the leader has etcd forget what the mirror forgot
