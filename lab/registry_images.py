@@ -18,8 +18,8 @@ from lab.images import BuiltImage, File
 from lab.topology import LAB_REGISTRY, REGISTRY_ADDRESS, REGISTRY_PORT, LabError, Topology
 from steersman.config import ClusterConfig
 from steersman.errors import ApiError
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import Reference, parse
-from steersman.images.registry import Registry
 
 REGISTRY_START_S = 30.0  # it answers within a fraction of a second unless the machine is busy
 BUSYBOX_TAGS = ("latest", "1.36")
@@ -136,7 +136,7 @@ def push_missing(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> li
     left = REGISTRY_START_S
     while True:
         try:
-            with Registry.of(cluster) as registry:
+            with ClusterRegistry.of(cluster) as registry:
                 return [name for name, image in wanted.items() if _push_if_absent(registry, parse(name), image)]
         except ApiError as error:  # there may be no leader just now
             left -= 0.1
@@ -145,7 +145,7 @@ def push_missing(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> li
             time.sleep(0.1)
 
 
-def _push_if_absent(registry: Registry, name: Reference, image: BuiltImage) -> bool:
+def _push_if_absent(registry: ClusterRegistry, name: Reference, image: BuiltImage) -> bool:
     """Push an image unless the name is taken, perhaps by an image of the user's; returns whether it was pushed."""
     try:
         _, digest, _ = registry.manifest(name)

@@ -36,8 +36,8 @@ from steersman._shared.networkpolicies import (
     LAST_PORT,
     Block,
     Group,
+    ParsedNetworkPolicy,
     Party,
-    Policy,
     Ports,
     evaluate,
     read,
@@ -58,7 +58,7 @@ class NetworkPolicies:
     def __init__(self) -> None:
         self.doubtful = False  # whether open connections may have become forbidden since the last check
         self._view = PolicyView()
-        self._policies: dict[str, Policy] = {}
+        self._policies: dict[str, ParsedNetworkPolicy] = {}
         self._sets: dict[str, str] = {}  # definitions, by name
         self._groups: dict[Group, str] = {}  # the set of each
         self._named: dict[NamedPort, str] = {}  # likewise
@@ -190,7 +190,7 @@ class NetworkPolicies:
 class PolicySnapshot:
     """What is known of policies and pods at one point in time."""
 
-    policies: tuple[Policy, ...]
+    policies: tuple[ParsedNetworkPolicy, ...]
     parties: Mapping[str, Party]  # by address
     local: frozenset[str]
     labels: Mapping[str, Mapping[str, str]]  # by namespace
@@ -224,7 +224,7 @@ class PolicySnapshot:
 # --- rules ----------------------------------------------------------------------------------------------------------------
 
 
-def policy_rules(policy: Policy) -> Rules:
+def policy_rules(policy: ParsedNetworkPolicy) -> Rules:
     """The chains that accept what a policy allows, by direction."""
     return Rules(
         {
@@ -239,7 +239,7 @@ def policy_rules(policy: Policy) -> Rules:
     )
 
 
-def policy_chain(policy: Policy, direction: str) -> str:
+def policy_chain(policy: ParsedNetworkPolicy, direction: str) -> str:
     return unique_name(f"allow-{direction.lower()}", policy.key)
 
 
@@ -253,7 +253,7 @@ def port_set(protocol: str, name: str) -> str:
     return unique_name("ports", protocol, name)
 
 
-def named_ports(policy: Policy) -> set[NamedPort]:
+def named_ports(policy: ParsedNetworkPolicy) -> set[NamedPort]:
     """The ports that a policy calls by their names."""
     ports = (port for rules in policy.rules.values() for rule in rules for port in rule.ports or ())
     return {(port.protocol, port.name) for port in ports if port.name}

@@ -15,7 +15,7 @@ from msgspec import field
 
 from steersman._shared.labels import ZONE_LABEL
 from steersman._shared.localvolumes import node_of
-from steersman._shared.networkpolicies import NOBODY, Policy, read
+from steersman._shared.networkpolicies import NOBODY, ParsedNetworkPolicy, read
 from steersman.references import claim_names, config_map_names, secret_names
 from steersman.types import KubeObject, Node, Pod
 from steersman.types.core import NodeAddress
@@ -110,7 +110,7 @@ class NetworkPolicyDocument(Document, frozen=True):
     KIND: ClassVar[str] = NetworkPolicy.KIND
     PLURAL: ClassVar[str] = NetworkPolicy.PLURAL
 
-    policy: Policy = field(default_factory=lambda: Policy("", NOBODY))
+    policy: ParsedNetworkPolicy = field(default_factory=lambda: ParsedNetworkPolicy("", NOBODY))
 
     @classmethod
     def decode(cls, data: bytes | str) -> Self:

@@ -14,7 +14,7 @@ from typing import Final
 from control.sessions.documents import NamespaceDocument, NetworkPolicyDocument, PodDocument
 from control.sessions.published import PodPeerDocument, document
 from steersman import Cache
-from steersman._shared.networkpolicies import Group, Policy
+from steersman._shared.networkpolicies import Group, ParsedNetworkPolicy
 
 KINDS: Final = (NetworkPolicyDocument.KIND, PodPeerDocument.KIND)
 
@@ -35,7 +35,7 @@ class PolicyScope:
         self._pods = pods
         self._namespaces = namespaces
         self._notify = notify
-        self._policies: dict[str, dict[str, Policy]] = {}  # by namespace and key
+        self._policies: dict[str, dict[str, ParsedNetworkPolicy]] = {}  # by namespace and key
         self._nodes: dict[str, Counter[str]] = {}  # by policy: how many pods it selects on each node
         self._selecting: dict[str, tuple[str, frozenset[str]]] = {}  # by pod: its node, and the policies that select it
         self._needs: dict[str, Counter[Group]] = {}  # by node: how many of its policies name each group
@@ -143,7 +143,7 @@ class PolicyScope:
 
     # --- counting ---
 
-    def _name(self, policy: Policy, step: int) -> None:
+    def _name(self, policy: ParsedNetworkPolicy, step: int) -> None:
         """A policy that names groups was added or removed."""
         for group in policy.groups:
             self._users[group] += step

@@ -118,6 +118,7 @@ class Cache(Generic[K]):
 
     @property
     def is_synced(self) -> bool:
+        """Whether the initial list has been loaded."""
         return self._synced.is_set()
 
     async def synced(self) -> None:

@@ -169,6 +169,7 @@ class AsyncClient:
         await self.close()
 
     async def close(self) -> None:
+        """Close the connections."""
         await self.transport.close()
 
     async def _objects(self, method: str, request: Any, timeout: float, *, idempotent: bool = True) -> Any:

@@ -87,6 +87,11 @@ def renamed_names(module: str, **names: str) -> Callable[[str], Any]:
     return _RenamedNames(module, names)
 
 
+def warn_moved_module(old: str, new: str) -> None:
+    """Warn the importer of a released module that has a new name."""
+    warnings.warn(f"{old} is deprecated: use {new} instead", DeprecationWarning, stacklevel=3)
+
+
 def warn_internal_module(module: str) -> None:
     """Warn the importer of a released module that now lives in `steersman._shared`."""
     message = f"{module} is deprecated: it is internal to Steersman's servers, and gains no new features"

@@ -194,10 +194,12 @@ def _quoted(resource: str, group: str) -> str:
 
 
 def not_found(resource: str, name: str, *, group: str = "") -> ApiError:
+    """A NotFound error for an object."""
     return ApiError("NotFound", f'{_quoted(resource, group)} "{name}" not found', group=group, kind=resource, name=name)
 
 
 def already_exists(resource: str, name: str, *, group: str = "") -> ApiError:
+    """An AlreadyExists error for an object."""
     return ApiError(
         "AlreadyExists", f'{_quoted(resource, group)} "{name}" already exists', group=group, kind=resource, name=name
     )
@@ -224,21 +226,26 @@ def invalid(kind: str, name: str, causes: Iterable[Cause], *, group: str = "") -
 
 
 def bad_request(message: str) -> ApiError:
+    """A BadRequest error."""
     return ApiError("BadRequest", message)
 
 
 def forbidden(resource: str, name: str, why: str, *, group: str = "") -> ApiError:
+    """A Forbidden error for an object, or for a whole resource if `name` is empty."""
     label = f'{_quoted(resource, group)} "{name}"' if name else _quoted(resource, group)
     return ApiError("Forbidden", f"{label} is forbidden: {why}", group=group, kind=resource, name=name)
 
 
 def expired(message: str, *, continue_token: str = "") -> ApiError:
+    """An Expired error, for a revision that has been compacted."""
     return ApiError("Expired", message, continue_token=continue_token)
 
 
 def unavailable(message: str, *, retry_after: int = 1) -> ApiError:
+    """A ServiceUnavailable error. The request can be retried."""
     return ApiError("ServiceUnavailable", message, retry_after=retry_after)
 
 
 def too_large(message: str) -> ApiError:
+    """A RequestEntityTooLarge error."""
     return ApiError("RequestEntityTooLarge", message)

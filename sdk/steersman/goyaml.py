@@ -34,7 +34,7 @@ _WORDS: Final[dict[str, Any]] = {
 _INTEGER: Final = re.compile(r"([-+]?)(?:0[xX]([0-9a-fA-F]+)|0[bB]([01]+)|0[oO]?([0-7]+)|(0|[1-9][0-9]*))")
 _BASES: Final = (16, 2, 8, 10)
 _FLOAT: Final = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
-_LONGEST: Final = 70  # characters in a 64-bit integer, in any base
+_MAX_INTEGER_LENGTH: Final = 70  # characters in a 64-bit integer, in any base
 
 
 class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
@@ -53,9 +53,9 @@ class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mis
         self._depth += 1
         self._nodes += 1
         if self._depth > _DEPTH_LIMIT + 1:  # scalars are one level below the deepest collection
-            raise _fault(parent, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
+            raise _error_at(parent, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
         if self._nodes > self._node_limit:
-            raise _fault(parent, f"more than {self._node_limit} keys and values: split it into several objects")
+            raise _error_at(parent, f"more than {self._node_limit} keys and values: split it into several objects")
 
     def ascend_resolver(self) -> None:
         self._depth -= 1
@@ -99,13 +99,13 @@ def load(text: str) -> Any:
 
 def number(text: str) -> int | float:
     """A number of JSON's form as Kubernetes keeps it: an integer where it has no fraction and fits 64 bits."""
-    value: int | float = int(text) if len(text) <= _LONGEST and text.lstrip("-").isdecimal() else float(text)
+    value: int | float = int(text) if len(text) <= _MAX_INTEGER_LENGTH and text.lstrip("-").isdecimal() else float(text)
     if not math.isfinite(value):
-        raise YamlTextError(f"the number {text[:_LONGEST]} is too large: quote it if it is a string")
-    return _kept(value)
+        raise YamlTextError(f"the number {text[:_MAX_INTEGER_LENGTH]} is too large: quote it if it is a string")
+    return _integer_if_whole(value)
 
 
-def _kept(value: float) -> int | float:
+def _integer_if_whole(value: float) -> int | float:
     if -(2**63) <= value < 2**63 and value == int(value):
         return int(value)
     return float(value)
@@ -114,7 +114,7 @@ def _kept(value: float) -> int | float:
 def plain(text: str) -> Any:
     """The value of an unquoted scalar."""
     value = _resolved(text)
-    return _kept(value) if isinstance(value, float) and math.isfinite(value) else value
+    return _integer_if_whole(value) if isinstance(value, float) and math.isfinite(value) else value
 
 
 def _resolved(text: str) -> Any:
@@ -126,7 +126,7 @@ def _resolved(text: str) -> Any:
         digits = text.replace("_", "")
     elif first in "+-0123456789":
         digits = text.replace("_", "")
-        if len(digits) <= _LONGEST and (found := _INTEGER.fullmatch(digits)):
+        if len(digits) <= _MAX_INTEGER_LENGTH and (found := _INTEGER.fullmatch(digits)):
             sign, *bases = found.groups()
             value = next(int(one, base) for one, base in zip(bases, _BASES, strict=True) if one)
             value = -value if sign == "-" else value
@@ -146,23 +146,23 @@ def scalar(node: Any) -> Any:
         return text
     if tag == _PLAIN:
         value = plain(text)
-    elif tag in _WANTED:
+    elif tag in _TYPES_BY_TAG:
         value = plain(text)
-        if not isinstance(value, _WANTED[tag]):
-            raise _fault(node, f"{text!r} is not a valid !!{tag.removeprefix(_TAG)}")
+        if not isinstance(value, _TYPES_BY_TAG[tag]):
+            raise _error_at(node, f"{text!r} is not a valid !!{tag.removeprefix(_TAG)}")
     elif tag == f"{_TAG}binary":
         try:
             return base64.b64decode("".join(text.split()), validate=True).decode(errors="replace")
         except ValueError:
-            raise _fault(node, "a !!binary value must be base64") from None
+            raise _error_at(node, "a !!binary value must be base64") from None
     else:
         return text
     if isinstance(value, float) and not math.isfinite(value):
-        raise _fault(node, f"the number {text} cannot be represented in JSON: quote it if it is a string")
+        raise _error_at(node, f"the number {text} cannot be represented in JSON: quote it if it is a string")
     return value
 
 
-_WANTED: Final[dict[str, Any]] = {
+_TYPES_BY_TAG: Final[dict[str, Any]] = {
     f"{_TAG}int": int,
     f"{_TAG}float": int | float,
     f"{_TAG}bool": bool,
@@ -173,7 +173,7 @@ _WANTED: Final[dict[str, Any]] = {
 def key(node: Any) -> str:
     """The key that a node stands for: a string, as in JSON. Raises YamlTextError."""
     if not isinstance(node, yaml.ScalarNode):
-        raise _fault(
+        raise _error_at(
             node,
             "a key must be a string. If this is a template with {{ }}, render it first, for example with `helm "
             "template`",
@@ -181,14 +181,14 @@ def key(node: Any) -> str:
     if node.tag != _PLAIN:
         return str(node.value)
     if node.value[:1] in BLANKS and node.value:
-        raise _fault(node, BLANKS[node.value[0]])
+        raise _error_at(node, BLANKS[node.value[0]])
     if node.value[:1] in CURLY_QUOTES and node.value:
-        raise _fault(node, f'typographic quotes are not valid YAML quotes: replace {node.value[0]} with "')
+        raise _error_at(node, f'typographic quotes are not valid YAML quotes: replace {node.value[0]} with "')
     value = _resolved(node.value)
     if isinstance(value, str):
         return value
     if value is None:
-        raise _fault(node, f"a key cannot be {node.value or 'empty'}: quote it")
+        raise _error_at(node, f"a key cannot be {node.value or 'empty'}: quote it")
     if isinstance(value, bool):
         return str(value).lower()
     return str(value) if isinstance(value, int) else _float_key(value)
@@ -201,7 +201,7 @@ def _float_key(value: float) -> str:
     return next((text for n in range(17) if float(text := f"{value:.{n}e}") == value), str(value))
 
 
-def _fault(node: Any, why: str) -> YamlTextError:
+def _error_at(node: Any, why: str) -> YamlTextError:
     """An error at a node's place."""
     return YamlTextError(f"line {node.start_mark.line + 1}, column {node.start_mark.column + 1}: {why}")
 
@@ -224,10 +224,10 @@ class _Values:
         if isinstance(node, yaml.ScalarNode):
             return scalar(node), len(node.value) + 3, 0
         if id(node) in self._open:
-            raise _fault(node, "recursive alias: this value contains itself")
+            raise _error_at(node, "recursive alias: this value contains itself")
         made = self._made.get(id(node))
         if depth + (made[2] if made else 1) > _DEPTH_LIMIT:
-            raise _fault(node, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
+            raise _error_at(node, f"nested too deeply: the limit is {_DEPTH_LIMIT} levels")
         if made is None:
             self._open.add(id(node))
             make = self._sequence if isinstance(node, yaml.SequenceNode) else self._mapping
@@ -253,7 +253,7 @@ class _Values:
             if name_node.tag == MERGE:
                 for one in reversed(value if isinstance(value, list) else [value]):
                     if not isinstance(one, dict):
-                        raise _fault(
+                        raise _error_at(
                             value_node, "the value of a merge key (<<) must be a mapping or a list of mappings"
                         )
                     result |= one
@@ -267,10 +267,10 @@ class _Values:
 
     def _sum(self, node: Any, total: int) -> int:
         if total > self._room:
-            raise _fault(node, f"its aliases expand to more than {_ALIAS_LIMIT >> 20} MiB")
+            raise _error_at(node, f"its aliases expand to more than {_ALIAS_LIMIT >> 20} MiB")
         return total
 
     def _twice(self, node: Any, name: str) -> None:
         if self._repeated is None:
-            raise _fault(node, f"duplicate key {name!r}")
+            raise _error_at(node, f"duplicate key {name!r}")
         self._repeated.append(f"line {node.start_mark.line + 1}: duplicate key {name!r}; the last value is used")

@@ -20,13 +20,14 @@ from contextlib import suppress
 from typing import IO, Any, Final
 
 from steersman import frames, policies
+from steersman.deprecation import renamed_names
 
 NOBODY: Final = 65534
 OPEN_FILES: Final = 32
 CLONE_NEWNET: Final = 0x40000000
 PR_SET_NO_NEW_PRIVS: Final = 38
 COMMAND: Final = (sys.executable, "-I", "-m", "steersman.policyworker")
-SHOWN: Final = 3  # frames of a traceback
+TRACEBACK_FRAMES: Final = 3  # frames of a traceback
 
 
 def main() -> None:
@@ -38,12 +39,12 @@ def main() -> None:
     if start is None:
         return
     _confine(start["memory"])
-    write_frame(answers, _answered(lambda: _load(start["name"], start["source"])))
+    write_frame(answers, _result_or_error(lambda: _load(start["name"], start["source"])))
     while (question := read_frame(source)) is not None:
-        write_frame(answers, _answered(lambda question=question: _ask(question)))  # type: ignore[misc]
+        write_frame(answers, _result_or_error(lambda question=question: _call_function(question)))  # type: ignore[misc]
 
 
-def _answered(work: Callable[[], Any]) -> dict[str, Any]:
+def _result_or_error(work: Callable[[], Any]) -> dict[str, Any]:
     """The function's result, or its error and the place in the file."""
     try:
         return {"result": work()}
@@ -51,7 +52,7 @@ def _answered(work: Callable[[], Any]) -> dict[str, Any]:
         return {"error": "it exceeded its memory limit"}
     except Exception as error:
         places = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename.startswith("policy ")]
-        where = ", ".join(f"line {frame.lineno} in {frame.name}" for frame in places[-SHOWN:])
+        where = ", ".join(f"line {frame.lineno} in {frame.name}" for frame in places[-TRACEBACK_FRAMES:])
         return {"error": f"{type(error).__name__}: {error}{f' ({where})' if where else ''}"}
 
 
@@ -62,7 +63,7 @@ def _load(name: str, text: str) -> list[dict[str, Any]]:
     return [function.described() for function, _ in policies.FUNCTIONS.values()]
 
 
-def _ask(question: dict[str, Any]) -> Any:
+def _call_function(question: dict[str, Any]) -> Any:
     function, call = policies.FUNCTIONS[question["function"]]
     match function.role:
         case "validate" | "mutate":
@@ -131,3 +132,6 @@ def write_frame(stream: IO[bytes], value: Any) -> None:
 if __name__ == "__main__":
     # As the module that policies import, not as another copy of it.
     main()
+
+
+__getattr__ = renamed_names(__name__, SHOWN="TRACEBACK_FRAMES")

@@ -26,6 +26,7 @@ class Requirement:
     values: frozenset[str] = frozenset()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
+        """Whether the labels satisfy this requirement."""
         value = labels.get(self.key)
         match self.operator:
             case "=" | "in":
@@ -61,6 +62,7 @@ class Selector:
     requirements: tuple[Requirement, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
+        """Whether the labels satisfy all requirements."""
         return all(requirement.matches(labels) for requirement in self.requirements)
 
     def equalities(self) -> dict[str, str]:

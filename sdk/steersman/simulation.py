@@ -91,7 +91,7 @@ class SimulatedTransport:
         idempotent: bool = True,  # noqa: ARG002 - nothing is repeated here
     ) -> Any:
         if service != "Objects":
-            _not_here(service, method)
+            _raise_unsupported(service, method)
         call = pb.SimulationRequest.Call(method=method, request=request.SerializeToString())
         answer = (await self.ask(pb.SimulationRequest(call=call))).answer
         return GetMessageClass(METHODS[method].output_type).FromString(answer)
@@ -101,7 +101,7 @@ class SimulatedTransport:
         changes any more.
         """
         if (service, method) != ("Objects", "Watch"):
-            _not_here(service, method)
+            _raise_unsupported(service, method)
         resumed = objects.WatchRequest()
         resumed.CopyFrom(request)
         while True:
@@ -110,13 +110,13 @@ class SimulatedTransport:
             yield response
 
     def duplex(self, service: str, method: str) -> Duplex:
-        _not_here(service, method)
+        _raise_unsupported(service, method)
 
     async def close(self) -> None:
         """The context ends the copy."""
 
 
-def _not_here(service: str, method: str) -> NoReturn:
+def _raise_unsupported(service: str, method: str) -> NoReturn:
     raise ApiError(
         "MethodNotAllowed", f"{service}.{method} is not available in a simulation: only objects can be read and written"
     )

@@ -105,6 +105,7 @@ class Client:
     @overload
     def get(self, kind: str, name: str, namespace: str | None = ..., **options: Any) -> Document: ...
     def get(self, kind: Any, name: str, namespace: str | None = None, **options: Any) -> Any:
+        """Read one object."""
         return self._run(self._client.get(kind, name, namespace, **options))
 
     @overload
@@ -112,9 +113,11 @@ class Client:
     @overload
     def list(self, kind: str, namespace: str | None = ..., **options: Any) -> ObjectList[Document]: ...
     def list(self, kind: Any, namespace: str | None = "", **options: Any) -> ObjectList[Any]:
+        """List the objects of one kind in a namespace, or in all namespaces."""
         return self._run(self._client.list(kind, namespace, **options))
 
     def watch(self, kind: type[KubeObject] | str, namespace: str = "", **options: Any) -> Iterator[WatchEvent[Any]]:
+        """Iterate over the changes to objects of one kind."""
         return self._iterate(self._client.watch(kind, namespace, **options))
 
     def wait(
@@ -146,53 +149,67 @@ class Client:
             raise TimeoutError(f"{kind.KIND} {name!r} did not meet the condition within {timeout:g} s") from None
 
     def kinds(self) -> Sequence[pb.KindInfo]:
+        """List the kinds that the cluster serves."""
         return self._run(self._client.kinds())
 
     def history(
         self, kind: type[KubeObject] | str, name: str, namespace: str | None = None, **options: Any
     ) -> pb.HistoryResponse:
+        """List the writes to an object, newest first."""
         return self._run(self._client.history(kind, name, namespace, **options))
 
     def moment(self, at: str = "", **options: Any) -> pb.MomentResponse:
+        """Return the revision at a point in time, and the oldest readable revision."""
         return self._run(self._client.moment(at, **options))
 
     def why(self, kind: type[KubeObject] | str, name: str, namespace: str | None = None, **options: Any) -> Answer:
+        """Explain an object's state, or why it does not exist."""
         return self._run(self._client.why(kind, name, namespace, **options))
 
     def changes(self, namespace: str = "", **options: Any) -> Sequence[Finding]:
+        """List recent changes made by users, newest first."""
         return self._run(self._client.changes(namespace, **options))
 
     def trace(self, change: pb.ChangeName, **options: Any) -> Trace:
+        """Return the timeline of a change, from the write until its containers were ready."""
         return self._run(self._client.trace(change, **options))
 
     def undo(self, change: pb.ChangeName, **options: Any) -> Undoing:
+        """Revert a change."""
         return self._run(self._client.undo(change, **options))
 
     def table(self, request: pb.ListRequest) -> Document:
+        """List objects as a meta.k8s.io/v1 Table."""
         return self._run(self._client.table(request))
 
     # --- writes ---
 
     def create(self, obj: KubeObject | Document, **options: Any) -> Any:
+        """Create an object, and return it as stored."""
         return self._run(self._client.create(obj, **options))
 
     def update(self, obj: KubeObject | Document, **options: Any) -> Any:
+        """Replace an object, and return it as stored."""
         return self._run(self._client.update(obj, **options))
 
     def apply(self, manifest: str | bytes | Document | Iterable[Any], **options: Any) -> Sequence[WriteResult]:
+        """Create or update the objects in a manifest. Failures are returned as results, unless `check=True`."""
         return self._run(self._client.apply(manifest, **options))
 
     def patch(
         self, kind: type[KubeObject] | str, name: str, patch: Any, namespace: str | None = None, **options: Any
     ) -> Any:
+        """Patch an object, and return it as stored."""
         return self._run(self._client.patch(kind, name, patch, namespace, **options))
 
     def delete(
         self, kind: type[KubeObject] | str, name: str, namespace: str | None = None, **options: Any
     ) -> WriteResult:
+        """Delete an object."""
         return self._run(self._client.delete(kind, name, namespace, **options))
 
     def batch(self, writes: Sequence[Any], **options: Any) -> Sequence[WriteResult]:
+        """Send many independent writes in one request."""
         return self._run(self._client.batch(writes, **options))
 
     # --- streams and the cluster ---
@@ -225,27 +242,35 @@ class Client:
         return self._run(streams.copy_from(self._client, pod, source, target, **options))
 
     def cluster_status(self, **options: Any) -> cluster_pb2.ClusterStatus:
+        """Return the control plane's members, leader, Raft term and revision."""
         return self._run(self._client.cluster_status(**options))
 
     def sync_members(self) -> Sequence[str]:
+        """Use the cluster's current members instead of the configured ones, and return their addresses."""
         return self._run(self._client.sync_members())
 
     def members(self) -> cluster_pb2.MembersResponse:
+        """List the members with their health and replication progress."""
         return self._run(self._client.members())
 
     def add_member(self, name: str, raft_address: str) -> cluster_pb2.MembersResponse:
+        """Add a learner with the Raft address host:port."""
         return self._run(self._client.add_member(name, raft_address))
 
     def promote_member(self, name: str) -> cluster_pb2.MembersResponse:
+        """Promote a learner to a voter."""
         return self._run(self._client.promote_member(name))
 
     def remove_member(self, name: str) -> cluster_pb2.MembersResponse:
+        """Remove a member from the control plane."""
         return self._run(self._client.remove_member(name))
 
     def transfer_leader(self, name: str) -> cluster_pb2.ClusterStatus:
+        """Transfer leadership to a member."""
         return self._run(self._client.transfer_leader(name))
 
     def create_join_token(self, **options: Any) -> cluster_pb2.JoinToken:
+        """Create a token that nodes can use to join the cluster."""
         return self._run(self._client.create_join_token(**options))
 
 

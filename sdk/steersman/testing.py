@@ -20,13 +20,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from steersman.client import AsyncClient
+from steersman.deprecation import renamed_names
 from steersman.errors import ApiError
 from steersman.frames import read_frame, write_frame
 from steersman.simulation import SimulatedTransport
 from steersman.sync import Client
 from steersman.v1 import simulation_pb2 as pb
 
-BEGINS: Final = "2026-01-01T00:00:00Z"
+START_TIME: Final = "2026-01-01T00:00:00Z"
 
 
 class SimulatedCluster:
@@ -72,7 +73,7 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
         assert process.stdin is not None
         assert process.stdout is not None
         caller = {"user": "test", "groups": ["system:masters"]}
-        start = {"caller": caller, "now": BEGINS, "revision": 0, "nodes": nodes}
+        start = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes}
         for frame in (json.dumps(start).encode(), b""):
             write_frame(process.stdin, frame)
         process.stdin.flush()
@@ -90,10 +91,10 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
 
 
 def _apply(cluster: SimulatedCluster, file: Path) -> None:
-    from steersman.cli.insight.policy import described  # noqa: PLC0415 - only for tests of policies
+    from steersman.cli.insight.policy import policy_functions  # noqa: PLC0415 - only for tests of policies
 
     name, source = file.stem.replace("_", "-").lower(), file.read_text(encoding="utf-8")
-    spec = {"source": source, "functions": described(name, source)}
+    spec = {"source": source, "functions": policy_functions(name, source)}
     document = {"apiVersion": "steersman.io/v1", "kind": "PythonPolicy", "metadata": {"name": name}, "spec": spec}
     cluster.client.apply(document, check=True)
 
@@ -124,3 +125,6 @@ class _Pipes:
 
     def cancel(self) -> None:
         self._process.kill()
+
+
+__getattr__ = renamed_names(__name__, BEGINS="START_TIME")

@@ -87,12 +87,17 @@ _STUBS: dict[str, Any] = {
 class Duplex(Protocol):
     """A bidirectional stream of frames."""
 
-    async def send(self, frame: Message) -> None: ...
+    async def send(self, frame: Message) -> None:
+        """Send a frame. Raises ApiError."""
+        ...
+
     async def receive(self) -> Any:
         """The next frame, or None at the end. Raises ApiError."""
         ...
 
-    def cancel(self) -> None: ...
+    def cancel(self) -> None:
+        """Cancel the stream."""
+        ...
 
 
 class Transport(Protocol):
@@ -114,9 +119,13 @@ class Transport(Protocol):
         """Make a call with a stream of responses. Raises ApiError, and never resumes by itself."""
         ...
 
-    def duplex(self, service: str, method: str) -> Duplex: ...
+    def duplex(self, service: str, method: str) -> Duplex:
+        """Open a bidirectional stream."""
+        ...
 
-    async def close(self) -> None: ...
+    async def close(self) -> None:
+        """Close all connections."""
+        ...
 
 
 class GrpcTransport:
@@ -258,7 +267,7 @@ class GrpcTransport:
                 problem = ApiError.from_rpc(error)
                 refused = any(key == DETAILS_KEY for key, _ in error.trailing_metadata() or ())
                 if not refused:
-                    problem = _unreached(problem, member, timeout)
+                    problem = _connection_error(problem, member, timeout)
                 if problem.reason in ("ServiceUnavailable", "Timeout"):
                     await self._next_member(member, channel)
                 if problem.reason == "Timeout" and idempotent and refusal is not None and left < timeout / 2:
@@ -285,7 +294,7 @@ class GrpcTransport:
             if problem.reason == "ServiceUnavailable":
                 await self._next_member(member, channel)
             if not any(key == DETAILS_KEY for key, _ in error.trailing_metadata() or ()):
-                problem = _unreached(problem, member, 0.0)
+                problem = _connection_error(problem, member, 0.0)
             raise problem from None
         finally:
             call.cancel()
@@ -308,7 +317,7 @@ def _never_sent(error: grpc.aio.AioRpcError) -> bool:
     return any(sign in text for sign in ("failed to connect", "connection refused", "handshake failed"))
 
 
-def _unreached(problem: ApiError, member: str, timeout: float) -> ApiError:
+def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiError:
     """A failure that did not come from a server, with the address and what to check."""
     if problem.reason == "Timeout" and timeout > 0:
         return ApiError("Timeout", f"{member} did not respond within {timeout:g} s")

@@ -29,29 +29,31 @@ def entries() -> dict[str, Any]:
     for info in pkgutil.walk_packages(steersman.__path__, "steersman."):
         if not info.name.startswith(OTHERS) and "._" not in info.name:
             found[info.name] = "module"
-            module = _implementation(info.name)
-            found.update((key.replace(module.__name__, info.name, 1), value) for key, value in _module(module))
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore", DeprecationWarning)
+                found.update(_module(import_module(info.name)))
     return found
 
 
-def _implementation(name: str) -> ModuleType:
-    """A module, or for a deprecated one the internal module whose names it exports."""
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)
-        module = import_module(name)
-    moved = "warn_internal_module" in vars(module) and name != "steersman.deprecation"
-    return import_module(name.replace("steersman.", "steersman._shared.")) if moved else module
+def _home(module: ModuleType) -> str:
+    """Where a module's names are defined: for a deprecated module, in the module that it exports them from."""
+    if "warn_internal_module" in vars(module) and module.__name__ != "steersman.deprecation":
+        return module.__name__.replace("steersman.", "steersman._shared.")
+    return str(vars(module).get("_MOVED_TO", module.__name__))
 
 
 def _module(module: ModuleType) -> Iterator[tuple[str, str]]:
+    home = _home(module)
     renamed = getattr(vars(module).get("__getattr__"), "renamed", {})
     for name, value in {**vars(module), **{old: getattr(module, new) for old, new in renamed.items()}}.items():
         ours = getattr(value, "__module__", "").startswith("steersman")
         if name.startswith("_") or isinstance(value, ModuleType | TypeVar | ParamSpec) or not (ours or name.isupper()):
             continue
+        if home != module.__name__ and name in ("warn_internal_module", "warn_moved_module"):
+            continue
         key = f"{module.__name__}.{name}"
-        yield key, _description(value, module.__name__)
-        if inspect.isclass(value) and value.__module__ == module.__name__:
+        yield key, _description(value, home)
+        if inspect.isclass(value) and value.__module__ == home:
             yield from ((f"{key}.{member}", description) for member, description in _members(value))
 
 

@@ -91,12 +91,14 @@ steersman.compose: module
 steersman.compose.builds: module
 steersman.compose.builds.ApiError: steersman.errors.ApiError
 steersman.compose.builds.ClusterConfig: steersman.config.ClusterConfig
+steersman.compose.builds.ClusterRegistry: steersman.images.cluster_registry.ClusterRegistry
 steersman.compose.builds.Project: steersman.compose.project.Project
-steersman.compose.builds.Registry: steersman.images.registry.Registry
+steersman.compose.builds.Registry: steersman.images.cluster_registry.ClusterRegistry
 steersman.compose.builds.build_images: '(project, cluster, services, *, rebuild=False, say, anew=False)'
 steersman.compose.builds.digests: '(project, cluster)'
 steersman.compose.builds.image_of: steersman.compose.convert.image_of
 steersman.compose.builds.parse: steersman.images.reference.parse
+steersman.compose.builds.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.builds.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.compose.containers: module
 steersman.compose.containers.HEALTH_INTERVAL_S: value
@@ -110,6 +112,8 @@ steersman.compose.convert: module
 steersman.compose.convert.BUILT: value
 steersman.compose.convert.Conversion: 'class (namespace, shared, services, order, left_out, changed=())'
 steersman.compose.convert.Conversion.documents: property
+steersman.compose.convert.IMAGE_DIGEST_ANNOTATION: value
+steersman.compose.convert.JOB_RESTART_POLICIES: value
 steersman.compose.convert.Notes: steersman.compose.notes.Notes
 steersman.compose.convert.ONCE: value
 steersman.compose.convert.PROJECT: value
@@ -121,10 +125,12 @@ steersman.compose.convert.container: steersman.compose.containers.container
 steersman.compose.convert.convert: '(project, *, local, namespace='''', built=None)'
 steersman.compose.convert.image_of: '(project, name)'
 steersman.compose.convert.object_name: steersman.compose.storage.object_name
+steersman.compose.convert.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.convert.seconds: steersman.compose.containers.seconds
 steersman.compose.networking: module
 steersman.compose.networking.NETWORK: value
 steersman.compose.networking.by_name: '(name, service, linked, selector, labelled)'
+steersman.compose.networking.headless_services: '(name, service, linked, selector, labelled)'
 steersman.compose.networking.labels: (service)
 steersman.compose.networking.links: (project)
 steersman.compose.networking.names: '(name, service, linked=())'
@@ -132,12 +138,15 @@ steersman.compose.networking.object_name: steersman.compose.storage.object_name
 steersman.compose.networking.open_door: '(name, service, selector, labelled)'
 steersman.compose.networking.policies: '(project, labelled)'
 steersman.compose.networking.published: '(name, service, selector, labelled, *, local)'
+steersman.compose.networking.published_ports_policy: '(name, service, selector, labelled)'
+steersman.compose.networking.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.notes: module
 steersman.compose.notes.Notes: 'class (service, found=..., changed=...)'
 steersman.compose.notes.Notes.change: '(how, *path)'
 steersman.compose.notes.Notes.leave_out: '(why, *path)'
 steersman.compose.notes.Notes.unknown: '(given, known, *path)'
 steersman.compose.project: module
+steersman.compose.project.DEFAULT_FILE_NAMES: value
 steersman.compose.project.Project: 'class (name, document, files)'
 steersman.compose.project.Project.line: (*path)
 steersman.compose.project.Project.services: property
@@ -145,18 +154,25 @@ steersman.compose.project.ProjectError: callable
 steersman.compose.project.TIMEOUT_S: value
 steersman.compose.project.USUAL: value
 steersman.compose.project.load: '(files=(), *, name='''', profiles=(), env_files=())'
+steersman.compose.project.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.running: module
 steersman.compose.running.ApiError: steersman.errors.ApiError
 steersman.compose.running.AsyncClient: steersman.client.AsyncClient
 steersman.compose.running.BAD: value
 steersman.compose.running.Conversion: steersman.compose.convert.Conversion
+steersman.compose.running.FAILURE_REASONS: value
 steersman.compose.running.Job: steersman.types.batch.Job
 steersman.compose.running.KINDS: value
 steersman.compose.running.MANAGED_BY: value
+steersman.compose.running.MANAGER_NAME: value
 steersman.compose.running.OURS: value
 steersman.compose.running.PROJECT: value
 steersman.compose.running.Pod: steersman.types.core.Pod
 steersman.compose.running.Project: steersman.compose.project.Project
+steersman.compose.running.ProjectRunner: 'class (client, project, namespace, say)'
+steersman.compose.running.ProjectRunner.down: 'async (*, volumes)'
+steersman.compose.running.ProjectRunner.ready: 'async (services, timeout_s, *, ended=False)'
+steersman.compose.running.ProjectRunner.up: 'async (conversion, project, wanted, timeout_s)'
 steersman.compose.running.Running: 'class (client, project, namespace, say)'
 steersman.compose.running.Running.down: 'async (*, volumes)'
 steersman.compose.running.Running.ready: 'async (services, timeout_s, *, ended=False)'
@@ -164,6 +180,7 @@ steersman.compose.running.Running.up: 'async (conversion, project, wanted, timeo
 steersman.compose.running.SERVICE: value
 steersman.compose.running.StartError: callable
 steersman.compose.running.VOLUMES: value
+steersman.compose.running.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.scheduling: module
 steersman.compose.scheduling.Notes: steersman.compose.notes.Notes
 steersman.compose.scheduling.placement: '(service, selector, notes)'
@@ -171,7 +188,10 @@ steersman.compose.scheduling.protect_data: '(service, pod, selector, notes)'
 steersman.compose.scheduling.replicas: (service)
 steersman.compose.scheduling.strategy: '(service, *, keeps_data)'
 steersman.compose.storage: module
+steersman.compose.storage.DEFAULT_CLAIM_SIZE: value
 steersman.compose.storage.FILE: value
+steersman.compose.storage.FILE_KEY: value
+steersman.compose.storage.MAX_COPIED_FILE_BYTES: value
 steersman.compose.storage.Notes: steersman.compose.notes.Notes
 steersman.compose.storage.ProjectError: steersman.compose.project.ProjectError
 steersman.compose.storage.SIZE: value
@@ -181,6 +201,7 @@ steersman.compose.storage.Storage.claims: ()
 steersman.compose.storage.Storage.files: ()
 steersman.compose.storage.Storage.mount: '(name, service, notes)'
 steersman.compose.storage.object_name: (text)
+steersman.compose.storage.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.storage.replicas: steersman.compose.scheduling.replicas
 steersman.config: module
 steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''')'
@@ -204,6 +225,7 @@ steersman.deprecation.renamed: '(old, new)'
 steersman.deprecation.renamed_names: '(module, **names)'
 steersman.deprecation.renamed_parameters: (**names)
 steersman.deprecation.warn_internal_module: (module)
+steersman.deprecation.warn_moved_module: '(old, new)'
 steersman.errors: module
 steersman.errors.ApiError: 'class Exception (reason, message, *, code=0, group='''', kind='''', name='''', causes=(), retry_after=0, continue_token='''')'
 steersman.errors.ApiError.from_proto: (status)
@@ -288,14 +310,37 @@ steersman.images.buildah.Buildah: 'class (server, certificates, registries, clus
 steersman.images.buildah.Buildah.build: '(context, names, options, variables=None)'
 steersman.images.buildah.Buildah.give: (name)
 steersman.images.buildah.Buildah.pull: (name)
+steersman.images.buildah.Buildah.pull_from_cluster: (name)
 steersman.images.buildah.Buildah.push: '(name, to)'
+steersman.images.buildah.Buildah.push_to_cluster: (name)
 steersman.images.buildah.Buildah.take: (name)
 steersman.images.buildah.ClusterConfig: steersman.config.ClusterConfig
+steersman.images.buildah.ClusterRegistry: steersman.images.cluster_registry.ClusterRegistry
 steersman.images.buildah.REGISTRIES: value
 steersman.images.buildah.Reference: steersman.images.reference.Reference
 steersman.images.buildah.buildah: (cluster)
 steersman.images.buildah.ensure: (say)
+steersman.images.buildah.renamed: steersman.deprecation.renamed
 steersman.images.buildah.server_of: steersman.kubeconfig.server_of
+steersman.images.cluster_registry: module
+steersman.images.cluster_registry.ApiError: steersman.errors.ApiError
+steersman.images.cluster_registry.ClusterConfig: steersman.config.ClusterConfig
+steersman.images.cluster_registry.ClusterRegistry: 'class (server, tls)'
+steersman.images.cluster_registry.ClusterRegistry.__enter__: ()
+steersman.images.cluster_registry.ClusterRegistry.blob: '(image, digest)'
+steersman.images.cluster_registry.ClusterRegistry.has_blob: '(image, digest)'
+steersman.images.cluster_registry.ClusterRegistry.list: ()
+steersman.images.cluster_registry.ClusterRegistry.manifest: '(image, target='''')'
+steersman.images.cluster_registry.ClusterRegistry.of: (cluster)
+steersman.images.cluster_registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
+steersman.images.cluster_registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
+steersman.images.cluster_registry.ClusterRegistry.remove: (image)
+steersman.images.cluster_registry.ConfigError: steersman.config.ConfigError
+steersman.images.cluster_registry.MANIFESTS: value
+steersman.images.cluster_registry.READ_TIMEOUT_S: value
+steersman.images.cluster_registry.Reference: steersman.images.reference.Reference
+steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by)'
+steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
 steersman.images.packing.unpacked: (file)
@@ -310,9 +355,20 @@ steersman.images.reference.parse: (text)
 steersman.images.registry: module
 steersman.images.registry.ApiError: steersman.errors.ApiError
 steersman.images.registry.ClusterConfig: steersman.config.ClusterConfig
+steersman.images.registry.ClusterRegistry: 'class (server, tls)'
+steersman.images.registry.ClusterRegistry.__enter__: ()
+steersman.images.registry.ClusterRegistry.blob: '(image, digest)'
+steersman.images.registry.ClusterRegistry.has_blob: '(image, digest)'
+steersman.images.registry.ClusterRegistry.list: ()
+steersman.images.registry.ClusterRegistry.manifest: '(image, target='''')'
+steersman.images.registry.ClusterRegistry.of: (cluster)
+steersman.images.registry.ClusterRegistry.put_blob: '(image, digest, size, content)'
+steersman.images.registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
+steersman.images.registry.ClusterRegistry.remove: (image)
 steersman.images.registry.ConfigError: steersman.config.ConfigError
 steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by)'
 steersman.images.registry.MANIFESTS: value
+steersman.images.registry.READ_TIMEOUT_S: value
 steersman.images.registry.Reference: steersman.images.reference.Reference
 steersman.images.registry.Registry: 'class (server, tls)'
 steersman.images.registry.Registry.__enter__: ()
@@ -325,17 +381,20 @@ steersman.images.registry.Registry.put_blob: '(image, digest, size, content)'
 steersman.images.registry.Registry.put_manifest: '(image, media_type, data, target='''')'
 steersman.images.registry.Registry.remove: (image)
 steersman.images.registry.SILENT_S: value
+steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by)'
 steersman.images.registry.server_of: steersman.kubeconfig.server_of
 steersman.images.transfer: module
 steersman.images.transfer.Archive: steersman.images.archives.Archive
 steersman.images.transfer.ArchiveError: steersman.images.archives.ArchiveError
 steersman.images.transfer.ArchiveWriter: steersman.images.archives.ArchiveWriter
+steersman.images.transfer.ClusterRegistry: steersman.images.cluster_registry.ClusterRegistry
 steersman.images.transfer.INDEXES: value
 steersman.images.transfer.IO: typing.IO
 steersman.images.transfer.Image: steersman.images.archives.Image
 steersman.images.transfer.Reference: steersman.images.reference.Reference
-steersman.images.transfer.Registry: steersman.images.registry.Registry
+steersman.images.transfer.Registry: steersman.images.cluster_registry.ClusterRegistry
 steersman.images.transfer.load: '(archive, registry, names, say)'
+steersman.images.transfer.renamed_names: steersman.deprecation.renamed_names
 steersman.images.transfer.save: '(registry, names, out, say)'
 steersman.images.transfer.tag: '(registry, source, name)'
 steersman.intree: module
@@ -443,6 +502,9 @@ steersman.networkpolicies.NOTHING: value
 steersman.networkpolicies.NetworkPolicy: steersman.types.networking.NetworkPolicy
 steersman.networkpolicies.NetworkPolicyPeer: steersman.types.networking.NetworkPolicyPeer
 steersman.networkpolicies.NetworkPolicyPort: steersman.types.networking.NetworkPolicyPort
+steersman.networkpolicies.ParsedNetworkPolicy: 'class (key, subjects, rules=...)'
+steersman.networkpolicies.ParsedNetworkPolicy.groups: property
+steersman.networkpolicies.ParsedNetworkPolicy.names_ports: property
 steersman.networkpolicies.Party: 'class (address, pod='''', namespace='''', labels=..., ports=...)'
 steersman.networkpolicies.Policy: 'class (key, subjects, rules=...)'
 steersman.networkpolicies.Policy.groups: property
@@ -494,8 +556,10 @@ steersman.policyworker.NOBODY: value
 steersman.policyworker.OPEN_FILES: value
 steersman.policyworker.PR_SET_NO_NEW_PRIVS: value
 steersman.policyworker.SHOWN: value
+steersman.policyworker.TRACEBACK_FRAMES: value
 steersman.policyworker.main: ()
 steersman.policyworker.read_frame: (stream)
+steersman.policyworker.renamed_names: steersman.deprecation.renamed_names
 steersman.policyworker.write_frame: '(stream, value)'
 steersman.quantity: module
 steersman.quantity.ROUND_CEILING: value
@@ -635,12 +699,14 @@ steersman.testing.ApiError: steersman.errors.ApiError
 steersman.testing.AsyncClient: steersman.client.AsyncClient
 steersman.testing.BEGINS: value
 steersman.testing.Client: steersman.sync.Client
+steersman.testing.START_TIME: value
 steersman.testing.SimulatedCluster: class (process)
 steersman.testing.SimulatedCluster.kill_nodes: (*names)
 steersman.testing.SimulatedCluster.pause: (seconds)
 steersman.testing.SimulatedCluster.settle: ()
 steersman.testing.SimulatedTransport: steersman.simulation.SimulatedTransport
 steersman.testing.read_frame: steersman.frames.read_frame
+steersman.testing.renamed_names: steersman.deprecation.renamed_names
 steersman.testing.simulated_cluster: '(*, nodes=3, policies=())'
 steersman.testing.write_frame: steersman.frames.write_frame
 steersman.texts: module

@@ -87,7 +87,7 @@ def _between(view: View, client: Pod, service: Service, pods: Sequence[Pod]) -> 
 
 def _ingress_rules_for_port(
     view: View, pod: Pod, protocol: str, port: int
-) -> tuple[list[rules.Policy], list[rules.Rule]]:
+) -> tuple[list[rules.ParsedNetworkPolicy], list[rules.Rule]]:
     """The policies that keep others from a pod, and their rules that open a port of it."""
     selecting = [
         policy
@@ -99,7 +99,7 @@ def _ingress_rules_for_port(
     return selecting, [rule for rule in found if rules.opens(rule, protocol, port, _party(pod))]
 
 
-def _policies(view: View, namespace: str = "") -> list[rules.Policy]:
+def _policies(view: View, namespace: str = "") -> list[rules.ParsedNetworkPolicy]:
     return [rules.read(policy) for policy in view.list(NetworkPolicy, namespace)]
 
 

@@ -77,7 +77,7 @@ class Rule:
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class ParsedNetworkPolicy:
     """A parsed NetworkPolicy. `rules` has an entry for each direction that it covers."""
 
     key: str
@@ -100,7 +100,7 @@ class Policy:
         return any(port.name for rules in self.rules.values() for rule in rules for port in rule.ports or ())
 
 
-def read(policy: NetworkPolicy) -> Policy:
+def read(policy: NetworkPolicy) -> ParsedNetworkPolicy:
     """Parse a NetworkPolicy. Raises ValueError if it is invalid."""
     spec, namespace = policy.spec, policy.namespace
     # Without types it is about ingress, and about egress if there are rules for it.
@@ -110,7 +110,7 @@ def read(policy: NetworkPolicy) -> Policy:
         rules[INGRESS] = tuple(_rule(one.from_, one.ports, namespace) for one in spec.ingress)
     if EGRESS in types:
         rules[EGRESS] = tuple(_rule(one.to, one.ports, namespace) for one in spec.egress)
-    return Policy(policy.key, Group(from_label_selector(spec.pod_selector), namespace), rules)
+    return ParsedNetworkPolicy(policy.key, Group(from_label_selector(spec.pod_selector), namespace), rules)
 
 
 def _rule(peers: Iterable[NetworkPolicyPeer], ports: Iterable[NetworkPolicyPort], namespace: str) -> Rule:
@@ -181,7 +181,7 @@ class Decision:
 
 
 def decide(
-    policies: Collection[Policy],
+    policies: Collection[ParsedNetworkPolicy],
     source: Party,
     destination: Party,
     protocol: str,
@@ -203,7 +203,7 @@ def decide(
 
 
 def evaluate(
-    policies: Collection[Policy],
+    policies: Collection[ParsedNetworkPolicy],
     direction: str,
     subject: Party,
     other: Party,
@@ -217,7 +217,7 @@ def evaluate(
         if rules is None or not policy.subjects.holds(subject.namespace, subject.labels, labels_of):
             continue
         for number, rule in enumerate(rules):
-            if _names(rule, other, labels_of) and opens(rule, *at):
+            if _matches_peer(rule, other, labels_of) and opens(rule, *at):
                 return Decision(True, direction, policy.key, number)
         keeper = keeper or policy.key
     return Decision(False, direction, keeper) if keeper else Decision(True)
@@ -226,7 +226,7 @@ def evaluate(
 judge = deprecation.renamed("judge", evaluate)
 
 
-def _names(rule: Rule, other: Party, labels_of: NamespaceLabels) -> bool:
+def _matches_peer(rule: Rule, other: Party, labels_of: NamespaceLabels) -> bool:
     if rule.peers is None:
         return True
     return any(

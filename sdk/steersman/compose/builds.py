@@ -8,11 +8,11 @@ from typing import Any
 from steersman.compose.convert import image_of
 from steersman.compose.project import Project
 from steersman.config import ClusterConfig
-from steersman.deprecation import renamed_parameters
+from steersman.deprecation import renamed_names, renamed_parameters
 from steersman.errors import ApiError
 from steersman.images import buildah
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import parse
-from steersman.images.registry import Registry
 
 
 @renamed_parameters(anew="rebuild")
@@ -46,7 +46,7 @@ def build_images(
             names = [parse(image_of(project, name)), *map(parse, how.get("tags") or ())]
             builder.build(how["context"], names, _options(project, how), _secrets(project))
             for image in names:
-                builder.give(image)
+                builder.push_to_cluster(image)
     return [image_of(project, name) for name in wanted]
 
 
@@ -55,7 +55,7 @@ def digests(project: Project, cluster: ClusterConfig) -> dict[str, str]:
     replaced.
     """
     found = {}
-    with Registry.of(cluster) as registry:
+    with ClusterRegistry.of(cluster) as registry:
         for name in project.services:
             try:
                 found[name] = registry.manifest(parse(image_of(project, name)))[1]
@@ -94,3 +94,6 @@ def _secrets(project: Project) -> dict[str, str]:
 def _dockerfile(how: dict[str, Any]) -> str:
     named: str = how.get("dockerfile") or "Dockerfile"
     return named if named.startswith("/") else f"{how['context'].rstrip('/')}/{named}"
+
+
+__getattr__ = renamed_names(__name__, Registry="ClusterRegistry")

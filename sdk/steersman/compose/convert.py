@@ -20,17 +20,20 @@ from steersman.compose.containers import container, seconds
 from steersman.compose.notes import Notes
 from steersman.compose.project import Project
 from steersman.compose.storage import Storage, object_name
+from steersman.deprecation import renamed_names
 
 Document = dict[str, Any]
 
 PROJECT: Final = "compose.steersman.io/project"  # labels of everything that a project made
 SERVICE: Final = "compose.steersman.io/service"
-BUILT: Final = "compose.steersman.io/image"  # annotation of a pod: the contents of an image that was built here
+IMAGE_DIGEST_ANNOTATION: Final = (
+    "compose.steersman.io/image"  # annotation of a pod: the contents of an image that was built here
+)
 STOP_GRACE_S: Final = 10  # Docker's
-ONCE: Final = ("no", "on-failure")
+JOB_RESTART_POLICIES: Final = ("no", "on-failure")
 
 # What is understood here, or makes no difference in a cluster.
-_KNOWN: Final = frozenset(
+_SUPPORTED_KEYS: Final = frozenset(
     [
         "annotations",
         "attach",
@@ -129,21 +132,21 @@ def convert(project: Project, *, local: bool, namespace: str = "", built: dict[s
     storage.claims()
     storage.files()
     policies = networking.policies(project.document, labelled)
-    once, linked = _waited_for_to_end(project), networking.links(project.document)
+    once, linked = _one_shot_services(project), networking.links(project.document)
     services: dict[str, tuple[Document, ...]] = {}
     left_out: list[tuple[tuple[str, ...], str]] = []
     changed: list[tuple[tuple[str, ...], str]] = []
     for name, service in project.services.items():
         notes = Notes(name)
-        notes.unknown(service, _KNOWN)
+        notes.unknown(service, _SUPPORTED_KEYS)
         selector = {PROJECT: project.name, SERVICE: name}
-        objects = networking.by_name(name, service, linked.get(name, ()), selector, labelled)
+        objects = networking.headless_services(name, service, linked.get(name, ()), selector, labelled)
         objects += filter(None, (networking.published(name, service, selector, labelled, local=local),))
         if policies:
-            objects += filter(None, (networking.open_door(name, service, selector, labelled),))
+            objects += filter(None, (networking.published_ports_policy(name, service, selector, labelled),))
         template = _pod(project, name, service, storage, notes)
         if digest := (built or {}).get(name):
-            template["metadata"].setdefault("annotations", {})[BUILT] = digest
+            template["metadata"].setdefault("annotations", {})[IMAGE_DIGEST_ANNOTATION] = digest
         if _writes_data(template):
             scheduling.protect_data(service, template["spec"], selector, notes)
         objects.append(_workload(name, service, template, selector, labelled, once=name in once))
@@ -176,14 +179,14 @@ def _pod(project: Project, name: str, service: Document, storage: Storage, notes
         "terminationGracePeriodSeconds": seconds(service.get("stop_grace_period"), STOP_GRACE_S),
         **({"volumes": volumes} if volumes else {}),
         **scheduling.placement(service, {PROJECT: project.name, SERVICE: name}, notes),
-        **_surroundings(service, notes),
+        **_host_and_dns_settings(service, notes),
     }
     labels = {PROJECT: project.name, SERVICE: name, **networking.labels(service)}
     annotations = {str(key): str(value) for key, value in (service.get("labels") or {}).items()}
     return {"metadata": {"labels": labels, **({"annotations": annotations} if annotations else {})}, "spec": spec}
 
 
-def _surroundings(service: Document, notes: Notes) -> Document:
+def _host_and_dns_settings(service: Document, notes: Notes) -> Document:
     """What a pod's containers share, and what the host gives."""
     found: Document = {}
     for key, field in (("network_mode", "hostNetwork"), ("pid", "hostPID"), ("ipc", "hostIPC")):
@@ -222,7 +225,7 @@ def _workload(
     condition = (deploy.get("restart_policy") or {}).get("condition", "")
     restart = {"none": "no", "on-failure": "on-failure", "any": "always"}.get(condition, service.get("restart") or "")
     policy, _, tries = restart.partition(":")
-    if once or policy in ONCE or mode.endswith("-job"):
+    if once or policy in JOB_RESTART_POLICIES or mode.endswith("-job"):
         tries = tries or str((deploy.get("restart_policy") or {}).get("max_attempts") or "")
         template["spec"]["restartPolicy"] = "OnFailure" if policy == "on-failure" else "Never"
         job = labelled("batch/v1", "Job", object_name(name))
@@ -260,7 +263,7 @@ def _writes_data(template: Document) -> bool:
     return any(mount["name"] in lasting and not mount.get("readOnly") for mount in mounts)
 
 
-def _waited_for_to_end(project: Project) -> set[str]:
+def _one_shot_services(project: Project) -> set[str]:
     return {
         other
         for service in project.services.values()
@@ -282,3 +285,6 @@ def _ordered(project: Project) -> tuple[str, ...]:
     for name in project.services:
         add(name)
     return tuple(found)
+
+
+__getattr__ = renamed_names(__name__, ONCE="JOB_RESTART_POLICIES", BUILT="IMAGE_DIGEST_ANNOTATION")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from steersman.compose.storage import object_name
+from steersman.deprecation import renamed_names
 
 Document = dict[str, Any]
 Labelled = Callable[[str, str, str], Document]
@@ -32,7 +33,7 @@ def names(name: str, service: Document, linked: Iterable[str] = ()) -> list[str]
     return list(dict.fromkeys(object_name(one) for one in found if one))
 
 
-def by_name(
+def headless_services(
     name: str, service: Document, linked: Iterable[str], selector: Document, labelled: Labelled
 ) -> list[Document]:
     """A headless Service for each name: any port answers, as between Docker's containers, also before health checks pass."""
@@ -91,7 +92,7 @@ def policies(project: Document, labelled: Labelled) -> list[Document]:
     return made
 
 
-def open_door(name: str, service: Document, selector: Document, labelled: Labelled) -> Document | None:
+def published_ports_policy(name: str, service: Document, selector: Document, labelled: Labelled) -> Document | None:
     """The policy that admits all traffic to published ports; None: it has none."""
     ports = [
         {"port": int(port["target"]), "protocol": port.get("protocol", "tcp").upper()}
@@ -111,3 +112,6 @@ def open_door(name: str, service: Document, selector: Document, labelled: Labell
 def _internal(project: Document, used: Iterable[str]) -> set[str]:
     declared = project.get("networks") or {}
     return {network for network in used if (declared.get(network) or {}).get("internal")}
+
+
+__getattr__ = renamed_names(__name__, open_door="published_ports_policy", by_name="headless_services")

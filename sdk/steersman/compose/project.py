@@ -16,8 +16,9 @@ from typing import Any, Final
 import yaml
 
 from steersman.compose import _limits
+from steersman.deprecation import renamed_names
 
-USUAL: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
+DEFAULT_FILE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 TIMEOUT_S: Final = 60.0
 
 
@@ -40,6 +41,7 @@ class Project:
 
     @property
     def services(self) -> dict[str, dict[str, Any]]:
+        """The project's services, by name."""
         return self.document.get("services") or {}
 
     def line(self, *path: str) -> str:
@@ -78,7 +80,7 @@ def load(
     words += [word for profile in profiles for word in ("--profile", profile)]
     words += [word for file in env_files for word in ("--env-file", str(file))]
     words += ["--project-name", name] if name else []
-    for file in files or _found():
+    for file in files or _default_files():
         try:
             _limits.check_file(file)
         except ValueError as error:
@@ -97,7 +99,7 @@ def load(
         for one in held:
             if one["environment"] in variables:
                 one["content"] = variables[one["environment"]]
-    return Project(document["name"], document, tuple(files) or _found())
+    return Project(document["name"], document, tuple(files) or _default_files())
 
 
 def _run_compose(*words: str) -> str:
@@ -115,12 +117,12 @@ def _run_compose(*words: str) -> str:
     return done.stdout
 
 
-def _found() -> tuple[Path, ...]:
+def _default_files() -> tuple[Path, ...]:
     """The files that docker-compose finds by itself: in this folder or above it."""
     if os.environ.get("COMPOSE_FILE"):
         return tuple(map(Path, os.environ["COMPOSE_FILE"].split(os.environ.get("COMPOSE_PATH_SEPARATOR", os.pathsep))))
     for folder in (Path.cwd(), *Path.cwd().parents):
-        for usual in USUAL:
+        for usual in DEFAULT_FILE_NAMES:
             if (folder / usual).exists():
                 override = (
                     folder / f"{stem}.override{end}"
@@ -141,3 +143,6 @@ def _unescaped(value: Any) -> Any:
         case list():
             return [_unescaped(item) for item in value]
     return value
+
+
+__getattr__ = renamed_names(__name__, USUAL="DEFAULT_FILE_NAMES")

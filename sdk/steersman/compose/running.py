@@ -10,6 +10,7 @@ from steersman.client import AsyncClient
 from steersman.compose import _binds
 from steersman.compose.convert import PROJECT, SERVICE, Conversion
 from steersman.compose.project import Project
+from steersman.deprecation import renamed_names
 from steersman.errors import ApiError
 from steersman.types import Job, Pod
 
@@ -17,18 +18,24 @@ Document = dict[str, Any]
 Say = Callable[[str], None]
 
 MANAGED_BY: Final = "app.kubernetes.io/managed-by"  # label of a namespace that a project made
-OURS: Final = "steer-compose"
+MANAGER_NAME: Final = "steer-compose"
 # Kinds that a project may have, in the order in which they go; its volumes stay unless they are named.
 KINDS: Final = ("deployments", "daemonsets", "jobs", "services", "networkpolicies", "configmaps", "secrets")
 VOLUMES: Final = "persistentvolumeclaims"
-BAD: Final = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "CreateContainerConfigError", "CrashLoopBackOff")
+FAILURE_REASONS: Final = (
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "InvalidImageName",
+    "CreateContainerConfigError",
+    "CrashLoopBackOff",
+)
 
 
 class StartError(Exception):
     """A service doesn't start; the message says which and why."""
 
 
-class Running:
+class ProjectRunner:
     """Starts and removes one Compose project in one namespace."""
 
     def __init__(self, client: AsyncClient, project: str, namespace: str, say: Say) -> None:
@@ -68,7 +75,7 @@ class Running:
                 )
 
     async def _ensure_namespace(self) -> None:
-        metadata = {"name": self._namespace, "labels": {MANAGED_BY: OURS, PROJECT: self._project}}
+        metadata = {"name": self._namespace, "labels": {MANAGED_BY: MANAGER_NAME, PROJECT: self._project}}
         try:
             await self._client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
         except ApiError as error:
@@ -145,7 +152,7 @@ class Running:
         pods = (await self._client.list(Pod, self._namespace, labels=labels)).items
         if any(pod.deleting for pod in pods):
             return ""  # new pods may be waiting for these to stop
-        return next(filter(None, map(_trouble, pods)), "")
+        return next(filter(None, map(_failure_reason, pods)), "")
 
     # --- down ---
 
@@ -175,7 +182,7 @@ class Running:
             if error.reason == "NotFound":
                 return
             raise
-        if namespace["metadata"].get("labels", {}).get(MANAGED_BY) != OURS:
+        if namespace["metadata"].get("labels", {}).get(MANAGED_BY) != MANAGER_NAME:
             return
         claims = (await self._client.list(VOLUMES, self._namespace)).items
         if claims:
@@ -208,13 +215,16 @@ def _is_up(workload: Document) -> bool:
     return counts == [spec.get("replicas", 1)] * 3
 
 
-def _trouble(pod: Pod) -> str:
+def _failure_reason(pod: Pod) -> str:
     """Why a pod doesn't run, in a few words."""
     for container in pod.status.container_statuses:
         waiting = container.state.waiting
-        if waiting is not None and waiting.reason in BAD:
+        if waiting is not None and waiting.reason in FAILURE_REASONS:
             return f"{waiting.reason}: {waiting.message or ''}".rstrip(": ")
     unscheduled = next(
         (one for one in pod.status.conditions if one.type == "PodScheduled" and one.status == "False"), None
     )
     return unscheduled.message or "" if unscheduled is not None else ""
+
+
+__getattr__ = renamed_names(__name__, BAD="FAILURE_REASONS", OURS="MANAGER_NAME", Running="ProjectRunner")

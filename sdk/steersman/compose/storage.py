@@ -12,11 +12,12 @@ from steersman.compose import _binds
 from steersman.compose.notes import Notes
 from steersman.compose.project import ProjectError
 from steersman.compose.scheduling import replicas
+from steersman.deprecation import renamed_names
 
 Document = dict[str, Any]
 
-SIZE: Final = "10Gi"  # of a named volume whose driver_opts name none
-SMALL: Final = 1 << 20  # bytes of a file that fits into a ConfigMap
+DEFAULT_CLAIM_SIZE: Final = "10Gi"  # of a named volume whose driver_opts name none
+MAX_COPIED_FILE_BYTES: Final = 1 << 20  # bytes of a file that fits into a ConfigMap
 
 
 class Storage:
@@ -51,7 +52,7 @@ class Storage:
             if (volume or {}).get("external"):
                 continue
             options = (volume or {}).get("driver_opts") or {}
-            self._claim(object_name(key), str(options.get("size") or SIZE))
+            self._claim(object_name(key), str(options.get("size") or DEFAULT_CLAIM_SIZE))
         if self._local:
             return
         for service in (self._project.get("services") or {}).values():
@@ -59,7 +60,7 @@ class Storage:
                 if mount["type"] == "bind" and not _is_global(service) and _binds.holds_data(mount):
                     self._claim_for_bind(mount["source"])
 
-    def _claim(self, name: str, size: str = SIZE) -> Document:
+    def _claim(self, name: str, size: str = DEFAULT_CLAIM_SIZE) -> Document:
         claim = self._labelled("v1", "PersistentVolumeClaim", name)
         claim["spec"] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
         self.objects.append(claim)
@@ -152,7 +153,7 @@ class Storage:
     def _copied(self, name: str, number: int, volume: Document, add: Callable[..., None], notes: Notes) -> None:
         """A small file of this machine, for nodes that don't see it."""
         path = Path(volume["source"])
-        if not path.is_file() or path.stat().st_size > SMALL or not os.access(path, os.R_OK):
+        if not path.is_file() or path.stat().st_size > MAX_COPIED_FILE_BYTES or not os.access(path, os.R_OK):
             lost = "" if volume.get("read_only") else f". Data written to {volume['target']} is lost with the container"
             notes.leave_out(
                 f"nodes cannot access {path} on this machine, and only files up to 1 MiB are copied to the cluster; "
@@ -163,7 +164,7 @@ class Storage:
         held = self._labelled("v1", "ConfigMap", object_name(f"{name}-bind-{number}"))
         held |= _data("ConfigMap", path.read_bytes())
         self.objects.append(held)
-        add(f"bind-{number}", {"configMap": {"name": held["metadata"]["name"]}}, volume["target"], subPath=FILE)
+        add(f"bind-{number}", {"configMap": {"name": held["metadata"]["name"]}}, volume["target"], subPath=FILE_KEY)
 
     def _file(self, part: str, used: Document, add: Callable[..., None]) -> None:
         key = used["source"]
@@ -176,10 +177,10 @@ class Storage:
         source = (
             {"secret": {"secretName": name, **mode}} if part == "secrets" else {"configMap": {"name": name, **mode}}
         )
-        add(object_name(f"{part[:-1]}-{key}"), source, target, subPath=FILE)
+        add(object_name(f"{part[:-1]}-{key}"), source, target, subPath=FILE_KEY)
 
 
-FILE: Final = "content"  # the key under which a ConfigMap or Secret has a file
+FILE_KEY: Final = "content"  # the key under which a ConfigMap or Secret has a file
 
 
 def _is_global(service: Document) -> bool:
@@ -204,14 +205,17 @@ def _contents(source: Document) -> bytes:
 def _data(kind: str, data: bytes) -> Document:
     encoded = base64.b64encode(data).decode()
     if kind == "Secret":
-        return {"type": "Opaque", "data": {FILE: encoded}}
+        return {"type": "Opaque", "data": {FILE_KEY: encoded}}
     try:
-        return {"data": {FILE: data.decode()}}
+        return {"data": {FILE_KEY: data.decode()}}
     except UnicodeDecodeError:
-        return {"binaryData": {FILE: encoded}}
+        return {"binaryData": {FILE_KEY: encoded}}
 
 
 def object_name(text: str) -> str:
     """A Compose name as a Kubernetes name: my_data becomes my-data."""
     name = "".join(letter if letter.isascii() and letter.isalnum() else "-" for letter in text.lower()).strip("-")
     return name[:63].rstrip("-") or "x"
+
+
+__getattr__ = renamed_names(__name__, SMALL="MAX_COPIED_FILE_BYTES", SIZE="DEFAULT_CLAIM_SIZE", FILE="FILE_KEY")

@@ -18,8 +18,8 @@ from steersman.images._errors import RegistryError
 from steersman.images._hosts import user_hosts
 from steersman.images._manifests import Manifest
 from steersman.images._remote import RemoteImage
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import ImageNameError, Reference, parse
-from steersman.images.registry import Registry
 
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::?-([^}]*))?\})")
 _SOURCE = re.compile(r"(?:--|[,=])from=([^\s,]+)")  # COPY --from=IMAGE, RUN --mount=type=bind,from=IMAGE
@@ -73,7 +73,7 @@ def named_by(context: str, options: Sequence[str]) -> set[Reference] | None:
     return None
 
 
-def stand_ins(registry: Registry, names: Iterable[Reference]) -> list[StandIn]:
+def stand_ins(registry: ClusterRegistry, names: Iterable[Reference]) -> list[StandIn]:
     """Those of some of the cluster's images that are stand-ins, and whether to use each. Raises ApiError."""
     offline = os.environ.get("STEERSMAN_OFFLINE", "").lower() not in ("", "0", "false", "no", "off")
     failures: dict[str, str] = {}  # by registry, which is asked once

@@ -29,8 +29,8 @@ T = TypeVar("T")
 BACKOFF_S: tuple[float, ...] = (0.2, 0.8, 2.0, 4.0)  # between the attempts of one request
 MAX_WAIT_S: Final = 30.0  # a longer Retry-After fails the call, so that the user learns of it
 ACCEPT: Final = {"Accept": ", ".join((*INDEX_TYPES, *IMAGE_TYPES, "*/*"))}
-PATIENT: Final = Timeouts()
-IMPATIENT: Final = Timeouts(connect_s=4.0, read_s=8.0)  # for a registry that is expected to be out of reach
+DEFAULT_TIMEOUTS: Final = Timeouts()
+SHORT_TIMEOUTS: Final = Timeouts(connect_s=4.0, read_s=8.0)  # for a registry that is expected to be out of reach
 
 # Until when (monotonic) a kind of request must not be repeated, and the refusal that said so. The key is the registry, the
 # credentials, the method and the repository: when Docker Hub's limit is reached, it still answers HEAD.
@@ -53,7 +53,7 @@ class Client:
         endpoint: Endpoint,
         credentials: Credentials | None = None,
         *,
-        timeouts: Timeouts = PATIENT,
+        timeouts: Timeouts = DEFAULT_TIMEOUTS,
         first_contact: Timeouts | None = None,
         retries: int = len(BACKOFF_S),
         pauses: Pauses | None = None,

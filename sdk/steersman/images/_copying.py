@@ -16,8 +16,8 @@ from steersman.images._platforms import Platform, select
 from steersman.images._remote import RemoteImage
 from steersman.images._stored import stored_manifests
 from steersman.images._transport import CHUNK_BYTES
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import Reference
-from steersman.images.registry import Registry
 
 Progress = Callable[[str], None]
 
@@ -26,7 +26,7 @@ class CopyError(Exception):
     """The other registry refused or could not be reached; the message says why and what to do."""
 
 
-def pull(name: Reference, cluster: Registry, platforms: Sequence[Platform], say: Progress) -> None:
+def pull(name: Reference, cluster: ClusterRegistry, platforms: Sequence[Platform], say: Progress) -> None:
     """Copy an image into the cluster, for some platforms or, if none is given, for all.
 
     An index is stored as it is, so the image keeps the digest that manifests may pin.
@@ -34,13 +34,13 @@ def pull(name: Reference, cluster: Registry, platforms: Sequence[Platform], say:
     Raises:
         CopyError, ApiError.
     """
-    with _explained("pull", name), RemoteImage.of(name, user_hosts(), _credentials(name)) as remote:
+    with _as_copy_error("pull", name), RemoteImage.of(name, user_hosts(), _credentials(name)) as remote:
         top = remote.manifest(remote.resolve(name.target))
-        manifests = _for_platforms(top, remote, platforms, say) if platforms else _everything(top, remote)
+        manifests = _for_platforms(top, remote, platforms, say) if platforms else _all_manifests(top, remote)
         parts = {part["digest"]: int(part["size"]) for manifest in manifests for part in parts_of(manifest.document)}
 
         def download(digest: str) -> Iterator[bytes]:
-            with _explained("pull", name):  # so that it is not taken for a failure of the cluster
+            with _as_copy_error("pull", name):  # so that it is not taken for a failure of the cluster
                 yield from remote.blob(digest, parts[digest])
 
         for number, (digest, size) in enumerate(parts.items(), 1):
@@ -71,14 +71,14 @@ def _for_platforms(top: Manifest, remote: RemoteImage, platforms: Sequence[Platf
     return list({manifest.digest: manifest for _, manifest in by_depth}.values())
 
 
-def _everything(manifest: Manifest, remote: RemoteImage, depth: int = 0) -> list[Manifest]:
+def _all_manifests(manifest: Manifest, remote: RemoteImage, depth: int = 0) -> list[Manifest]:
     if depth > MAX_INDEX_DEPTH:
         raise RegistryError(f"the image's indexes are nested more than {MAX_INDEX_DEPTH} deep")
     children = [remote.manifest(entry["digest"]) for entry in manifest.document.get("manifests") or ()]
-    return [*(below for child in children for below in _everything(child, remote, depth + 1)), manifest]
+    return [*(below for child in children for below in _all_manifests(child, remote, depth + 1)), manifest]
 
 
-def push(name: Reference, to: Reference, cluster: Registry, say: Progress) -> None:
+def push(name: Reference, to: Reference, cluster: ClusterRegistry, say: Progress) -> None:
     """Copy an image of the cluster to the registry in `to`. Raises CopyError, ApiError."""
     stored = stored_manifests(cluster, name)
     manifests = _without_absent_platforms(stored)
@@ -90,7 +90,7 @@ def push(name: Reference, to: Reference, cluster: Registry, say: Progress) -> No
         with cluster.blob(name, digest) as content:
             yield from iter(partial(content.read, CHUNK_BYTES), b"")
 
-    with _explained("push", to):
+    with _as_copy_error("push", to):
         endpoint = user_hosts().endpoints(to.domain, "push")[-1]
         with Client(endpoint, next(iter(_credentials(to)), None)) as client:
             for number, (digest, size) in enumerate(parts.items(), 1):
@@ -126,7 +126,7 @@ def _credentials(name: Reference) -> list[_logins.Credentials]:
 
 
 @contextmanager
-def _explained(verb: str, name: Reference) -> Iterator[None]:
+def _as_copy_error(verb: str, name: Reference) -> Iterator[None]:
     try:
         yield
     except RegistryError as error:

@@ -11,7 +11,7 @@ import logging
 from collections.abc import Callable, Generator, Iterator, Sequence
 from typing import TypeVar
 
-from steersman.images._client import BACKOFF_S, IMPATIENT, Client, Pauses
+from steersman.images._client import BACKOFF_S, SHORT_TIMEOUTS, Client, Pauses
 from steersman.images._errors import RegistryError
 from steersman.images._hosts import Hosts
 from steersman.images._logins import Credentials
@@ -57,7 +57,7 @@ class RemoteImage:
             Client(
                 endpoint,
                 login,
-                first_contact=IMPATIENT if impatient else None,
+                first_contact=SHORT_TIMEOUTS if impatient else None,
                 retries=len(BACKOFF_S) if endpoint.url == resolving[-1].url else MIRROR_RETRIES,
                 pauses=pauses,
             )
@@ -122,7 +122,7 @@ class RemoteImage:
             else:
                 self._note(failures, client)
                 return
-        raise _telling(failures)
+        raise _error_to_report(failures)
 
     def _first(self, clients: Sequence[Client], call: Callable[[Client], T]) -> T:
         failures: list[tuple[Client, RegistryError]] = []
@@ -134,7 +134,7 @@ class RemoteImage:
             else:
                 self._note(failures, client)
                 return result
-        raise _telling(failures)
+        raise _error_to_report(failures)
 
     def _candidates(self, clients: Sequence[Client], failures: list[tuple[Client, RegistryError]]) -> Iterator[Client]:
         """The clients that are worth trying, given the failures that the caller adds meanwhile."""
@@ -154,7 +154,7 @@ class RemoteImage:
                 )
 
 
-def _telling(failures: Sequence[tuple[Client, RegistryError]]) -> RegistryError:
+def _error_to_report(failures: Sequence[tuple[Client, RegistryError]]) -> RegistryError:
     """The failure to report."""
     last = failures[-1][0].endpoint
     for client, error in failures:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from steersman.errors import ApiError
 from steersman.images._manifests import Manifest
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import Reference
-from steersman.images.registry import Registry
 
 
-def stored_manifests(registry: Registry, name: Reference, target: str = "") -> list[Manifest]:
+def stored_manifests(registry: ClusterRegistry, name: Reference, target: str = "") -> list[Manifest]:
     """The manifests of an image, each before the index that lists it. The last is the image itself. Raises ApiError."""
     top = Manifest(*registry.manifest(name, target))
     below: list[Manifest] = []

@@ -18,7 +18,9 @@ from pathlib import Path
 
 from steersman import debian, errors
 from steersman.config import ClusterConfig
-from steersman.images import _bases, _manifests, reference, registry
+from steersman.deprecation import renamed
+from steersman.images import _bases, _manifests, reference
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import Reference
 from steersman.kubeconfig import server_of
 
@@ -88,7 +90,7 @@ class Buildah:
         """Tell buildah which of the cluster's images to take from there, and which stand-ins to pass over."""
         named = _bases.named_by(context, options)
         try:
-            with registry.Registry.of(cluster) as images:
+            with ClusterRegistry.of(cluster) as images:
                 held = [reference.parse(f"{image.name}:{image.tag}") for image in images.list()]
                 pinned = {name.repository for name in named or () if name.digest}
                 bases = [name for name in held if named is None or name in named]
@@ -108,7 +110,7 @@ class Buildah:
         self._registries.write_text("".join((REGISTRIES.format(cluster=self._server), *texts)))
         for name in bases:
             if rules[name.repository] is _DIRECT and name not in passed_over:  # another tag of a stand-in's repository
-                self.take(name)
+                self.pull_from_cluster(name)
 
     def _forget_stand_in(self, name: Reference) -> None:
         """Remove a stand-in that an earlier build left on this machine under the public image's name."""
@@ -119,16 +121,19 @@ class Buildah:
         if manifest and _manifests.Manifest.read(manifest.encode()).is_stand_in:
             self._run("rmi", str(name))
 
-    def give(self, name: Reference) -> None:
+    def push_to_cluster(self, name: Reference) -> None:
         """Push an image that is on this machine to the cluster. Raises BuildError."""
         there = f"docker://{self._server}/{name}"
         self._run("push", "--quiet", "--cert-dir", str(self._certificates), str(name), there)
 
-    def take(self, name: Reference) -> None:
+    def pull_from_cluster(self, name: Reference) -> None:
         """Pull an image of the cluster to this machine, under its name. Raises BuildError."""
         there = f"docker://{self._server}/{name}"
         self._run("pull", "--quiet", "--cert-dir", str(self._certificates), there)
         self._run("tag", f"{self._server}/{name}", str(name))
+
+    give = renamed("Buildah.give", push_to_cluster)
+    take = renamed("Buildah.take", pull_from_cluster)
 
     def pull(self, name: Reference) -> None:
         """Fetch an image from the registry in its name. Raises BuildError."""

@@ -7,6 +7,7 @@ import io
 from collections.abc import Callable, Iterable, Sequence
 from typing import IO, Any
 
+from steersman.deprecation import renamed_names
 from steersman.images import _errors, _manifests, _platforms, _stored
 from steersman.images.archives import (
     INDEXES,  # noqa: F401 - a released name of this module
@@ -15,13 +16,13 @@ from steersman.images.archives import (
     ArchiveWriter,
     Image,
 )
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import Reference
-from steersman.images.registry import Registry
 
 Progress = Callable[[str], None]
 
 
-def load(archive: Archive, registry: Registry, names: Sequence[Reference], say: Progress) -> list[Reference]:
+def load(archive: Archive, registry: ClusterRegistry, names: Sequence[Reference], say: Progress) -> list[Reference]:
     """Put the images of a file into the registry, under `names` if some are given; return their names there.
 
     Raises ArchiveError, ApiError.
@@ -40,7 +41,7 @@ def load(archive: Archive, registry: Registry, names: Sequence[Reference], say: 
     return loaded
 
 
-def _load_one(archive: Archive, image: Image, name: Reference, registry: Registry, say: Progress) -> None:
+def _load_one(archive: Archive, image: Image, name: Reference, registry: ClusterRegistry, say: Progress) -> None:
     for number, blob in enumerate(image.blobs, 1):
         if not registry.has_blob(name, blob.digest):
             say(f"{name.familiar}: blob {number} of {len(image.blobs)}, {_mb(blob.size)}")
@@ -51,7 +52,7 @@ def _load_one(archive: Archive, image: Image, name: Reference, registry: Registr
     registry.put_manifest(name, media_type, data, _manifests.stored_tag(name))
 
 
-def save(registry: Registry, names: Iterable[Reference], out: IO[bytes], say: Progress) -> None:
+def save(registry: ClusterRegistry, names: Iterable[Reference], out: IO[bytes], say: Progress) -> None:
     """Write images of the registry to an archive. Raises ApiError."""
     writer = ArchiveWriter(out)
     for name in names:
@@ -77,7 +78,7 @@ def _single_platform(manifests: Sequence[_manifests.Manifest]) -> dict[str, Any]
         return manifests[0].document
 
 
-def tag(registry: Registry, source: Reference, name: Reference) -> None:
+def tag(registry: ClusterRegistry, source: Reference, name: Reference) -> None:
     """Give an image one more name. Raises ApiError."""
     media_type, _, data = registry.manifest(source)
     registry.put_manifest(name, media_type, data)
@@ -89,3 +90,6 @@ def _digest(data: bytes) -> str:
 
 def _mb(size: int) -> str:
     return f"{size / 1e6:.1f} MB"
+
+
+__getattr__ = renamed_names(__name__, Registry="ClusterRegistry")

@@ -28,6 +28,8 @@ class ReplicaSetStatus(View, frozen=True):
 
 
 class ReplicaSet(KubeObject, frozen=True):
+    """Keeps a number of identical pods running."""
+
     API_VERSION: ClassVar[str] = "apps/v1"
     KIND: ClassVar[str] = "ReplicaSet"
     PLURAL: ClassVar[str] = "replicasets"
@@ -74,6 +76,8 @@ class DeploymentStatus(View, frozen=True):
 
 
 class Deployment(KubeObject, frozen=True):
+    """Runs stateless pods, and rolls out changes to them through ReplicaSets."""
+
     API_VERSION: ClassVar[str] = "apps/v1"
     KIND: ClassVar[str] = "Deployment"
     PLURAL: ClassVar[str] = "deployments"
@@ -154,6 +158,8 @@ class StatefulSetStatus(View, frozen=True):
 
 
 class StatefulSet(KubeObject, frozen=True):
+    """Runs pods with stable names and storage."""
+
     API_VERSION: ClassVar[str] = "apps/v1"
     KIND: ClassVar[str] = "StatefulSet"
     PLURAL: ClassVar[str] = "statefulsets"
@@ -197,6 +203,8 @@ class DaemonSetStatus(View, frozen=True):
 
 
 class DaemonSet(KubeObject, frozen=True):
+    """Runs one pod on each eligible node."""
+
     API_VERSION: ClassVar[str] = "apps/v1"
     KIND: ClassVar[str] = "DaemonSet"
     PLURAL: ClassVar[str] = "daemonsets"
@@ -277,6 +285,8 @@ class LeaseSpec(View, frozen=True):
 
 
 class Lease(KubeObject, frozen=True):
+    """A lock with an expiry time, for leader election and heartbeats."""
+
     API_VERSION: ClassVar[str] = "coordination.k8s.io/v1"
     KIND: ClassVar[str] = "Lease"
     PLURAL: ClassVar[str] = "leases"

@@ -91,6 +91,8 @@ class HorizontalPodAutoscalerStatus(View, frozen=True):
 
 
 class HorizontalPodAutoscaler(KubeObject, frozen=True):
+    """Scales a workload according to its metrics."""
+
     API_VERSION: ClassVar[str] = "autoscaling/v2"
     KIND: ClassVar[str] = "HorizontalPodAutoscaler"
     PLURAL: ClassVar[str] = "horizontalpodautoscalers"

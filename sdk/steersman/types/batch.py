@@ -104,6 +104,8 @@ class JobStatus(View, frozen=True):
 
 
 class Job(KubeObject, frozen=True):
+    """Runs pods to completion."""
+
     API_VERSION: ClassVar[str] = "batch/v1"
     KIND: ClassVar[str] = "Job"
     PLURAL: ClassVar[str] = "jobs"
@@ -137,6 +139,8 @@ class CronJobStatus(View, frozen=True):
 
 
 class CronJob(KubeObject, frozen=True):
+    """Creates Jobs on a schedule."""
+
     API_VERSION: ClassVar[str] = "batch/v1"
     KIND: ClassVar[str] = "CronJob"
     PLURAL: ClassVar[str] = "cronjobs"

@@ -15,6 +15,8 @@ IntOrString = int | str
 
 
 class Namespace(KubeObject, frozen=True):
+    """A scope for the names of objects."""
+
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Namespace"
     PLURAL: ClassVar[str] = "namespaces"
@@ -101,6 +103,8 @@ class NodeStatus(View, frozen=True):
 
 
 class Node(KubeObject, frozen=True):
+    """A machine that runs pods."""
+
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Node"
     PLURAL: ClassVar[str] = "nodes"
@@ -115,10 +119,12 @@ class Node(KubeObject, frozen=True):
         return next((a.address for a in self.status.addresses if a.type == "InternalIP"), "")
 
     def condition(self, kind: str) -> Condition | None:
+        """The condition of this type, or None."""
         return next((c for c in self.status.conditions if c.type == kind), None)
 
     @property
     def ready(self) -> bool:
+        """Whether the Ready condition is True."""
         condition = self.condition("Ready")
         return condition is not None and condition.status == "True"
 
@@ -596,6 +602,8 @@ class PodStatus(View, frozen=True):
 
 
 class Pod(KubeObject, frozen=True):
+    """A group of containers that run together on one node."""
+
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Pod"
     PLURAL: ClassVar[str] = "pods"
@@ -604,6 +612,7 @@ class Pod(KubeObject, frozen=True):
     status: PodStatus = field(default_factory=PodStatus)
 
     def condition(self, kind: str) -> Condition | None:
+        """The condition of this type, or None."""
         for condition in self.status.conditions:
             if condition.type == kind:
                 return condition
@@ -611,6 +620,7 @@ class Pod(KubeObject, frozen=True):
 
     @property
     def ready(self) -> bool:
+        """Whether the Ready condition is True."""
         condition = self.condition("Ready")
         return condition is not None and condition.status == "True"
 
@@ -692,6 +702,8 @@ class ServiceStatus(View, frozen=True):
 
 
 class Service(KubeObject, frozen=True):
+    """A stable name and address for a set of pods."""
+
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Service"
     PLURAL: ClassVar[str] = "services"
@@ -701,10 +713,13 @@ class Service(KubeObject, frozen=True):
 
     @property
     def headless(self) -> bool:
+        """Whether the Service has no cluster IP."""
         return self.spec.cluster_ip == "None"
 
 
 class ConfigMap(KubeObject, frozen=True):
+    """Configuration data for pods."""
+
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "ConfigMap"
     PLURAL: ClassVar[str] = "configmaps"
@@ -715,6 +730,8 @@ class ConfigMap(KubeObject, frozen=True):
 
 
 class Secret(KubeObject, frozen=True):
+    """Confidential data for pods. The values in `data` are base64-encoded."""
+
     API_VERSION: ClassVar[str] = "v1"
     KIND: ClassVar[str] = "Secret"
     PLURAL: ClassVar[str] = "secrets"

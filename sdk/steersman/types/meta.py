@@ -105,14 +105,17 @@ class KubeObject(View, frozen=True):
 
     @property
     def name(self) -> str:
+        """The object's `metadata.name`."""
         return self.metadata.name
 
     @property
     def namespace(self) -> str:
+        """The object's `metadata.namespace`, which is empty for cluster-scoped kinds."""
         return self.metadata.namespace
 
     @property
     def uid(self) -> str:
+        """The object's `metadata.uid`."""
         return self.metadata.uid
 
     @property

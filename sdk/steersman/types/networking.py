@@ -53,6 +53,8 @@ class NetworkPolicySpec(View, frozen=True):
 
 
 class NetworkPolicy(KubeObject, frozen=True):
+    """Restricts the connections to and from a set of pods."""
+
     API_VERSION: ClassVar[str] = "networking.k8s.io/v1"
     KIND: ClassVar[str] = "NetworkPolicy"
     PLURAL: ClassVar[str] = "networkpolicies"

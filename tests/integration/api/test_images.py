@@ -17,8 +17,8 @@ from steersman.images import _bases, _copying, transfer
 from steersman.images._manifests import STAND_IN
 from steersman.images._platforms import Platform
 from steersman.images.archives import opened
+from steersman.images.cluster_registry import ClusterRegistry
 from steersman.images.reference import parse
-from steersman.images.registry import Registry
 from tests.integration.registries import MockRegistry, docker_registry, index_of, noisy_image
 from tests.patience import wait_until
 
@@ -29,7 +29,7 @@ WEB = parse("web:v1")
 def registry(plane, member=None, user="admin"):
     folder = plane.folder
     at = (member or plane.members[0]).rest
-    return Registry.of(
+    return ClusterRegistry.of(
         ClusterConfig(
             "t", (), folder / "ca" / "ca.crt", folder / f"{user}.crt", folder / f"{user}.key", server=f"https://{at}"
         )

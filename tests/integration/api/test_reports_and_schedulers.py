@@ -5,7 +5,7 @@ from pathlib import Path
 
 from control.simulation.replay import Replay
 from steersman import AsyncClient
-from steersman.cli.insight.policy import described
+from steersman.cli.insight.policy import policy_functions
 from steersman.v1 import simulation_pb2 as pb
 from tests.integration.api.conftest import ControlPlane
 
@@ -39,7 +39,7 @@ async def test_a_report_another_scheduler_and_a_policy(control: ControlPlane, tm
         assert [one.pod.name for one in seen.pods] == ["batch"]
         assert await client.bind([(seen.pods[0].pod, "nowhere")]) == ("node nowhere does not exist",)
 
-        spec = {"source": SOURCE, "functions": described("names", SOURCE)}
+        spec = {"source": SOURCE, "functions": policy_functions("names", SOURCE)}
         policy = {"apiVersion": "steersman.io/v1", "kind": "PythonPolicy", "metadata": {"name": "names"}, "spec": spec}
         await client.apply(policy, check=True)
         (result,) = await client.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "bad"}})

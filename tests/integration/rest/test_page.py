@@ -19,7 +19,7 @@ import yaml
 from playwright.async_api import Page, async_playwright
 
 from steersman import config as configuration
-from steersman.cli.insight.dashboardserver import LocalProxy
+from steersman.cli.insight.dashboardserver import DashboardServer
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig
 from tests.integration.served import Cluster, Rest
@@ -38,8 +38,8 @@ Open = Callable[..., Any]
 
 
 @asynccontextmanager
-async def proxied(cluster: Cluster, user: str = "admin") -> AsyncIterator[LocalProxy]:
-    proxy = LocalProxy(
+async def proxied(cluster: Cluster, user: str = "admin") -> AsyncIterator[DashboardServer]:
+    proxy = DashboardServer(
         cluster.rest().base, cluster.tls(user), SystemEntropy(), {"cluster": "tried", "namespace": "default"}
     )
     await proxy.start()

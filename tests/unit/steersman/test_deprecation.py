@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import inspect
 import sys
 from types import ModuleType
@@ -49,3 +50,12 @@ def test_a_class_is_imported_by_its_old_name(monkeypatch):
     assert Cart is Client
     with pytest.raises(AttributeError, match="has no attribute 'Trolley'"):
         module.Trolley  # noqa: B018
+
+
+def test_a_moved_module_warns_and_keeps_its_released_names(monkeypatch) -> None:
+    from steersman.images import cluster_registry
+
+    monkeypatch.delitem(sys.modules, "steersman.images.registry", raising=False)
+    with pytest.warns(DeprecationWarning, match=r"use steersman\.images\.cluster_registry instead"):
+        old = importlib.import_module("steersman.images.registry")
+    assert (old.Registry, old.Held) == (cluster_registry.ClusterRegistry, cluster_registry.StoredImage)

@@ -112,8 +112,8 @@ def whoami(session: Session, output: str | None) -> None:
     rows: list[list[str]] = [["ATTRIBUTE", "VALUE"], ["Username", str(info.get("username", ""))]]
     if info.get("uid"):
         rows.append(["UID", str(info["uid"])])
-    rows.append(["Groups", _shown(info.get("groups") or ())])
-    rows += [[f"Extra: {key}", _shown(values)] for key, values in sorted((info.get("extra") or {}).items())]
+    rows.append(["Groups", _bracketed(info.get("groups") or ())])
+    rows += [[f"Extra: {key}", _bracketed(values)] for key, values in sorted((info.get("extra") or {}).items())]
     print_rows(rows)
 
 
@@ -172,18 +172,18 @@ def _rows(status: Mapping[str, Any]) -> list[list[str]]:
             for resource in rule.get("resources") or ():
                 plural, slash, subresource = resource.partition("/")
                 shown = f"{plural}.{group}{slash}{subresource}" if group else resource
-                key = shown, "[]", _shown(rule.get("resourceNames") or ())
+                key = shown, "[]", _bracketed(rule.get("resourceNames") or ())
                 verbs.setdefault(key, {}).update(dict.fromkeys(rule.get("verbs") or ()))
     for rule in status.get("nonResourceRules") or ():
         for path in rule.get("nonResourceURLs") or ():
             verbs.setdefault(("", f"[{path}]", "[]"), {}).update(dict.fromkeys(rule.get("verbs") or ()))
     header = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"]
-    return [header, *([*key, _shown(tuple(found))] for key, found in sorted(verbs.items(), key=_order))]
+    return [header, *([*key, _bracketed(tuple(found))] for key, found in sorted(verbs.items(), key=_order))]
 
 
 def _order(item: tuple[tuple[str, str, str], Any]) -> tuple[bool, tuple[str, str, str]]:
     return not item[0][0], item[0]
 
 
-def _shown(values: Sequence[str]) -> str:
+def _bracketed(values: Sequence[str]) -> str:
     return "[" + " ".join(values) + "]"

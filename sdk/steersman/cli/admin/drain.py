@@ -19,14 +19,14 @@ from steersman.types import Node, Pod
 RETRY_S = 1.0  # between tries to evict a pod that a disruption budget protects
 
 
-def _marked(dry_run: str) -> str:
+def _dry_run_suffix(dry_run: str) -> str:
     """The suffix of a line in a dry run."""
     return {"server": " (server dry run)", "client": " (dry run)"}.get(dry_run, "")
 
 
 async def _set_unschedulable(client: AsyncClient, name: str, *, wanted: bool, dry_run: str = "none") -> None:
     node = await client.get(Node, name)
-    word = ("cordoned" if wanted else "uncordoned") + _marked(dry_run)
+    word = ("cordoned" if wanted else "uncordoned") + _dry_run_suffix(dry_run)
     if node.spec.unschedulable == wanted:
         print_line(f"node/{name} already {word}")
         return
@@ -35,7 +35,7 @@ async def _set_unschedulable(client: AsyncClient, name: str, *, wanted: bool, dr
     print_line(f"node/{name} {word}")
 
 
-async def _meant(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
+async def _selected_nodes(client: AsyncClient, names: tuple[str, ...], selector: str) -> tuple[str, ...]:
     """The nodes named, or those with some labels. Raises click.ClickException: neither or both are given."""
     if bool(names) == bool(selector):
         raise click.UsageError("specify either node names or --selector")
@@ -44,7 +44,7 @@ async def _meant(client: AsyncClient, names: tuple[str, ...], selector: str) -> 
 
 def _schedulable(session: Session, names: tuple[str, ...], selector: str, *, wanted: bool) -> None:
     async def work(client: AsyncClient) -> None:
-        for name in await _meant(client, names, selector):
+        for name in await _selected_nodes(client, names, selector):
             await _set_unschedulable(client, name, wanted=wanted)
 
     session.run(work)
@@ -113,7 +113,7 @@ def drain(session: Session, /, names: tuple[str, ...], selector: str, **options:
     """
 
     async def work(client: AsyncClient) -> None:
-        meant = await _meant(client, names, selector)
+        meant = await _selected_nodes(client, names, selector)
         for name in meant:  # all first: pods that leave one would go to the next
             await _set_unschedulable(client, name, wanted=True, dry_run=options["dry_run"])
         for name in meant:
@@ -182,8 +182,8 @@ async def _evict_all(
         raise click.ClickException(f'unable to drain node "{name}" due to error: {", ".join(problems)}')
     if dry_run != "none":
         for pod in leaving:
-            print_line(f"evicting pod {pod.namespace}/{pod.name}{_marked(dry_run)}")
-        print_line(f"node/{name} drained{_marked(dry_run)}")
+            print_line(f"evicting pod {pod.namespace}/{pod.name}{_dry_run_suffix(dry_run)}")
+        print_line(f"node/{name} drained{_dry_run_suffix(dry_run)}")
         return
     try:
         async with asyncio.timeout(timeout or None):

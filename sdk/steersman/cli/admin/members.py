@@ -43,7 +43,7 @@ def members(session: Session, output: str) -> None:
     if answer.etcd:
         click.echo("")
         print_rows(_etcd_rows(answer))
-    click.echo(f"\n{margin(answer)}")
+    click.echo(f"\n{fault_tolerance(answer)}")
 
 
 def _etcd_rows(answer: pb.MembersResponse) -> list[list[str]]:
@@ -71,7 +71,7 @@ def lag(answer: pb.MembersResponse, member: pb.Member) -> int:
     return int(max(0, answer.last_index - member.match_index))
 
 
-def margin(answer: pb.MembersResponse) -> str:
+def fault_tolerance(answer: pb.MembersResponse) -> str:
     """One sentence that says how many more voters can fail."""
     spare = answer.well - answer.majority
     who = "etcd voters" if answer.etcd else "voters"
@@ -185,7 +185,7 @@ def promote(session: Session, name: str, wait: bool, timeout: float, output: str
         print_json(_document(answer))
         return
     print_line(f"member/{name} promoted")
-    click.echo(margin(answer), err=True)
+    click.echo(fault_tolerance(answer), err=True)
 
 
 @click.command()
@@ -206,7 +206,9 @@ def remove(session: Session, name: str, output: str) -> None:
         print_json(_document(answer))
         return
     print_line(f"member/{name} removed")
-    click.echo(f"{margin(answer)}. Stop {name}, and empty its data directory before you add it again", err=True)
+    click.echo(
+        f"{fault_tolerance(answer)}. Stop {name}, and empty its data directory before you add it again", err=True
+    )
 
 
 @click.command("transfer-leader")

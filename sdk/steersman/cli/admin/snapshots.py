@@ -26,7 +26,7 @@ from steersman.errors import ApiError
 from steersman.transport import GrpcTransport, credentials
 from steersman.v1 import cluster_pb2 as pb
 
-ASK_TIMEOUT_S = 3.0  # for one member's status: those that are lost do not answer at all
+STATUS_TIMEOUT_S = 3.0  # for one member's status: those that are lost do not answer at all
 
 
 @click.group()
@@ -190,13 +190,13 @@ def recover(session: Session, output: str) -> None:
       steer cluster recover
     """
     found = configuration.load(session.config, session.cluster)
-    answers = asyncio.run(_ask_each(found))
+    answers = asyncio.run(_status_of_each_member(found))
     if output == "json":
         print_json(_recovery_document(answers))
         return
     rows = [["MEMBER", "ADDRESS", "TERM", "LAST ENTRY", "REVISION", "LEADER"]]
     rows += [
-        [a.answering_member, address, str(a.term), str(_last(a)), str(a.revision), a.leader or "none"]
+        [a.answering_member, address, str(a.term), str(_last_log_index(a)), str(a.revision), a.leader or "none"]
         for address, a in answers.items()
         if isinstance(a, pb.ClusterStatus)
     ]
@@ -214,7 +214,7 @@ def recover(session: Session, output: str) -> None:
         )
         name, address = "NAME", "HOST:PORT"
     else:
-        best = max(present, key=lambda a: (a.term, _last(a)))
+        best = max(present, key=lambda a: (a.term, _last_log_index(a)))
         name = best.answering_member
         address = next((m.raft_address for m in best.members if m.name == name), "HOST:PORT")
         voters = [m for m in best.members if m.role != pb.Member.LEARNER]
@@ -239,7 +239,7 @@ def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> di
     """The result for `-o json`. `mostAdvanced` is empty if there is a leader or no member responds."""
     present = [a for a in answers.values() if isinstance(a, pb.ClusterStatus)]
     leader = next((a.leader for a in present if a.leader), "")
-    best = max(present, key=lambda a: (a.term, _last(a))) if present and not leader else None
+    best = max(present, key=lambda a: (a.term, _last_log_index(a))) if present and not leader else None
     return {
         "leader": leader,
         "mostAdvanced": best.answering_member if best else "",
@@ -248,7 +248,7 @@ def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> di
                 "address": address,
                 "member": a.answering_member,
                 "term": a.term,
-                "lastEntry": _last(a),
+                "lastEntry": _last_log_index(a),
                 "revision": a.revision,
                 "leader": a.leader,
                 "problem": "",
@@ -260,19 +260,19 @@ def _recovery_document(answers: Mapping[str, pb.ClusterStatus | ApiError]) -> di
     }
 
 
-async def _ask_each(found: configuration.ClusterConfig) -> dict[str, pb.ClusterStatus | ApiError]:
+async def _status_of_each_member(found: configuration.ClusterConfig) -> dict[str, pb.ClusterStatus | ApiError]:
     trust = credentials(found.ca, found.certificate, found.key)
 
     async def ask(address: str) -> pb.ClusterStatus | ApiError:
         async with AsyncClient(GrpcTransport([address], trust)) as client:
             try:
-                return await client.cluster_status(timeout=ASK_TIMEOUT_S)
+                return await client.cluster_status(timeout=STATUS_TIMEOUT_S)
             except ApiError as error:
                 return error
 
     return dict(zip(found.members, await asyncio.gather(*map(ask, found.members)), strict=True))
 
 
-def _last(answer: pb.ClusterStatus) -> int:
+def _last_log_index(answer: pb.ClusterStatus) -> int:
     """The last entry on the answering member's disk."""
     return next((int(m.match_index) for m in answer.members if m.name == answer.answering_member), 0)

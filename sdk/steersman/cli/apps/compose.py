@@ -23,7 +23,7 @@ from steersman.compose import project as projects
 from steersman.compose.builds import build_images, digests
 from steersman.compose.convert import PROJECT, SERVICE, Conversion, convert
 from steersman.compose.project import Project, ProjectError
-from steersman.compose.running import Running, StartError
+from steersman.compose.running import ProjectRunner, StartError
 from steersman.compose.storage import object_name
 from steersman.errors import ApiError
 from steersman.images.buildah import BuildError
@@ -91,8 +91,8 @@ class _Invocation:
         some = f",{SERVICE} in ({','.join(self.checked(services))})" if services else ""
         return f"{PROJECT}={self.project.name}{some}"
 
-    def running(self, client: AsyncClient) -> Running:
-        return Running(client, self.project.name, self.namespace, lambda text: click.echo(text, err=True))
+    def running(self, client: AsyncClient) -> ProjectRunner:
+        return ProjectRunner(client, self.project.name, self.namespace, lambda text: click.echo(text, err=True))
 
 
 @click.group()

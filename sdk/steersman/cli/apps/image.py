@@ -17,8 +17,8 @@ from steersman.cli.common.session import Session, program
 from steersman.errors import ApiError
 from steersman.images import _copying, archives, buildah, transfer
 from steersman.images._platforms import Platform
+from steersman.images.cluster_registry import ClusterRegistry, StoredImage
 from steersman.images.reference import ImageNameError, Reference, parse
-from steersman.images.registry import Held, Registry
 from steersman.types import Node
 
 
@@ -37,26 +37,26 @@ class _Name(click.ParamType):  # type: ignore[type-arg]  # older releases of cli
 NAME = _Name()
 
 
-def _say(text: str) -> None:
+def _print_progress(text: str) -> None:
     click.echo(text, err=True)
 
 
-def _registry(session: Session) -> Registry:
-    return Registry.of(configuration.load(session.config, session.cluster))
+def _registry(session: Session) -> ClusterRegistry:
+    return ClusterRegistry.of(configuration.load(session.config, session.cluster))
 
 
 @contextmanager
 def _buildah(session: Session) -> Iterator[buildah.Buildah]:
     cluster = configuration.load(session.config, session.cluster)
     try:
-        buildah.ensure(_say)
+        buildah.ensure(_print_progress)
         with buildah.buildah(cluster) as program:
             yield program
     except buildah.BuildError as error:
         raise click.ClickException(str(error)) from None
 
 
-def _done(names: Sequence[Reference], what: str, output: str) -> None:
+def _print_result(names: Sequence[Reference], what: str, output: str) -> None:
     if output == "json":
         print_json({"images": [name.familiar for name in names]})
         return
@@ -144,8 +144,8 @@ def build(
         builder.build(context, names, options)
         if load:
             for name in names:
-                builder.give(name)
-    _done(names, "built", output)
+                builder.push_to_cluster(name)
+    _print_result(names, "built", output)
 
 
 @image.command("load")
@@ -186,13 +186,13 @@ def load_images(session: Session, source: str, given: str | None, names: tuple[R
     origin: Path | IO[bytes] = sys.stdin.buffer if source == "-" else path
     try:
         with archives.opened(origin) as archive, _registry(session) as registry:
-            loaded = transfer.load(archive, registry, names, _say)
+            loaded = transfer.load(archive, registry, names, _print_progress)
     except FileNotFoundError:
         raise click.ClickException(f"{source}: no such file") from None
     except ValueError as error:
         what = "standard input" if source == "-" else source
         raise click.ClickException(f"{what}: {error}") from None
-    _done(loaded, "loaded", output)
+    _print_result(loaded, "loaded", output)
 
 
 @image.command("list")
@@ -214,7 +214,7 @@ def list_images(session: Session, output: str) -> None:
     print_rows(rows + [_row(found) for found in images])
 
 
-def _row(found: Held) -> list[str]:
+def _row(found: StoredImage) -> list[str]:
     name = parse(f"{found.name}:{found.tag}").familiar.removesuffix(f":{found.tag}")
     digest = found.digest.removeprefix("sha256:")[:12]
     return [name, found.tag, digest, f"{found.size / 1e6:.1f} MB", found.pushed, found.by]
@@ -235,10 +235,10 @@ def save_images(session: Session, names: tuple[Reference, ...], target: str | No
         raise click.UsageError("refusing to write an archive to a terminal: use -o FILE, or redirect the output")
     with _registry(session) as registry:
         if target is None:
-            transfer.save(registry, names, sys.stdout.buffer, _say)
+            transfer.save(registry, names, sys.stdout.buffer, _print_progress)
             return
         with open_atomically(Path(target), mode=None) as file:
-            transfer.save(registry, names, file, _say)
+            transfer.save(registry, names, file, _print_progress)
 
 
 @image.command("tag")
@@ -255,7 +255,7 @@ def tag_image(session: Session, source: Reference, name: Reference, output: str)
     """
     with _registry(session) as registry:
         transfer.tag(registry, source, name)
-    _done([name], "tagged", output)
+    _print_result([name], "tagged", output)
 
 
 @image.command("pull")
@@ -292,8 +292,8 @@ def pull_images(
         wanted = _node_platforms(session)
     with _copy_errors(), _registry(session) as registry:
         for name in names:
-            _copying.pull(name, registry, wanted, _say)
-    _done(names, "pulled", output)
+            _copying.pull(name, registry, wanted, _print_progress)
+    _print_result(names, "pulled", output)
 
 
 def _node_platforms(session: Session) -> list[Platform]:
@@ -303,7 +303,9 @@ def _node_platforms(session: Session) -> list[Platform]:
     except ApiError as error:
         if error.reason != "Forbidden":
             raise
-        _say(f"Warning: you may not list nodes, so {Platform.local()} is assumed; choose another with --platform")
+        _print_progress(
+            f"Warning: you may not list nodes, so {Platform.local()} is assumed; choose another with --platform"
+        )
         return [Platform.local()]
     architectures = {node.metadata.labels.get("kubernetes.io/arch", "") for node in nodes}
     return [Platform.local(architecture) for architecture in sorted(architectures - {""})] or [Platform.local()]
@@ -332,8 +334,8 @@ def push_image(session: Session, name: Reference, to: Reference | None, output: 
       steer image push web:v1 ghcr.io/acme/web:v1
     """
     with _copy_errors(), _registry(session) as registry:
-        _copying.push(name, to or name, registry, _say)
-    _done([to or name], "pushed", output)
+        _copying.push(name, to or name, registry, _print_progress)
+    _print_result([to or name], "pushed", output)
 
 
 @image.command("remove")
@@ -352,7 +354,7 @@ def remove_images(session: Session, names: tuple[Reference, ...], output: str) -
     with _registry(session) as registry:
         for name in names:
             registry.remove(name)
-    _done(names, "removed", output)
+    _print_result(names, "removed", output)
 
 
 image.add_command(list_images, "ls")

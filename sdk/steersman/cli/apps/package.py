@@ -49,7 +49,7 @@ def _helm_errors() -> Iterator[Any]:
 
 
 @contextmanager
-def _opened(session: Session) -> Iterator[helm.Config]:
+def _helm_config(session: Session) -> Iterator[helm.Config]:
     """Helm's configuration for the current cluster."""
     cluster = configuration.load(session.config, session.cluster)
     content = yaml.safe_dump(kubeconfig.document(cluster))
@@ -122,7 +122,7 @@ def _arguments(chart: ChartName, options: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _released(release: Mapping[str, Any], what: str, output: str) -> None:
+def _print_release(release: Mapping[str, Any], what: str, output: str) -> None:
     if output == "json":
         print_json(release)
         return
@@ -168,7 +168,7 @@ def install(
       steer package install hello ./chart --wait
       steer package install db acme/postgres -f values.yaml -n data --create-namespace
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         found = chart_name(chart, options["repo"])
         release = opened.install(
             found.reference,
@@ -181,7 +181,7 @@ def install(
     if dry_run and output == "text":
         print_line(release["manifest"])
         return
-    _released(release, "installed", output)
+    _print_release(release, "installed", output)
 
 
 @package.command()
@@ -212,14 +212,14 @@ def upgrade(
     Examples:
       steer package upgrade hello ./chart --set greeting=Hi --atomic
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         found, values = chart_name(chart, options["repo"]), _requested_values(options)
         arguments = _arguments(found, options)
         if or_install and not opened.list(all_states=True, name_filter=f"^{name}$"):
             release = opened.install(found.reference, name, values, create_namespace=create_namespace, **arguments)
         else:
             release = opened.upgrade(found.reference, name, values, reuse_values=reuse_values, **arguments)
-    _released(release, "upgraded", output)
+    _print_release(release, "upgraded", output)
 
 
 @package.command()
@@ -238,7 +238,7 @@ def diff(session: Session, /, name: str, chart: str, reuse_values: bool, **optio
     Examples:
       steer package diff hello ./chart --set greeting=Hi
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         found = chart_name(chart, options["repo"])
         before = _objects(opened.status(name)["manifest"])
         planned = opened.upgrade(
@@ -277,10 +277,10 @@ def rollback(session: Session, name: str, revision: int | None, wait: bool, outp
       steer package rollback hello
       steer package rollback hello 2 --wait
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         opened.rollback(name, version=revision, wait="watcher" if wait else None)
         release = opened.status(name)
-    _released(release, "rolled back", output)
+    _print_release(release, "rolled back", output)
 
 
 @package.command()
@@ -301,7 +301,7 @@ def uninstall(
     Examples:
       steer package uninstall hello
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         for name in names:
             opened.uninstall(
                 name,
@@ -327,7 +327,7 @@ def list_packages(session: Session, all_namespaces: bool, output: str) -> None:
     Examples:
       steer package list --all-namespaces
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         releases = opened.list(all_states=True, all_namespaces=all_namespaces)
     if output == "json":
         print_json({"packages": releases})
@@ -346,7 +346,7 @@ def history(session: Session, name: str, output: str) -> None:
     Examples:
       steer package history hello
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         releases = opened.history(name)
     if output == "json":
         print_json({"revisions": releases})
@@ -371,9 +371,9 @@ def status(session: Session, name: str, output: str) -> None:
     Examples:
       steer package status hello
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         release = opened.status(name)
-    _released(release, release["status"], output)
+    _print_release(release, release["status"], output)
 
 
 @package.command("get")
@@ -391,7 +391,7 @@ def get_(session: Session, what: str, name: str, revision: int | None, computed:
       steer package get values hello --all
       steer package get manifest hello --revision 2
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         found: Any
         if what == "values":
             found = opened.get_values(name, all_values=computed, revision=revision)
@@ -417,7 +417,7 @@ def template(session: Session, /, name: str, chart: str, **options: Any) -> None
     Examples:
       steer package template hello ./chart --set greeting=Hi
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         found = chart_name(chart, options["repo"])
         release = opened.install(
             found.reference,
@@ -465,7 +465,7 @@ def test(session: Session, name: str, logs: bool, timeout: str, output: str) -> 
     Examples:
       steer package test hello --logs
     """
-    with _opened(session) as opened:
+    with _helm_config(session) as opened:
         result = opened.test(name, logs=logs, timeout=int(seconds_of(timeout)))
     if output == "json":
         print_json(result)

@@ -17,9 +17,9 @@ from steersman.errors import ApiError
 def message_of(error: Exception) -> str:
     """The message of an error that a command ended with."""
     if isinstance(error, ApiError):
-        return _refusal(error)
+        return _api_error_message(error)
     if isinstance(error, click.ClickException):
-        return _misuse(error)
+        return _usage_error_message(error)
     text = str(error)
     return text if text.startswith("error: ") else f"error: {text}"
 
@@ -34,7 +34,7 @@ def print_errors(*errors: Exception) -> None:
         click.echo(line, err=True)
 
 
-def because(what: str, error: ApiError) -> ApiError:
+def with_context(what: str, error: ApiError) -> ApiError:
     """The same error, saying what was being done: `error when creating "web.yaml": …`."""
     return ApiError(
         error.reason,
@@ -52,22 +52,22 @@ def _from_server(error: ApiError) -> str:
     return f"Error from server ({error.reason}): {error.message}"
 
 
-def _refusal(error: ApiError) -> str:
+def _api_error_message(error: ApiError) -> str:
     if error.reason != "Invalid":
         return _from_server(error)
     head = f'The {error.kind} "{error.name}" is invalid' if error.kind or error.name else "The request is invalid"
-    causes = reasons(error) if error.causes else []
+    causes = cause_lines(error) if error.causes else []
     if not causes:
         return head if error.kind or error.name else f"{head}: {error.message}"
     return f"{head}: {causes[0]}" if len(causes) == 1 else "\n* ".join([f"{head}:", *causes])
 
 
-def reasons(error: ApiError) -> list[str]:
+def cause_lines(error: ApiError) -> list[str]:
     """What is wrong, a line for each cause."""
     return list(dict.fromkeys(f"{cause.field}: {cause.message}" for cause in error.causes)) or [error.message]
 
 
-def _misuse(error: click.ClickException) -> str:
+def _usage_error_message(error: click.ClickException) -> str:
     path = error.ctx.command_path if isinstance(error, click.UsageError) and error.ctx else ""
     usage = f"\nSee '{path} --help' for usage." if path else ""
     match error:

@@ -19,8 +19,8 @@ from steersman.manifests import flattened, parsed_text
 from steersman.texts import SIZE_LIMIT, decoded, read_text
 
 SUFFIXES: Final = (".yaml", ".yml", ".json")
-URL_S: Final = 30.0  # for a server to answer
-INSTALL_FIRST: Final = "\nensure CRDs are installed first"
+URL_TIMEOUT_S: Final = 30.0  # for a server to answer
+INSTALL_CRDS_HINT: Final = "\nensure CRDs are installed first"
 files_option = click.option(
     "-f",
     "--filename",
@@ -54,18 +54,18 @@ def read_manifests(files: Sequence[str], *, recursive: bool = False) -> list[Man
     """
     if not files:
         raise click.ClickException("must specify -f: a FILE, a DIRECTORY, a URL, or - for standard input")
-    found = [manifest for name in files for manifest in _of(name, recursive=recursive)]
+    found = [manifest for name in files for manifest in _read_source(name, recursive=recursive)]
     if not found:
         raise click.ClickException(f"no objects passed to {click.get_current_context().command.name}")
     return found
 
 
-def _of(name: str, *, recursive: bool) -> Iterator[Manifest]:
+def _read_source(name: str, *, recursive: bool) -> Iterator[Manifest]:
     if name == "-":
-        yield from parsed("STDIN", _decoded("STDIN", sys.stdin.buffer.read(SIZE_LIMIT + 1)))
+        yield from parse_manifests("STDIN", _decoded("STDIN", sys.stdin.buffer.read(SIZE_LIMIT + 1)))
         return
     if name.startswith(("http://", "https://")):
-        yield from parsed(name, _fetched(name))
+        yield from parse_manifests(name, _fetched(name))
         return
     path = Path(name)
     if not path.exists():
@@ -80,7 +80,7 @@ def _of(name: str, *, recursive: bool) -> Iterator[Manifest]:
     for each in paths:
         with _naming_source(str(each)):
             text = read_text(each)
-        yield from parsed(str(each), text)
+        yield from parse_manifests(str(each), text)
 
 
 def _fetched(url: str) -> str:
@@ -89,7 +89,7 @@ def _fetched(url: str) -> str:
     from urllib.request import urlopen  # noqa: PLC0415
 
     try:
-        with urlopen(url, timeout=URL_S) as answer:  # noqa: S310 - http and https alone come here
+        with urlopen(url, timeout=URL_TIMEOUT_S) as answer:  # noqa: S310 - http and https alone come here
             return _decoded(url, answer.read(SIZE_LIMIT + 1))
     except HTTPError as error:
         raise click.ClickException(
@@ -115,7 +115,7 @@ def _decoded(source: str, data: bytes) -> str:
         return decoded(data)
 
 
-def parsed(source: str, text: str) -> Iterable[Manifest]:
+def parse_manifests(source: str, text: str) -> Iterable[Manifest]:
     """The objects in a manifest's text. Raises click.ClickException."""
     repeated: list[str] = []
     with _naming_source(source):
@@ -164,7 +164,7 @@ async def targets_of(session: Session, client: AsyncClient, found: Iterable[Mani
         else:
             raise click.ClickException(
                 f'resource mapping not found for name: "{manifest.name}" namespace: "{stated}" from "{manifest.source}": '
-                f'no matches for kind "{kind}" in version "{version}"{spelt or INSTALL_FIRST}'
+                f'no matches for kind "{kind}" in version "{version}"{spelt or INSTALL_CRDS_HINT}'
             )
     return meant
 

@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 from steersman.transport import DEFAULT_TIMEOUT_S, GrpcTransport
 from steersman.v1 import objects_pb2 as pb
 
-DONE: Final = (
+WRITE_OUTCOMES: Final = (
     pb.WriteResponse.CREATED,
     pb.WriteResponse.CHANGED,
     pb.WriteResponse.DELETED,
@@ -41,7 +41,7 @@ class CommandTransport(GrpcTransport):
                     options.cause.revision = self._first
         answer = await super().unary(service, method, request, timeout=timeout, idempotent=idempotent)
         if not self._first and not any(options.dry_run for options in _options(request)):
-            self._first = written(answer)
+            self._first = first_written_revision(answer)
         return answer
 
 
@@ -56,10 +56,10 @@ def _options(request: Any) -> Iterator[pb.WriteOptions]:
         yield request.options
 
 
-def written(answer: Any) -> int:
+def first_written_revision(answer: Any) -> int:
     """The revision of the first write in a response; 0: nothing was written."""
     if isinstance(answer, pb.BatchResponse):
-        return next((found for one in answer.results if (found := written(one.response))), 0)
-    if isinstance(answer, pb.WriteResponse) and answer.outcome in DONE:
+        return next((found for one in answer.results if (found := first_written_revision(one.response))), 0)
+    if isinstance(answer, pb.WriteResponse) and answer.outcome in WRITE_OUTCOMES:
         return answer.object.revision
     return 0

@@ -10,7 +10,7 @@ import click
 F = TypeVar("F", bound=Callable[..., Any])
 
 
-def several(*names: str, text: str, **options: Any) -> Callable[[F], F]:
+def list_option(*names: str, text: str, **options: Any) -> Callable[[F], F]:
     """An option that may be given repeatedly, or with commas between its values."""
 
     def split(_context: click.Context, _option: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
@@ -19,7 +19,7 @@ def several(*names: str, text: str, **options: Any) -> Callable[[F], F]:
     return click.option(*names, multiple=True, callback=split, help=text, **options)
 
 
-def pairs(text: str, expected: str = "string=string") -> dict[str, str]:
+def parse_pairs(text: str, expected: str = "string=string") -> dict[str, str]:
     """`a=b,c=d` as a mapping. Raises click.ClickException."""
     found = {}
     for pair in filter(None, text.split(",")):

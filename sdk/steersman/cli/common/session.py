@@ -18,7 +18,7 @@ from steersman.v1 import objects_pb2 as pb
 R = TypeVar("R")
 FIELD_MANAGER = "steer"  # the default field manager of commands
 # For a first connection: a leader that fails is replaced well within it, and users should not wait longer by default.
-PATIENCE_S = 5.0
+CONNECT_TIMEOUT_S = 5.0
 
 
 @dataclass(slots=True)
@@ -43,7 +43,9 @@ class Session:
             found = configuration.load(self.config, self.cluster)
             self.namespace = self.namespace or found.namespace
             client = AsyncClient(
-                CommandTransport.from_config(found, metadata=self.acting, limit_s=self.timeout, patience_s=PATIENCE_S),
+                CommandTransport.from_config(
+                    found, metadata=self.acting, limit_s=self.timeout, patience_s=CONNECT_TIMEOUT_S
+                ),
                 namespace=self.namespace,
                 field_manager=FIELD_MANAGER,
             )
@@ -158,7 +160,7 @@ def namespace_for(info: pb.KindInfo, session: Session, *, everywhere: bool = Fal
     return "" if everywhere or not info.namespaced else session.namespace
 
 
-async def one(session: Session, client: AsyncClient, words: Sequence[str]) -> tuple[Target, str]:
+async def single_target(session: Session, client: AsyncClient, words: Sequence[str]) -> tuple[Target, str]:
     """Exactly one object: `deploy/web` or `deploy web`."""
     found = await targets(session, client, words)
     names = [(target, name) for target in found for name in target.names]

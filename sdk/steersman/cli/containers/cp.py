@@ -39,7 +39,7 @@ def cp(session: Session, source: str, target: str, container: str, no_preserve: 
 async def _copy(
     session: Session, client: AsyncClient, source: str, target: str, container: str, *, preserve: bool
 ) -> None:
-    there, here = _place(source), _place(target)
+    there, here = _parse_remote_path(source), _parse_remote_path(target)
     if (there is None) == (here is None):
         missing = "remote" if there is None else "local"
         raise click.ClickException(f"one of src or dest must be a {missing} file specification")
@@ -65,7 +65,7 @@ async def _copy(
     )
 
 
-def _place(text: str) -> tuple[str, str, str] | None:
+def _parse_remote_path(text: str) -> tuple[str, str, str] | None:
     """Namespace, pod and path of `[NAMESPACE/]POD:PATH`; None: it is a local path."""
     where, colon, path = text.partition(":")
     if not colon or text.startswith((".", "/")) or where.count("/") > 1:

@@ -19,7 +19,7 @@ from steersman.manifests import Document
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
 
-START_S: Final = 60.0  # for the image and the start
+START_TIMEOUT_S: Final = 60.0  # for the image and the start
 # What a container may do, by the name that `--profile` gives it; "legacy" leaves it as any other.
 PROFILES: Final[Mapping[str, Document]] = {
     "legacy": {},
@@ -34,7 +34,11 @@ PROFILES: Final[Mapping[str, Document]] = {
     "netadmin": {"capabilities": {"add": ["NET_ADMIN", "NET_RAW"]}},
     "sysadmin": {"privileged": True},
 }
-SEES_NODE: Final = ("legacy", "general", "sysadmin")  # profiles whose pods on a node have its root below /host
+HOST_ACCESS_PROFILES: Final = (
+    "legacy",
+    "general",
+    "sysadmin",
+)  # profiles whose pods on a node have its root below /host
 PROBES: Final = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
@@ -100,10 +104,10 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
             made = copy_of(document, options["copy_to"], container, same_node=options["same_node"])
             pod = Pod.from_dict(await client.create(made, timeout=session.timeout))
         else:
-            await _added(client, pod, container, options)
+            await _add_ephemeral_container(client, pod, container, options)
     if not (options["attach"] if options["attach"] is not None else options["stdin"]):
         return 0
-    status = await _begun(client, pod, container["name"])
+    status = await _wait_until_started(client, pod, container["name"])
     if status.state.terminated is not None:
         await show_log(client, pod, container["name"])
         return int(status.state.terminated.exit_code)
@@ -140,7 +144,7 @@ def container_of(command: list[str], options: dict[str, Any]) -> Document:
     return container
 
 
-async def _added(client: AsyncClient, pod: Pod, container: Document, options: dict[str, Any]) -> None:
+async def _add_ephemeral_container(client: AsyncClient, pod: Pod, container: Document, options: dict[str, Any]) -> None:
     """Put an ephemeral container into a running pod."""
     if options["target"]:
         container = {**container, "targetContainerName": options["target"]}
@@ -186,7 +190,7 @@ def node_pod(node: str, name: str, container: Document, profile: str) -> Documen
         "restartPolicy": "Never",
         "tolerations": [{"operator": "Exists"}],
     }
-    if profile in SEES_NODE:
+    if profile in HOST_ACCESS_PROFILES:
         container["volumeMounts"] = [{"name": "host-root", "mountPath": "/host"}]
         spec |= {
             "volumes": [{"name": "host-root", "hostPath": {"path": "/"}}],
@@ -197,9 +201,9 @@ def node_pod(node: str, name: str, container: Document, profile: str) -> Documen
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
 
-async def _begun(client: AsyncClient, pod: Pod, container: str) -> ContainerStatus:
+async def _wait_until_started(client: AsyncClient, pod: Pod, container: str) -> ContainerStatus:
     """The container's status once it runs or has run. TimeoutError when that takes too long."""
-    async with asyncio.timeout(START_S):
+    async with asyncio.timeout(START_TIMEOUT_S):
         async for event in client.watch(Pod, pod.namespace, fields=f"metadata.name={pod.name}"):
             found = event.object.status
             for status in (*found.ephemeral_container_statuses, *found.container_statuses):

@@ -9,14 +9,14 @@ from typing import Any, Final
 import click
 
 from steersman.cli.common.durations import DURATION
-from steersman.cli.common.options import pairs, several
+from steersman.cli.common.options import list_option, parse_pairs
 from steersman.cli.common.overrides import overridden, overrides_option
 from steersman.cli.common.session import Session, Target
 from steersman.cli.containers.attach import follow
 from steersman.cli.containers.logs import show_log
 from steersman.cli.objects.delete import Deletion
 from steersman.cli.objects.generators import meta
-from steersman.cli.objects.writes import WriteOptions, writes
+from steersman.cli.objects.writes import WriteOptions, write_options
 from steersman.cli.workloads.expose import service_of
 from steersman.client import AsyncClient
 from steersman.manifests import Document
@@ -48,11 +48,11 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
         container |= {"stdin": True} | ({} if options["leave_stdin_open"] else {"stdinOnce": True})
     if options["tty"]:
         container["tty"] = True
-    notes = {"annotations": pairs(",".join(options["annotations"]))} if options["annotations"] else {}
+    notes = {"annotations": parse_pairs(",".join(options["annotations"]))} if options["annotations"] else {}
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": meta(name, labels=pairs(options["labels"]) if options["labels"] else {"run": name}, **notes),
+        "metadata": meta(name, labels=parse_pairs(options["labels"]) if options["labels"] else {"run": name}, **notes),
         "spec": {"containers": [container], "dnsPolicy": "ClusterFirst", "restartPolicy": options["restart"]},
         "status": {},
     }
@@ -70,7 +70,7 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
     "--env", multiple=True, metavar="NAME=VALUE", help="Environment variable to set in the container. Can be repeated."
 )
 @click.option("-l", "--labels", default="", metavar="KEY=VALUE,…", help="Labels for the pod.  [default: run=NAME]")
-@several("--annotations", metavar="KEY=VALUE", text="Annotations for the pod.")
+@list_option("--annotations", metavar="KEY=VALUE", text="Annotations for the pod.")
 @click.option(
     "--restart", default="Always", show_default=True, metavar="|".join(RESTARTS), help="Restart policy of the pod."
 )
@@ -93,7 +93,7 @@ def pod_of(name: str, command: list[str], options: dict[str, Any]) -> Document:
     help="How long to wait for the pod to be running.  [default: 60s]",
 )
 @overrides_option
-@writes("steer-run", save_config=True)
+@write_options("steer-run", save_config=True)
 @click.pass_obj
 def run(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
     """Run an image in a new pod.
@@ -142,19 +142,19 @@ def run(session: Session, /, words: tuple[str, ...], how: WriteOptions, **option
         if not attach:
             return 0
         try:
-            return await _followed(session, client, pod["metadata"]["name"], options)
+            return await _attach_until_exit(session, client, pod["metadata"]["name"], options)
         finally:
             if options["rm"]:
-                await _removed(session, client, documents, quiet=options["quiet"])
+                await _delete_objects(session, client, documents, quiet=options["quiet"])
 
     return session.run(work)
 
 
-async def _followed(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> int:
+async def _attach_until_exit(session: Session, client: AsyncClient, name: str, options: dict[str, Any]) -> int:
     """Relay the pod's streams until it ends; return its exit code if it is not restarted."""
     try:
         async with asyncio.timeout(options["pod_running_timeout"]):
-            pod = await _seen(session, client, name, begun=True)
+            pod = await _wait_for_pod(session, client, name, begun=True)
     except TimeoutError:
         raise click.ClickException("timed out waiting for the condition") from None
     container = pod.spec.containers[0].name
@@ -164,7 +164,7 @@ async def _followed(session: Session, client: AsyncClient, name: str, options: d
         await follow(client, pod, container, stdin=options["stdin"], terminal=options["tty"], quiet=options["quiet"])
     if options["restart"] != "Never":
         return 0
-    pod = await _seen(session, client, name, begun=False)
+    pod = await _wait_for_pod(session, client, name, begun=False)
     ended = pod.status.container_statuses[0].state.terminated if pod.status.container_statuses else None
     if ended is None or not ended.exit_code:
         return 0 if pod.status.phase == "Succeeded" else 1
@@ -172,7 +172,7 @@ async def _followed(session: Session, client: AsyncClient, name: str, options: d
     return int(ended.exit_code)
 
 
-async def _seen(session: Session, client: AsyncClient, name: str, *, begun: bool) -> Pod:
+async def _wait_for_pod(session: Session, client: AsyncClient, name: str, *, begun: bool) -> Pod:
     """Wait until the pod has finished or, with `begun`, is running."""
     async for event in client.watch(Pod, session.namespace, fields=f"metadata.name={name}"):
         pod: Pod = event.object
@@ -183,7 +183,7 @@ async def _seen(session: Session, client: AsyncClient, name: str, *, begun: bool
     raise AssertionError("the watch ended unexpectedly")
 
 
-async def _removed(session: Session, client: AsyncClient, documents: list[Document], *, quiet: bool) -> None:
+async def _delete_objects(session: Session, client: AsyncClient, documents: list[Document], *, quiet: bool) -> None:
     kinds = [await session.kind(client, document["kind"]) for document in documents]
     chosen = [
         (Target(info, (document["metadata"]["name"],)), session.namespace)

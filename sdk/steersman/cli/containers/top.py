@@ -11,13 +11,13 @@ import click
 from steersman import quantity
 from steersman.cli.common.output import print_rows
 from steersman.cli.common.session import Session
-from steersman.cli.objects.get import everywhere_option, selector_option
+from steersman.cli.objects.get import all_namespaces_option, selector_option
 from steersman.client import AsyncClient
 from steersman.types import Node
 
 METRICS: Final = "metrics.k8s.io/v1beta1"
 MEBIBYTE: Final = 1 << 20
-NOT_YET: Final = "metrics not available yet: nodes collect them every 15 seconds by default"
+NO_METRICS_YET: Final = "metrics not available yet: nodes collect them every 15 seconds by default"
 
 sort_option = click.option(
     "--sort-by", type=click.Choice(["cpu", "memory"]), help="Sort by CPU or memory usage, highest first."
@@ -78,23 +78,23 @@ async def _nodes(session: Session, client: AsyncClient, name: str, options: dict
     allocatable = {node.name: node.status.allocatable for node in held.items}
     rows = []
     for document in _sorted(found, options["sort_by"]):
-        use = _use(document)
+        use = _usage_of(document)
         has = allocatable.get(document["metadata"]["name"], {})
         cpu, memory = use.cells()
         shares = [
-            _share(used, quantity.amount(resource, has.get(resource, "0")))
+            _percentage(used, quantity.amount(resource, has.get(resource, "0")))
             for resource, used in (("cpu", use.cpu), ("memory", use.memory))
         ]
         rows.append([document["metadata"]["name"], cpu, shares[0], memory, shares[1]])
     if not rows:
-        raise click.ClickException(NOT_YET)
+        raise click.ClickException(NO_METRICS_YET)
     _print(rows, ["NAME", "CPU(cores)", "CPU(%)", "MEMORY(bytes)", "MEMORY(%)"], options)
 
 
 @top.command(name="pods")
 @click.argument("name", required=False, default="", metavar="[POD]")
 @selector_option
-@everywhere_option
+@all_namespaces_option
 @click.option("--containers", is_flag=True, help="Show the usage of each container.")
 @click.option("--sum", "total", is_flag=True, help="Print the total usage.")
 @sort_option
@@ -120,7 +120,7 @@ async def _pods(session: Session, client: AsyncClient, name: str, options: dict[
     if not found:
         there = await client.list("v1/Pod", namespace, labels=options["selector"], timeout=session.timeout)
         if len(there):
-            raise click.ClickException(NOT_YET)
+            raise click.ClickException(NO_METRICS_YET)
         click.echo("No resources found" + (f" in {namespace} namespace." if namespace else ""), err=True)
         return
     rows = []
@@ -130,7 +130,7 @@ async def _pods(session: Session, client: AsyncClient, name: str, options: dict[
         if options["containers"]:
             rows += [[*head, part["name"], *Usage.of([part["usage"]]).cells()] for part in document["containers"]]
         else:
-            rows.append([*head, *_use(document).cells()])
+            rows.append([*head, *_usage_of(document).cells()])
     if options["total"]:
         whole = Usage.of(part["usage"] for document in found for part in document["containers"])
         blank = [""] * (len(rows[0]) - 3)
@@ -148,7 +148,7 @@ async def _documents(
     return list(found.items)
 
 
-def _use(document: dict[str, Any]) -> Usage:
+def _usage_of(document: dict[str, Any]) -> Usage:
     parts = document.get("containers", [document])
     return Usage.of(part["usage"] for part in parts)
 
@@ -156,10 +156,10 @@ def _use(document: dict[str, Any]) -> Usage:
 def _sorted(found: list[dict[str, Any]], by: str | None) -> list[dict[str, Any]]:
     if not by:
         return found
-    return sorted(found, key=lambda document: getattr(_use(document), by), reverse=True)
+    return sorted(found, key=lambda document: getattr(_usage_of(document), by), reverse=True)
 
 
-def _share(used: int, has: int) -> str:
+def _percentage(used: int, has: int) -> str:
     return f"{used * 100 // has}%" if has else "<unknown>"
 
 

@@ -12,7 +12,7 @@ from steersman.manifests import Document
 METRICS: Final = "metrics.k8s.io/v1beta1/PersistentVolumeClaimMetrics"
 
 
-async def measured(client: AsyncClient, namespace: str) -> dict[tuple[str, str], Document]:
+async def claim_usage(client: AsyncClient, namespace: str) -> dict[tuple[str, str], Document]:
     """The claims of a namespace ("": of all) that pods use, by namespace and name; none without permission."""
     try:
         found = await client.list(METRICS, namespace)
@@ -23,7 +23,7 @@ async def measured(client: AsyncClient, namespace: str) -> dict[tuple[str, str],
     return {(one["metadata"]["namespace"], one["metadata"]["name"]): one for one in found.items}
 
 
-def share(claim: Document) -> str:
+def used_percentage(claim: Document) -> str:
     """What is used of a claim's volume, rounded up as df does.
 
     >>> share({"usedBytes": 3 << 30, "availableBytes": 7 << 30, "capacityBytes": 11 << 30, "enforced": True})
@@ -38,7 +38,7 @@ def _size(claim: Document) -> int:
     return size
 
 
-def sentence(claim: Document) -> str:
+def usage_text(claim: Document) -> str:
     """The same for a description.
 
     >>> sentence({"usedBytes": 3 << 30, "capacityBytes": 10 << 30, "enforced": False})
@@ -46,7 +46,7 @@ def sentence(claim: Document) -> str:
     """
     used, size = (quantity.render("storage", _rounded(number)) for number in (claim["usedBytes"], _size(claim)))
     more = "" if claim["enforced"] else "; this size is monitored but not enforced"
-    return f"{used} of {size} ({share(claim)}){more}"
+    return f"{used} of {size} ({used_percentage(claim)}){more}"
 
 
 def _rounded(size: int) -> int:
@@ -57,9 +57,9 @@ def _rounded(size: int) -> int:
 
 async def add_column(client: AsyncClient, namespace: str, table: Document) -> None:
     """Add a column to a table of claims that shows how full each is."""
-    claims = await measured(client, namespace) if table.get("rows") else {}
+    claims = await claim_usage(client, namespace) if table.get("rows") else {}
     table["columnDefinitions"].append({"name": "Used"})
     for row in table.get("rows") or ():
         metadata: dict[str, Any] = row["object"]["metadata"]
         found = claims.get((metadata["namespace"], metadata["name"]))
-        row["cells"].append(share(found) if found is not None else "")
+        row["cells"].append(used_percentage(found) if found is not None else "")

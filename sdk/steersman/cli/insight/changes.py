@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import click
 
-from steersman.cli.common.session import Session, namespace_for, one
+from steersman.cli.common.session import Session, namespace_for, single_target
 from steersman.client import AsyncClient
 from steersman.v1 import objects_pb2 as pb
 
@@ -21,5 +21,5 @@ async def change_named(session: Session, client: AsyncClient, what: Sequence[str
         raise click.UsageError("specify a revision or an object. `steer history` lists recent changes")
     if len(what) == 1 and what[0].isdecimal():
         return pb.ChangeName(revision=int(what[0]))
-    target, name = await one(session, client, what)
+    target, name = await single_target(session, client, what)
     return pb.ChangeName(type=target.type, namespace=namespace_for(target.info, session), name=name)

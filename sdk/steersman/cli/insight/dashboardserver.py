@@ -1,7 +1,7 @@
 """The local server of `steer ui`. It forwards the browser's requests to a member, using the user's client
 certificate.
 
-    browser ── http://127.0.0.1:PORT ──► LocalProxy ── TLS, client certificate ──► a member's REST port
+    browser ── http://127.0.0.1:PORT ──► DashboardServer ── TLS, client certificate ──► a member's REST port
 
 So no browser has to trust the cluster's CA or to hold a certificate. Every program of this machine reaches the port, and
 so does every page that its browsers show; what keeps them out:
@@ -32,13 +32,18 @@ from urllib.parse import unquote, urlsplit
 from steersman.clock import Entropy
 
 HOSTS: Final = ("127.0.0.1", "localhost", "[::1]")
-PAGE: Final = "/ui/"  # its files say nothing of the cluster: they need no key
-_FILE: Final = re.compile(rf"{PAGE}(?!api/)((?:[\w-]+/)*[\w-][\w.-]*)?")  # no dot segments and no escapes
+DASHBOARD_PATH: Final = "/ui/"  # its files say nothing of the cluster: they need no key
+_FILE: Final = re.compile(rf"{DASHBOARD_PATH}(?!api/)((?:[\w-]+/)*[\w-][\w.-]*)?")  # no dot segments and no escapes
 SESSION: Final = "/ui/session"  # POST with the code: returns the key
-READ: Final = ("", "log", "scale", "status")  # subresources that only read by GET; exec and similar ones act
+READ_ONLY_SUBRESOURCES: Final = (
+    "",
+    "log",
+    "scale",
+    "status",
+)  # subresources that only read by GET; exec and similar ones act
 SUBPROTOCOL: Final = "base64url.bearer.authorization.k8s.io."  # how pages send a token where they cannot set headers
 # Headers that are not passed on.
-OWN: Final = (
+DROPPED_HEADERS: Final = (
     *("authorization", "connection", "cookie", "host", "sec-websocket-protocol"),
     *("content-length", "transfer-encoding", "upgrade"),
 )
@@ -49,7 +54,7 @@ HEAD_LIMIT: Final = 64 << 10
 CHUNK: Final = 256 << 10
 
 
-class Head(NamedTuple):
+class RequestHead(NamedTuple):
     """The head of a request; headers with their names in lower case."""
 
     method: str
@@ -107,10 +112,10 @@ def is_read(path: str) -> bool:
         place = place[1:]
     if place[:1] == ["namespaces"] and len(place) > 2:
         place = place[2:]
-    return len(place) < 3 or place[2] in READ
+    return len(place) < 3 or place[2] in READ_ONLY_SUBRESOURCES
 
 
-class LocalProxy:
+class DashboardServer:
     """Serves the dashboard on loopback and forwards its read requests to the cluster.
 
     Args:
@@ -156,7 +161,7 @@ class LocalProxy:
     @property
     def address(self) -> str:
         """The dashboard's URL, with the single-use sign-in code."""
-        return f"http://127.0.0.1:{self.port}{PAGE}#code={self.code}"
+        return f"http://127.0.0.1:{self.port}{DASHBOARD_PATH}#code={self.code}"
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
@@ -164,7 +169,7 @@ class LocalProxy:
         self._serving.add(task)
         try:
             async with asyncio.timeout(HEAD_S):
-                head = Head.parse(await reader.readuntil(b"\r\n\r\n"))
+                head = RequestHead.parse(await reader.readuntil(b"\r\n\r\n"))
             await self._answer(head, reader, writer)
         except (TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, ConnectionError):
             pass  # it is gone, or not a client of ours
@@ -176,7 +181,7 @@ class LocalProxy:
             self._serving.discard(task)
             writer.close()
 
-    async def _answer(self, head: Head, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _answer(self, head: RequestHead, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         host = head.get("host")
         if (host if host.endswith("]") else host.rpartition(":")[0] or host) not in HOSTS:
             writer.write(_refusal(421, f"unexpected Host header {host}: use 127.0.0.1 or localhost"))
@@ -199,11 +204,11 @@ class LocalProxy:
         self.code = ""
         return _response(200, {"key": self._key, **self._about})
 
-    async def _pass_on(self, head: Head, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _pass_on(self, head: RequestHead, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         upgrades = head.get("upgrade").lower() == "websocket"
         lines = [f"{head.method} {head.target} HTTP/1.1", f"Host: {self._server}"]
         lines += ["Connection: Upgrade", "Upgrade: websocket"] if upgrades else ["Connection: close"]
-        lines += [f"{name}: {value}" for name, value in (*head.headers, *self._headers) if name not in OWN]
+        lines += [f"{name}: {value}" for name, value in (*head.headers, *self._headers) if name not in DROPPED_HEADERS]
         if offered := [word for word in head.subprotocols if not word.startswith(SUBPROTOCOL)]:
             lines.append(f"Sec-WebSocket-Protocol: {', '.join(offered)}")
         try:
@@ -221,8 +226,8 @@ class LocalProxy:
                     writer.write(await _refused_upgrade(response, answers))
                     return
                 writer.write(response)
-            from_client = _carry(reader, asks) if upgrades else _discard(reader)
-            ways = [asyncio.ensure_future(from_client), asyncio.ensure_future(_carry(answers, writer))]
+            from_client = _relay(reader, asks) if upgrades else _discard(reader)
+            ways = [asyncio.ensure_future(from_client), asyncio.ensure_future(_relay(answers, writer))]
             try:
                 await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
             finally:
@@ -249,7 +254,7 @@ async def _discard(source: asyncio.StreamReader) -> None:
             pass
 
 
-async def _carry(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
+async def _relay(source: asyncio.StreamReader, target: asyncio.StreamWriter) -> None:
     """Pass on what comes until one side is gone."""
     try:
         while data := await source.read(CHUNK):

@@ -17,9 +17,9 @@ from steersman.changes import IGNORED, LAST_APPLIED, changes
 from steersman.cli.common.errors import print_errors
 from steersman.cli.common.manifests import Manifest, files_option, read_manifests, recursive_option, targets_of
 from steersman.cli.common.output import print_rows
-from steersman.cli.common.session import Session, Target, label_of, namespace_for, one, targets
+from steersman.cli.common.session import Session, Target, label_of, namespace_for, single_target, targets
 from steersman.cli.formats.documents import print_documents, yaml_text
-from steersman.cli.objects.get import everywhere_option, selector_option
+from steersman.cli.objects.get import all_namespaces_option, selector_option
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
 from steersman.errors import ApiError
@@ -30,7 +30,7 @@ Identity = tuple[str, str, str, str]  # api version, kind, namespace, name
 PATHS_SHOWN = 3  # changed fields in a row of `history`; -o wide has all
 LINKS_SHOWN = 3  # of the chain of causes there; -o wide has all
 VALUE_SHOWN = 32  # characters of a value there
-NOISE = ("events", "leases")  # kinds that `diff` leaves out unless they are named: they change all the time
+NOISY_KINDS = ("events", "leases")  # kinds that `diff` leaves out unless they are named: they change all the time
 
 
 Pair = tuple[Document | None, Document | None]
@@ -53,7 +53,7 @@ Pair = tuple[Document | None, Document | None]
 )
 @click.option("--to", "end", default="0s", metavar="REVISION|10m|TIME", help="End of the comparison.  [default: now]")
 @selector_option
-@everywhere_option
+@all_namespaces_option
 @click.option("-o", "--output", type=click.Choice(["diff", "json"]), default="diff", help="Output format.")
 @click.option("--color", type=click.Choice(["auto", "always", "never"]), default="auto", help="When to color the diff.")
 @click.pass_obj
@@ -81,8 +81,10 @@ def diff(
 
     async def work(client: AsyncClient) -> list[Pair]:
         if files:
-            return await _planned(session, client, read_manifests(files, recursive=options["recursive"]), options)
-        return await _past(session, client, what, (start, end), options)
+            return await _pairs_for_manifests(
+                session, client, read_manifests(files, recursive=options["recursive"]), options
+            )
+        return await _pairs_over_time(session, client, what, (start, end), options)
 
     try:
         if bool(files) == bool(start):
@@ -100,7 +102,9 @@ def diff(
     return 1 if found else 0
 
 
-async def _planned(session: Session, client: AsyncClient, found: list[Manifest], options: dict[str, Any]) -> list[Pair]:
+async def _pairs_for_manifests(
+    session: Session, client: AsyncClient, found: list[Manifest], options: dict[str, Any]
+) -> list[Pair]:
     """What is there now, and what would be there if the manifests were applied."""
     pairs: list[Pair] = []
     for manifest, (target, namespace) in zip(found, await targets_of(session, client, found), strict=True):
@@ -119,7 +123,7 @@ async def _planned(session: Session, client: AsyncClient, found: list[Manifest],
     return pairs
 
 
-async def _past(
+async def _pairs_over_time(
     session: Session, client: AsyncClient, what: tuple[str, ...], times: tuple[str, str], options: dict[str, Any]
 ) -> list[Pair]:
     """The selected objects as they were at two points in time."""
@@ -146,7 +150,7 @@ async def _past(
 
 async def _everything(session: Session, client: AsyncClient) -> list[Target]:
     kinds = await session.kinds(client)
-    return [Target(info) for info in kinds if "list" in info.verbs and info.plural not in NOISE]
+    return [Target(info) for info in kinds if "list" in info.verbs and info.plural not in NOISY_KINDS]
 
 
 async def _state(
@@ -205,12 +209,12 @@ def unified(old: Document | None, new: Document | None) -> Iterator[str]:
     api_version, kind, namespace, name = identity(present)
     label = label_of(api_version, kind, name) + (f" (namespace {namespace})" if namespace else "")
     shown = (masked(old, new) if old else None, masked(new, old, "after") if new else None)
-    sides = [yaml_text(_quiet(side)).splitlines() if side is not None else [] for side in shown]
+    sides = [yaml_text(_without_volatile_metadata(side)).splitlines() if side is not None else [] for side in shown]
     names = [label if side is not None else "/dev/null" for side in (old, new)]
     return difflib.unified_diff(sides[0], sides[1], names[0], names[1], lineterm="")
 
 
-def _quiet(document: Document) -> Document:
+def _without_volatile_metadata(document: Document) -> Document:
     """Without the metadata that every write changes."""
     metadata = {key: value for key, value in document["metadata"].items() if f"metadata.{key}" not in IGNORED}
     annotations = {
@@ -265,7 +269,7 @@ def history(
         return _changes(session, limit, output, headers=not no_headers)
 
     async def work(client: AsyncClient) -> tuple[Target, pb.HistoryResponse]:
-        target, name = await one(session, client, what)
+        target, name = await single_target(session, client, what)
         namespace = namespace_for(target.info, session)
         return target, await client.history(
             target.key, name, namespace, limit=0 if show else limit, timeout=session.timeout
@@ -273,7 +277,7 @@ def history(
 
     _, answer = session.run(work)
     if show:
-        print_documents([_shown(answer, show)], "json" if output == "json" else "yaml", single=True)
+        print_documents([_object_at_revision(answer, show)], "json" if output == "json" else "yaml", single=True)
     elif output == "json":
         click.echo(json.dumps(history_document(answer), indent=2))
     else:
@@ -306,7 +310,7 @@ def _changes(session: Session, limit: int, output: str | None, *, headers: bool)
     return 0
 
 
-def _shown(answer: pb.HistoryResponse, revision: int) -> Document:
+def _object_at_revision(answer: pb.HistoryResponse, revision: int) -> Document:
     for entry in answer.entries:
         if entry.revision == revision and entry.object.json:
             return msgspec.json.decode(entry.object.json)
@@ -325,7 +329,7 @@ def history_rows(answer: pb.HistoryResponse, now: dt.datetime, *, headers: bool,
                 time.strftime("%Y-%m-%d %H:%M:%S"),
                 human_duration((now - time).total_seconds()),
                 entry.cause.actor or "<unknown>",
-                chain_text(entry, None if wide else LINKS_SHOWN) or _observed(entry.cause),
+                chain_text(entry, None if wide else LINKS_SHOWN) or _compacted_cause(entry.cause),
                 changed_text(entry, None if wide else PATHS_SHOWN),
             ]
         )
@@ -340,7 +344,7 @@ def chain_text(entry: pb.HistoryEntry, most: int | None) -> str:
     return " < ".join(links)
 
 
-def _observed(cause: pb.Cause) -> str:
+def _compacted_cause(cause: pb.Cause) -> str:
     """The revision of a cause whose history has been compacted."""
     return f"{cause.revision} <compacted>" if cause.revision else "-"
 

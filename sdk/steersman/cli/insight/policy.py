@@ -23,9 +23,9 @@ from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import simulation_pb2
 
 KIND: Final = "steersman.io/v1/PythonPolicy"
-TRIED_MAX: Final = 500  # objects of a kind that a policy is tried on
-MEMORY: Final = 256  # MiB
-OWN: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
+MAX_OBJECTS_TESTED: Final = 500  # objects of a kind that a policy is tried on
+DEFAULT_MEMORY_MIB: Final = 256  # MiB
+SERVER_METADATA: Final = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink")
 
 
 @click.group(cls=LazyGroup)
@@ -44,7 +44,9 @@ def policy() -> None:
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False, exists=True))
 @click.option("--name", default="", help="Name of the policy.  [default: derived from the file name]")
 @click.option("--timeout", default=1.0, show_default=True, help="Time limit for each function call, in seconds.")
-@click.option("--memory", default=MEMORY, show_default=True, help="Memory limit for the policy's process, in MiB.")
+@click.option(
+    "--memory", default=DEFAULT_MEMORY_MIB, show_default=True, help="Memory limit for the policy's process, in MiB."
+)
 @click.option("--dry-run", is_flag=True, help="Test the policy on a copy of the cluster without installing it.")
 @format_option
 @click.pass_obj
@@ -64,7 +66,7 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
         "metadata": {"name": name},
         "spec": {
             "source": source,
-            "functions": described(name, source, memory),
+            "functions": policy_functions(name, source, memory),
             "timeoutSeconds": timeout,
             "memoryMiB": memory,
         },
@@ -73,7 +75,7 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
     async def work(client: AsyncClient) -> tuple[Counter[str], simulation_pb2.Forecast]:
         async with simulate(client) as copy:
             await copy.client.apply(document, check=True)
-            refused = await tried(copy, document)
+            refused = await count_rejections(copy, document)
             forecast = await copy.foretell()
             stored = await copy.client.get(KIND, name, "")
         for condition in (stored.get("status") or {}).get("conditions", ()):
@@ -100,7 +102,7 @@ def apply(session: Session, file: Path, name: str, timeout: float, memory: int, 
             print_line(f"  {line}")
 
 
-def described(name: str, source: str, memory: int = MEMORY) -> list[Document]:
+def policy_functions(name: str, source: str, memory: int = DEFAULT_MEMORY_MIB) -> list[Document]:
     """The decorated functions of a file, which is run for it. Raises click.ClickException."""
     with subprocess.Popen(policyworker.COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdin is not None
@@ -119,16 +121,16 @@ def described(name: str, source: str, memory: int = MEMORY) -> list[Document]:
     return found
 
 
-async def tried(copy: Simulation, document: Document) -> Counter[str]:
+async def count_rejections(copy: Simulation, document: Document) -> Counter[str]:
     """Count the existing objects that the policy would reject, by reason. Raises click.ClickException if the policy
     fails.
     """
     functions = [one for one in document["spec"]["functions"] if one["role"] in ("validate", "mutate")]
     refused: Counter[str] = Counter()
     for resource in sorted({resource for one in functions for resource in one.get("resources", ())}):
-        for item in (await copy.client.list(resource, limit=TRIED_MAX)).items:
+        for item in (await copy.client.list(resource, limit=MAX_OBJECTS_TESTED)).items:
             try:
-                warnings = await _created(copy.client, item)
+                warnings = await _dry_run_create(copy.client, item)
             except ApiError as error:
                 if "policy '" in error.message:
                     refused[error.message.partition("policy '")[2].partition(": ")[2]] += 1
@@ -139,9 +141,9 @@ async def tried(copy: Simulation, document: Document) -> Counter[str]:
     return refused
 
 
-async def _created(client: AsyncClient, item: dict[str, Any]) -> list[str]:
+async def _dry_run_create(client: AsyncClient, item: dict[str, Any]) -> list[str]:
     """Ask whether an object like this one could be made; return the warnings. Raises ApiError."""
-    metadata = {key: value for key, value in item["metadata"].items() if key not in (*OWN, "name")}
+    metadata = {key: value for key, value in item["metadata"].items() if key not in (*SERVER_METADATA, "name")}
     metadata["generateName"] = f"{item['metadata']['name'][:50]}-"
     document = {**item, "metadata": metadata}
     document.pop("status", None)

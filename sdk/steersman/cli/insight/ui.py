@@ -18,7 +18,7 @@ import click
 from steersman import config as configuration
 from steersman.cli.common.interrupt import interrupted
 from steersman.cli.common.session import Session
-from steersman.cli.insight.dashboardserver import LocalProxy
+from steersman.cli.insight.dashboardserver import DashboardServer
 from steersman.clock import SystemEntropy
 from steersman.config import ClusterConfig, ConfigError
 from steersman.kubeconfig import server_of
@@ -47,12 +47,12 @@ def ui(session: Session, port: int | None, opens: bool, output: str | None) -> N
     cluster = configuration.load(session.config, session.cluster)
     headers = [(part.title(), value) for part, value in session.acting]
     tls = _tls(cluster)
-    _ask(cluster, tls, dict(headers), session.timeout)
+    _check_dashboard(cluster, tls, dict(headers), session.timeout)
     about = {"cluster": cluster.name, "namespace": session.namespace or cluster.namespace}
-    asyncio.run(_serve(LocalProxy(server_of(cluster), tls, SystemEntropy(), about, headers), port, opens, output))
+    asyncio.run(_serve(DashboardServer(server_of(cluster), tls, SystemEntropy(), about, headers), port, opens, output))
 
 
-async def _serve(proxy: LocalProxy, port: int | None, opens: bool, output: str | None) -> None:
+async def _serve(proxy: DashboardServer, port: int | None, opens: bool, output: str | None) -> None:
     try:
         await proxy.start(PORT if port is None else port)
     except OSError as error:
@@ -64,13 +64,13 @@ async def _serve(proxy: LocalProxy, port: int | None, opens: bool, output: str |
         click.echo(json.dumps({"url": address}))
     else:
         click.echo(f"{address}\nThis URL signs in one browser. Press Ctrl-C to stop the dashboard.")
-    if opens and _has_screen():
+    if opens and _has_display():
         await asyncio.to_thread(webbrowser.open, address)
     await interrupted()
     await proxy.stop()
 
 
-def _has_screen() -> bool:
+def _has_display() -> bool:
     """Whether a browser would be a window, not a program in this terminal."""
     return sys.platform in ("darwin", "win32") or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY")))
 
@@ -84,7 +84,7 @@ def _tls(cluster: ClusterConfig) -> ssl.SSLContext:
     return tls
 
 
-def _ask(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[str, str], timeout: float) -> None:
+def _check_dashboard(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[str, str], timeout: float) -> None:
     """Check that the cluster is reachable and serves the dashboard. Raises click.ClickException."""
     server = server_of(cluster)
     parts = urlsplit(server)

@@ -13,7 +13,7 @@ from steersman.cli.insight.changes import change_named
 from steersman.client import AsyncClient
 from steersman.undoing import Step, Undoing
 
-DONE: Final = {
+ACTION_TEXTS: Final = {
     "change": "reverted",
     "create": "recreated",
     "delete": "deleted",
@@ -65,4 +65,4 @@ def _print(step: Step, *, dry_run: bool, stopped: bool) -> None:
         click.secho(f"{name}: {step.error}", fg="red")
     elif not step.conflicts and not stopped:
         fields = f": {', '.join(step.fields)}" if step.fields else ""
-        click.echo(f"{name} {DONE[step.action]}{fields}{' (dry run)' if dry_run else ''}")
+        click.echo(f"{name} {ACTION_TEXTS[step.action]}{fields}{' (dry run)' if dry_run else ''}")

@@ -44,10 +44,10 @@ COMMANDS: Final = {
     "uncordon": "admin.drain",
 }
 VALUES_SHOWN: Final = 4  # changed fields of an object that are shown in one line
-LONGEST: Final = 60  # characters of a value
+MAX_VALUE_LENGTH: Final = 60  # characters of a value
 
 
-class Trial(Session):
+class SimulatedSession(Session):
     """A session on a copy of the cluster."""
 
     forecast: pb.Forecast | None = None
@@ -94,7 +94,7 @@ class _Whatif(LazyGroup):
                 failure = error
             except click.exceptions.Exit as finished:  # --help
                 code = finished.exit_code
-        trial: Trial = ctx.obj
+        trial: SimulatedSession = ctx.obj
         forecast = trial.forecast
         refused = forecast is not None and bool(forecast.refused)
         for line in problems.getvalue().splitlines():
@@ -129,13 +129,13 @@ def whatif(ctx: click.Context, output: str) -> None:  # noqa: ARG001 - read by `
       steer whatif kill-node node-2
     """
     given: Session = ctx.obj
-    ctx.obj = Trial(given.cluster, given.namespace, given.config, given.timeout, given.acting)
+    ctx.obj = SimulatedSession(given.cluster, given.namespace, given.config, given.timeout, given.acting)
 
 
 @click.command("kill-node")
 @click.argument("names", nargs=-1, required=True, metavar="NODE…")
 @click.pass_obj
-def kill_node(session: Trial, names: tuple[str, ...]) -> None:
+def kill_node(session: SimulatedSession, names: tuple[str, ...]) -> None:
     """Simulate a power loss on nodes.
 
     \b
@@ -177,23 +177,23 @@ def _rows(forecast: pb.Forecast, namespace: str) -> Iterator[list[str]]:
         for thing in things:
             if not thing.workload:
                 lost = "will not be replaced" if what == "removed" and thing.kind == "Pod" else ""
-                yield [what, name(thing), "; ".join(filter(None, (_place("on", [thing]), thing.reason, lost)))]
-        for pods in _together(things):
-            yield [what, _pods(pods, namespace), _place("on", pods)]
+                yield [what, name(thing), "; ".join(filter(None, (_nodes_text("on", [thing]), thing.reason, lost)))]
+        for pods in _by_workload(things):
+            yield [what, _pods(pods, namespace), _nodes_text("on", pods)]
     moves = {(move.new.namespace, move.new.name): move.old for move in forecast.moved}
-    for pods in _together(move.new for move in forecast.moved):
+    for pods in _by_workload(move.new for move in forecast.moved):
         old = [moves[pod.namespace, pod.name] for pod in pods]
-        yield ["replaced", _pods(pods, namespace), f"{_place('on', old)} by new pods {_place('on', pods)}"]
+        yield ["replaced", _pods(pods, namespace), f"{_nodes_text('on', old)} by new pods {_nodes_text('on', pods)}"]
     for what, things in (("pending", forecast.pending), ("not ready", forecast.unready)):
         for thing in things:
             if not thing.workload:
                 yield [what, name(thing), thing.reason]
-        for pods in _together(things):
+        for pods in _by_workload(things):
             for reason in dict.fromkeys(pod.reason for pod in pods):
                 yield [what, _pods([pod for pod in pods if pod.reason == reason], namespace), reason]
 
 
-def _together(things: Iterable[Thing]) -> Iterable[list[Thing]]:
+def _by_workload(things: Iterable[Thing]) -> Iterable[list[Thing]]:
     """Group pods by their workload."""
     found: dict[tuple[str, str], list[Thing]] = {}
     for thing in things:
@@ -207,7 +207,7 @@ def _pods(pods: list[Thing], namespace: str) -> str:
     return f"{len(pods)} pod{'s' * (len(pods) > 1)} of {pods[0].workload}{elsewhere}"
 
 
-def _place(word: str, pods: list[Thing]) -> str:
+def _nodes_text(word: str, pods: list[Thing]) -> str:
     """`on node-1 (2), node-2`."""
     nodes: dict[str, int] = {}
     for pod in pods:
@@ -224,4 +224,4 @@ def _fields(thing: Thing) -> str:
 
 
 def _short(value: str) -> str:
-    return (value if len(value) <= LONGEST else f"{value[:LONGEST]}…") or "none"
+    return (value if len(value) <= MAX_VALUE_LENGTH else f"{value[:MAX_VALUE_LENGTH]}…") or "none"

@@ -22,7 +22,7 @@ from steersman._shared.durations import human_duration
 from steersman.answers import Answer, Finding, LogReference
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
 from steersman.cli.common.output import format_option
-from steersman.cli.common.session import Session, Target, namespace_for, one, targets
+from steersman.cli.common.session import Session, Target, namespace_for, single_target, targets
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
 from steersman.errors import ApiError
@@ -33,7 +33,7 @@ VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", 
 LOG_LINES: Final = 5  # of a container that logs the cause itself
 WIDTH: Final = 100  # when the terminal's width is unknown
 
-Found = tuple[Answer, list[str]]  # with the end of the output that it points to
+AnswerWithLog = tuple[Answer, list[str]]  # with the end of the output that it points to
 
 
 @click.command()
@@ -74,7 +74,7 @@ def why(
       steer why -f web.yaml
     """
 
-    async def work(api: AsyncClient) -> list[Found]:
+    async def work(api: AsyncClient) -> list[AnswerWithLog]:
         if files:
             return [(found, []) for found in await _refusals(session, api, files, recursive=recursive)]
         if what[:1] and what[0] in VERBS:
@@ -82,7 +82,7 @@ def why(
             name = target.names[0] if target.names else ""
             place = namespace_for(target.info, session)
             return [(await api.why(target.key, name, place, verb=what[0], timeout=session.timeout), [])]
-        target, name = await _meant(session, api, what)
+        target, name = await _find_target(session, api, what)
         pod = options["client"].removeprefix("pod/").removeprefix("pods/")
         found = await api.why(
             target.key,
@@ -106,10 +106,10 @@ def why(
     return 0
 
 
-async def _meant(session: Session, api: AsyncClient, what: Sequence[str]) -> tuple[Target, str]:
+async def _find_target(session: Session, api: AsyncClient, what: Sequence[str]) -> tuple[Target, str]:
     """The object to explain; of a name alone, the first that `get all` would show under it."""
     if len(what) != 1 or "/" in what[0]:
-        return await one(session, api, what)
+        return await single_target(session, api, what)
     kinds = [info for info in await session.kinds(api) if "all" in info.categories and "get" in info.verbs]
     for info in sorted(kinds, key=lambda info: info.kind not in ("Deployment", "StatefulSet", "DaemonSet")):
         try:
@@ -119,7 +119,7 @@ async def _meant(session: Session, api: AsyncClient, what: Sequence[str]) -> tup
                 raise
         else:
             return Target(info, (what[0],)), what[0]
-    return await one(session, api, what)
+    return await single_target(session, api, what)
 
 
 async def _refusals(session: Session, api: AsyncClient, files: Sequence[str], *, recursive: bool) -> list[Answer]:

@@ -21,7 +21,7 @@ from steersman.cli.common.output import print_warnings
 from steersman.cli.common.session import FIELD_MANAGER, Session
 from steersman.cli.objects.delete import Deletion, cascade_option, grace_option
 from steersman.cli.objects.get import selector_option
-from steersman.cli.objects.writes import WriteOptions, each, writes, written
+from steersman.cli.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman.client import AsyncClient, encode
 from steersman.v1 import objects_pb2 as pb
 
@@ -46,7 +46,7 @@ LAST_APPLIED: Final = {
 @files_option
 @recursive_option
 @selector_option
-@writes(FIELD_MANAGER)
+@write_options(FIELD_MANAGER)
 @validate_option
 @click.option("--server-side", is_flag=True, help="Use server-side apply, which tracks the owner of each field.")
 @click.option(
@@ -82,7 +82,7 @@ def apply(
     session: Session = context.obj
     chosen = selectors.parse(selector)
 
-    async def one(client: AsyncClient, manifest: Manifest) -> None:
+    async def handle_object(client: AsyncClient, manifest: Manifest) -> None:
         check_namespace(session, manifest.document)
         (result,) = await client.apply(
             [manifest.document],
@@ -115,7 +115,9 @@ def apply(
         ]
         if not found:
             raise click.ClickException("no objects passed to apply")
-        return await each((f'error when applying "{manifest.source}"', one(client, manifest)) for manifest in found)
+        return await run_all(
+            (f'error when applying "{manifest.source}"', handle_object(client, manifest)) for manifest in found
+        )
 
     return session.run(work)
 
@@ -123,7 +125,7 @@ def apply(
 @click.command()
 @files_option
 @recursive_option
-@writes("steer-replace", save_config=True)
+@write_options("steer-replace", save_config=True)
 @validate_option
 @click.option("--force", is_flag=True, help="Delete the objects and recreate them.")
 @cascade_option
@@ -159,7 +161,7 @@ def replace(
     if not force and (deletion["grace_period"] is not None or deletion["timeout"]):
         raise click.ClickException("--grace-period and --timeout must have --force specified")
 
-    async def one(client: AsyncClient, manifest: Manifest) -> None:
+    async def handle_object(client: AsyncClient, manifest: Manifest) -> None:
         document = manifest.document
         if how.dry_run == "client":
             how.print_result(how.prepared(document), "replaced")
@@ -173,7 +175,7 @@ def replace(
             options=how.options(client, VALIDATIONS[validate]),
             subresource=subresource or "",
         )
-        how.print_result(await written(session, client, "Update", request), "replaced")
+        how.print_result(await send_write(session, client, "Update", request), "replaced")
 
     async def work(client: AsyncClient) -> int:
         found = read_manifests(files, recursive=recursive)
@@ -185,10 +187,12 @@ def replace(
             )
             if failed := await old.run(session, client, await targets_of(session, client, found)):
                 return failed
-            return await each(
+            return await run_all(
                 (f'error when creating "{one_of.source}"', how.create(session, client, one_of.document, "replaced"))
                 for one_of in found
             )
-        return await each((f'error when replacing "{one_of.source}"', one(client, one_of)) for one_of in found)
+        return await run_all(
+            (f'error when replacing "{one_of.source}"', handle_object(client, one_of)) for one_of in found
+        )
 
     return session.run(work)

@@ -5,12 +5,18 @@ from __future__ import annotations
 import click
 
 from steersman.cli.common.groups import LazyGroup
-from steersman.cli.common.manifests import check_namespace, files_option, parsed, read_manifests, recursive_option
+from steersman.cli.common.manifests import (
+    check_namespace,
+    files_option,
+    parse_manifests,
+    read_manifests,
+    recursive_option,
+)
 from steersman.cli.common.session import Session
 from steersman.cli.formats.documents import yaml_text
 from steersman.cli.objects.apply import VALIDATIONS, validate_option
-from steersman.cli.objects.edit import edited
-from steersman.cli.objects.writes import WriteOptions, each, writes
+from steersman.cli.objects.edit import run_editor
+from steersman.cli.objects.writes import WriteOptions, run_all, write_options
 from steersman.client import AsyncClient
 
 GENERATORS = {
@@ -49,7 +55,7 @@ ALIASES = {
 @click.group(cls=LazyGroup, modules=GENERATORS, aliases=ALIASES, invoke_without_command=True)
 @files_option
 @recursive_option
-@writes("steer-create", save_config=True)
+@write_options("steer-create", save_config=True)
 @validate_option
 @click.option("--edit", is_flag=True, help="Edit the manifests in $EDITOR before creating the objects.")
 @click.pass_context
@@ -68,13 +74,13 @@ def create(
     session: Session = context.obj
     found = read_manifests(files, recursive=recursive)
     if edit:
-        text = edited("---\n".join(yaml_text(manifest.document) for manifest in found))
-        found = list(parsed("the edited file", text))
+        text = run_editor("---\n".join(yaml_text(manifest.document) for manifest in found))
+        found = list(parse_manifests("the edited file", text))
 
     async def work(client: AsyncClient) -> int:
         for manifest in found:
             check_namespace(session, manifest.document)
-        return await each(
+        return await run_all(
             (
                 f'error when creating "{manifest.source}"',
                 how.create(session, client, manifest.document, validation=VALIDATIONS[validate]),

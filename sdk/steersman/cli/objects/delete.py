@@ -9,17 +9,17 @@ from typing import Any, Final
 import click
 
 from steersman.cli.common.durations import DURATION
-from steersman.cli.common.errors import because, print_errors
+from steersman.cli.common.errors import print_errors, with_context
 from steersman.cli.common.manifests import read_manifests, targets_of
 from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session, Target, qualified
 from steersman.cli.formats.documents import output_option, print_documents
-from steersman.cli.objects.selection import Chosen, choices, chosen
+from steersman.cli.objects.selection import Chosen, select_objects, selection_options
 from steersman.cli.objects.writes import dry_run_option
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 
-AT_ONCE: Final = (
+FORCE_WARNING: Final = (
     "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. "
     "The resource may continue to run on the cluster indefinitely."
 )
@@ -73,7 +73,9 @@ class Deletion:
                     uid = await self._delete(session, client, target, name, namespace)
                 except ApiError as error:
                     if error.reason != "NotFound" or not self.missing_is_fine:
-                        failures.append(because(f'error when deleting "{sources[i]}"', error) if sources else error)
+                        failures.append(
+                            with_context(f'error when deleting "{sources[i]}"', error) if sources else error
+                        )
                     continue
                 if uid:
                     waiting.append((target, name, namespace, uid))
@@ -84,7 +86,7 @@ class Deletion:
                 async with asyncio.timeout(self.timeout or None):
                     for target, name, namespace, uid in waiting:
                         at = f"{target.info.plural}/{name}"
-                        await _gone(client, target, name, namespace, uid)
+                        await _wait_until_deleted(client, target, name, namespace, uid)
             except TimeoutError:
                 raise click.ClickException(f"timed out waiting for the condition on {at}") from None
         return 1 if failures else 0
@@ -110,7 +112,7 @@ class Deletion:
         return result.object.uid if going and result.object is not None else ""
 
 
-async def _gone(client: AsyncClient, target: Target, name: str, namespace: str, uid: str) -> None:
+async def _wait_until_deleted(client: AsyncClient, target: Target, name: str, namespace: str, uid: str) -> None:
     """Wait until the object of this uid is not there any more."""
     fields = f"metadata.name={name}"
     listed = await client.list(target.key, namespace, fields=fields)
@@ -123,7 +125,7 @@ async def _gone(client: AsyncClient, target: Target, name: str, namespace: str, 
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="[TYPE NAME… | TYPE/NAME…]")
-@choices
+@selection_options
 @grace_option
 @click.option(
     "--force", is_flag=True, help="Remove pods from the API immediately, without waiting for their containers to stop."
@@ -161,7 +163,7 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
         raise click.ClickException("--force and --grace-period greater than 0 cannot be specified together")
     if force:
         grace = 0
-        click.echo(AT_ONCE, err=True)
+        click.echo(FORCE_WARNING, err=True)
     elif grace == 0:
         grace = 1  # as kubectl has it: nothing ends at once without --force
     deletion = Deletion(
@@ -182,7 +184,7 @@ def delete(session: Session, /, what: tuple[str, ...], **options: Any) -> int:
             return await deletion.run(session, client, await targets_of(session, client, found), sources)
         if not what:
             raise click.ClickException("You must provide one or more resources by argument or filename")
-        meant = await chosen(session, client, what, options)
+        meant = await select_objects(session, client, what, options)
         if not meant:
             click.echo("No resources found", err=True)
         return await deletion.run(session, client, meant)

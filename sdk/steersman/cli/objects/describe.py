@@ -7,7 +7,7 @@ import click
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
 from steersman.cli.common.session import Session, namespace_for, targets
 from steersman.cli.objects.descriptions import description
-from steersman.cli.objects.get import everywhere_option, selector_option
+from steersman.cli.objects.get import all_namespaces_option, selector_option
 from steersman.client import AsyncClient
 
 
@@ -16,7 +16,7 @@ from steersman.client import AsyncClient
 @files_option
 @recursive_option
 @selector_option
-@everywhere_option
+@all_namespaces_option
 @click.pass_obj
 def describe(
     session: Session,

@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from steersman import config as configuration
-from steersman.cli.common.options import several
+from steersman.cli.common.options import list_option
 from steersman.cli.common.output import print_rows
 from steersman.cli.common.session import Session, Target, program
 from steersman.cli.formats.documents import print_documents
@@ -30,8 +30,8 @@ def _group(info: pb.KindInfo) -> str:
     default=None,
     help="Limit to namespaced resources (true) or cluster-scoped resources (false).",
 )
-@several("--categories", text="Limit to resources in all of these categories.")
-@several("--verbs", text="Limit to resources that support all of these verbs.")
+@list_option("--categories", text="Limit to resources in all of these categories.")
+@list_option("--verbs", text="Limit to resources that support all of these verbs.")
 @click.option("--sort-by", type=click.Choice(["name", "kind"]), help="Sort by name or kind instead of by API group.")
 @click.pass_obj
 def api_resources(

@@ -16,11 +16,11 @@ from typing import Any, Final
 import click
 
 from steersman._shared.mergepatch import create_merge_patch
-from steersman.cli.common.errors import print_errors, reasons
+from steersman.cli.common.errors import cause_lines, print_errors
 from steersman.cli.common.output import print_line
-from steersman.cli.common.session import Session, namespace_for, one
+from steersman.cli.common.session import Session, namespace_for, single_target
 from steersman.cli.formats.documents import without_managers, yaml_text
-from steersman.cli.objects.writes import WriteOptions, writes, written
+from steersman.cli.objects.writes import WriteOptions, send_write, write_options
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document, manifests
@@ -39,7 +39,7 @@ def _editor_command(editor: str) -> list[str]:
         return shlex.split(editor)
 
 
-def edited(text: str) -> str:
+def run_editor(text: str) -> str:
     """Open `text` in the user's editor, and return the result without its leading comments. Raises
     click.ClickException.
     """
@@ -74,7 +74,7 @@ HELP: Final = (
 CANCELLED: Final = "Edit cancelled, no changes made."
 
 
-def _kept(text: str) -> None:
+def _save_rejected_edit(text: str) -> None:
     """Save text that could not be stored, and say where."""
     with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="steer-edit-", suffix=".yaml", delete=False) as file:
         file.write(text)
@@ -83,7 +83,7 @@ def _kept(text: str) -> None:
 
 @click.command()
 @click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
-@writes("steer-edit", client=False, save_config=True)
+@write_options("steer-edit", client=False, save_config=True)
 @click.pass_obj
 def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
     """Edit an object in your editor.
@@ -96,19 +96,19 @@ def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
     """
 
     async def work(client: AsyncClient) -> None:
-        target, name = await one(session, client, what)
+        target, name = await single_target(session, client, what)
         namespace = namespace_for(target.info, session)
         stored = without_managers(await client.get(target.key, name, namespace, timeout=session.timeout))
         before = yaml_text(stored)
         why: list[str] = []
         text = before
         while True:
-            changed = await asyncio.to_thread(edited, HELP + "".join(f"# {line}\n" for line in why) + text)
+            changed = await asyncio.to_thread(run_editor, HELP + "".join(f"# {line}\n" for line in why) + text)
             if not changed.strip() or changed in (before, text):
                 if not why:
                     print_line(CANCELLED)
                     return
-                _kept(changed)
+                _save_rejected_edit(changed)
                 raise click.ClickException("Edit cancelled, no valid changes were saved.")
             text = changed
             try:
@@ -117,18 +117,18 @@ def edit(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
                 why = [f"The edited file had a syntax error: {error}"]
                 continue
             if _identity(new) != _identity(stored):
-                _kept(changed)
+                _save_rejected_edit(changed)
                 raise click.ClickException("At least one of apiVersion, kind and name was changed")
             request = client.patch_request(target.key, name, create_merge_patch(stored, how.prepared(new)), namespace)
             request.options.CopyFrom(how.options(client))
             try:
-                how.print_result(await written(session, client, "Patch", request), "edited")
+                how.print_result(await send_write(session, client, "Patch", request), "edited")
             except ApiError as error:
                 if error.reason not in ("Invalid", "BadRequest"):
-                    _kept(changed)
+                    _save_rejected_edit(changed)
                     raise
                 print_errors(click.ClickException(f'{target.resource} "{name}" is invalid'))
-                why = [f'{target.resource} "{name}" was not valid:', *(f"* {line}" for line in reasons(error)), ""]
+                why = [f'{target.resource} "{name}" was not valid:', *(f"* {line}" for line in cause_lines(error)), ""]
             else:
                 return
 

@@ -8,11 +8,11 @@ import click
 
 from steersman.cli.common.session import Session, targets
 from steersman.cli.formats.documents import output_option
-from steersman.cli.objects.get import everywhere_option, get
+from steersman.cli.objects.get import all_namespaces_option, get
 
 
 @click.command()
-@everywhere_option
+@all_namespaces_option
 @click.option("--for", "subject", default="", metavar="TYPE/NAME", help="Show only the events of this object.")
 @click.option("--types", default="", help="Show only events of this type: Normal or Warning.")
 @click.option("-w", "--watch", is_flag=True, help="After listing the events, watch for more.")

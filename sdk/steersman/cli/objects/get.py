@@ -29,7 +29,7 @@ selector_option = click.option(
 fields_option = click.option(
     "--field-selector", default="", help="Field selector to filter on, such as spec.nodeName=node-1."
 )
-everywhere_option = click.option("-A", "--all-namespaces", is_flag=True, help="Select objects in all namespaces.")
+all_namespaces_option = click.option("-A", "--all-namespaces", is_flag=True, help="Select objects in all namespaces.")
 
 
 @click.command()
@@ -38,7 +38,7 @@ everywhere_option = click.option("-A", "--all-namespaces", is_flag=True, help="S
 @recursive_option
 @selector_option
 @fields_option
-@everywhere_option
+@all_namespaces_option
 @output_option("wide")
 @managed_fields_option
 @click.option("-w", "--watch", is_flag=True, help="After listing the objects, watch for changes.")
@@ -79,15 +79,17 @@ def get(session: Session, /, what: tuple[str, ...], files: tuple[str, ...], recu
 
     async def work(client: AsyncClient) -> int:
         if files:
-            return await shown(
+            return await print_objects(
                 session, client, await targets_of(session, client, read_manifests(files, recursive=recursive)), options
             )
-        return await shown(session, client, await _chosen(session, client, what, options), options)
+        return await print_objects(session, client, await _selected_targets(session, client, what, options), options)
 
     return session.run(work)
 
 
-async def _chosen(session: Session, client: AsyncClient, what: Sequence[str], options: dict[str, Any]) -> Chosen:
+async def _selected_targets(
+    session: Session, client: AsyncClient, what: Sequence[str], options: dict[str, Any]
+) -> Chosen:
     found = await targets(session, client, what)
     everywhere = options["all_namespaces"]
     if any(target.names for target in found):
@@ -98,7 +100,7 @@ async def _chosen(session: Session, client: AsyncClient, what: Sequence[str], op
     return [(target, namespace_for(target.info, session, everywhere=everywhere)) for target in found]
 
 
-async def shown(session: Session, client: AsyncClient, chosen: Chosen, options: dict[str, Any]) -> int:
+async def print_objects(session: Session, client: AsyncClient, chosen: Chosen, options: dict[str, Any]) -> int:
     """Show what was chosen, by the options of `get`; return the exit code."""
     watch = options["watch"] or options["watch_only"]
     if options["output_watch_events"] and not watch:

@@ -10,8 +10,8 @@ from typing import Any, Final
 import click
 
 from steersman.cli.common.session import Session, Target
-from steersman.cli.objects.selection import choices, chosen
-from steersman.cli.objects.writes import WriteOptions, each, writes, written
+from steersman.cli.objects.selection import select_objects, selection_options
+from steersman.cli.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman.client import AsyncClient
 from steersman.manifests import Document
 
@@ -77,8 +77,8 @@ def _command(kind: MetadataField) -> Any:
     @click.option("--overwrite", is_flag=True, help="Allow existing values to be overwritten.")
     @click.option("--list", "listing", is_flag=True, help=f"Print the resulting {kind.field}.")
     @click.option("--resource-version", default="", help="Update the object only if it has this resource version.")
-    @choices
-    @writes(f"steer-{kind.noun}", client=True)
+    @selection_options
+    @write_options(f"steer-{kind.noun}", client=True)
     @click.pass_obj
     def command(
         session: Session,
@@ -94,7 +94,7 @@ def _command(kind: MetadataField) -> Any:
         if not changes and not listing:
             raise click.ClickException(f"at least one {kind.noun} update is required")
 
-        async def one(client: AsyncClient, target: Target, namespace: str) -> None:
+        async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
             (name,) = target.names
             document = await client.get(target.key, name, namespace, timeout=session.timeout)
             before: dict[str, str] = document["metadata"].get(kind.field) or {}
@@ -125,14 +125,14 @@ def _command(kind: MetadataField) -> Any:
                 place = document["metadata"].get("namespace", "")
                 request = client.patch_request(target.key, target.names[0], {"metadata": metadata}, place)
                 request.options.CopyFrom(how.options(client))
-                document = await written(session, client, "Patch", request)
+                document = await send_write(session, client, "Patch", request)
             if not listing:
                 how.print_result(document, kind.done(before, merged))
             return document
 
         async def work(client: AsyncClient) -> int:
-            meant = await chosen(session, client, what, options)
-            return await each(("", one(client, *single)) for single in meant)
+            meant = await select_objects(session, client, what, options)
+            return await run_all(("", handle_object(client, *single)) for single in meant)
 
         return session.run(work)
 

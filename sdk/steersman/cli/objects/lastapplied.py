@@ -10,12 +10,12 @@ import json
 import click
 
 from steersman.changes import LAST_APPLIED
-from steersman.cli.common.manifests import files_option, parsed, read_manifests, recursive_option, targets_of
+from steersman.cli.common.manifests import files_option, parse_manifests, read_manifests, recursive_option, targets_of
 from steersman.cli.common.output import print_line
-from steersman.cli.common.session import Session, Target, label_of, namespace_for, one
+from steersman.cli.common.session import Session, Target, label_of, namespace_for, single_target
 from steersman.cli.formats.documents import print_documents, yaml_text
-from steersman.cli.objects.edit import CANCELLED, edited
-from steersman.cli.objects.writes import WriteOptions, each, noted, writes, written
+from steersman.cli.objects.edit import CANCELLED, run_editor
+from steersman.cli.objects.writes import WriteOptions, last_applied_json, run_all, send_write, write_options
 from steersman.client import AsyncClient
 from steersman.manifests import Document
 
@@ -26,14 +26,14 @@ def _applied(document: Document) -> Document | None:
     return json.loads(note) if note else None
 
 
-async def _note(
+async def _write_annotation(
     session: Session, client: AsyncClient, how: WriteOptions, target: Target, namespace: str, manifest: Document
 ) -> Document:
     """Write the annotation; return the object."""
-    patch = {"metadata": {"annotations": {LAST_APPLIED: noted(manifest, namespace)}}}
+    patch = {"metadata": {"annotations": {LAST_APPLIED: last_applied_json(manifest, namespace)}}}
     request = client.patch_request(target.key, target.names[0], patch, namespace)
     request.options.CopyFrom(how.options(client))
-    return await written(session, client, "Patch", request)
+    return await send_write(session, client, "Patch", request)
 
 
 def _missing(name: str) -> click.ClickException:
@@ -56,7 +56,7 @@ def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> N
     """
 
     async def ask(client: AsyncClient) -> Document:
-        target, name = await one(session, client, what)
+        target, name = await single_target(session, client, what)
         return await client.get(target.key, name, namespace_for(target.info, session), timeout=session.timeout)
 
     applied = _applied(session.run(ask))
@@ -68,7 +68,7 @@ def view_last_applied(session: Session, what: tuple[str, ...], output: str) -> N
 @files_option
 @recursive_option
 @click.option("--create-annotation", is_flag=True, help="Create the annotation if the object does not have it.")
-@writes("steer-apply", client=False)
+@write_options("steer-apply", client=False)
 @click.pass_obj
 def set_last_applied(
     session: Session, files: tuple[str, ...], recursive: bool, create_annotation: bool, how: WriteOptions
@@ -84,12 +84,12 @@ def set_last_applied(
         document = await client.get(target.key, target.names[0], namespace, timeout=session.timeout)
         if _applied(document) is None and not create_annotation:
             raise _missing(target.names[0])
-        how.print_result(await _note(session, client, how, target, namespace, manifest), "configured")
+        how.print_result(await _write_annotation(session, client, how, target, namespace, manifest), "configured")
 
     async def work(client: AsyncClient) -> int:
         found = read_manifests(files, recursive=recursive)
         chosen = await targets_of(session, client, found)
-        return await each(
+        return await run_all(
             ("", change(client, *place, manifest.document)) for place, manifest in zip(chosen, found, strict=True)
         )
 
@@ -98,7 +98,7 @@ def set_last_applied(
 
 @click.command()
 @click.argument("what", nargs=-1, required=True, metavar="TYPE NAME | TYPE/NAME")
-@writes("steer-apply", client=False)
+@write_options("steer-apply", client=False)
 @click.pass_obj
 def edit_last_applied(session: Session, what: tuple[str, ...], how: WriteOptions) -> None:
     """Edit the last-applied-configuration annotation of an object.
@@ -109,19 +109,19 @@ def edit_last_applied(session: Session, what: tuple[str, ...], how: WriteOptions
     """
 
     async def work(client: AsyncClient) -> None:
-        target, name = await one(session, client, what)
+        target, name = await single_target(session, client, what)
         namespace = namespace_for(target.info, session)
         document = await client.get(target.key, name, namespace, timeout=session.timeout)
         applied = _applied(document)
         if applied is None:
             raise _missing(name)
         text = yaml_text(applied)
-        changed = await asyncio.to_thread(edited, text)
+        changed = await asyncio.to_thread(run_editor, text)
         if not changed.strip() or changed == text:
             print_line(CANCELLED)
             return
-        (manifest,) = parsed(label_of(document["apiVersion"], document["kind"], name), changed)
+        (manifest,) = parse_manifests(label_of(document["apiVersion"], document["kind"], name), changed)
         chosen = Target(target.info, (name,))
-        how.print_result(await _note(session, client, how, chosen, namespace, manifest.document), "edited")
+        how.print_result(await _write_annotation(session, client, how, chosen, namespace, manifest.document), "edited")
 
     session.run(work)

@@ -9,8 +9,8 @@ import click
 from steersman import goyaml
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
 from steersman.cli.common.output import print_warnings
-from steersman.cli.common.session import Session, Target, namespace_for, one
-from steersman.cli.objects.writes import WriteOptions, each, writes
+from steersman.cli.common.session import Session, Target, namespace_for, single_target
+from steersman.cli.objects.writes import WriteOptions, run_all, write_options
 from steersman.client import AsyncClient
 from steersman.manifests import manifests
 from steersman.texts import SIZE_LIMIT, decoded
@@ -51,7 +51,7 @@ def _text_of(file: Any) -> str:
     help="Type of the patch.",
 )
 @click.option("--subresource", default="", help="Patch this subresource, such as status or scale.")
-@writes("steer-patch", client=False)
+@write_options("steer-patch", client=False)
 @click.pass_obj
 def patch(
     session: Session,
@@ -92,8 +92,8 @@ def patch(
         if files:
             chosen = await targets_of(session, client, read_manifests(files, recursive=recursive))
         else:
-            target, name = await one(session, client, what)
+            target, name = await single_target(session, client, what)
             chosen = [(Target(target.info, (name,)), namespace_for(target.info, session))]
-        return await each(("", change(client, *each_one)) for each_one in chosen)
+        return await run_all(("", change(client, *each_one)) for each_one in chosen)
 
     return session.run(work)

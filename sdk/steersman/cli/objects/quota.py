@@ -5,9 +5,9 @@ from __future__ import annotations
 import click
 
 from steersman import quantity
-from steersman.cli.common.options import pairs
+from steersman.cli.common.options import parse_pairs
 from steersman.cli.common.session import Session
-from steersman.cli.objects.writes import WriteOptions, writes, written
+from steersman.cli.objects.writes import WriteOptions, send_write, write_options
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 
@@ -17,7 +17,7 @@ from steersman.errors import ApiError
 @click.option(
     "--hard", required=True, metavar="RESOURCE=QUANTITY,…", help="Hard limits, such as pods=10,requests.cpu=4."
 )
-@writes("steer-set", client=False)
+@write_options("steer-set", client=False)
 @click.pass_obj
 def quota(session: Session, name: str, hard: str, how: WriteOptions) -> None:
     """Set the limits of a ResourceQuota, and create it if it does not exist.
@@ -27,7 +27,7 @@ def quota(session: Session, name: str, hard: str, how: WriteOptions) -> None:
       steer set quota team --hard pods=10
     """
     try:
-        amounts = {resource: quantity.canonical(amount) for resource, amount in pairs(hard).items()}
+        amounts = {resource: quantity.canonical(amount) for resource, amount in parse_pairs(hard).items()}
     except ValueError as error:
         raise click.ClickException(str(error)) from error
 
@@ -35,7 +35,7 @@ def quota(session: Session, name: str, hard: str, how: WriteOptions) -> None:
         request = client.patch_request("v1/ResourceQuota", name, {"spec": {"hard": amounts}}, session.namespace)
         request.options.CopyFrom(how.options(client))
         try:
-            how.print_result(await written(session, client, "Patch", request), "quota updated")
+            how.print_result(await send_write(session, client, "Patch", request), "quota updated")
         except ApiError as error:
             if error.reason != "NotFound":
                 raise

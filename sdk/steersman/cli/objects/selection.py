@@ -9,27 +9,27 @@ import click
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
 from steersman.cli.common.options import F
 from steersman.cli.common.session import Session, Target, namespace_for, targets
-from steersman.cli.objects.get import everywhere_option, fields_option, selector_option
+from steersman.cli.objects.get import all_namespaces_option, fields_option, selector_option
 from steersman.client import AsyncClient
 
-# What `choices` are handed on as.
-CHOICES = ("files", "recursive", "selector", "field_selector", "all_namespaces", "everything")
+# What `selection_options` are handed on as.
+SELECTION_PARAMETERS = ("files", "recursive", "selector", "field_selector", "all_namespaces", "everything")
 Chosen = list[tuple[Target, str]]  # each with one name, and its namespace
 
 all_option = click.option("--all", "everything", is_flag=True, help="Select all objects of the type in the namespace.")
 
 
-def choices(function: F) -> F:
-    """The options by which objects are chosen; a command hands them to `chosen` as one mapping."""
-    for option in (all_option, everywhere_option, fields_option, selector_option, recursive_option, files_option):
+def selection_options(function: F) -> F:
+    """The options by which objects are chosen; a command hands them to `select_objects` as one mapping."""
+    for option in (all_option, all_namespaces_option, fields_option, selector_option, recursive_option, files_option):
         function = option(function)
     return function
 
 
-async def chosen(
+async def select_objects(
     session: Session, client: AsyncClient, what: tuple[str, ...], options: dict[str, Any], *, unnamed: bool = False
 ) -> Chosen:
-    """The objects that `what` and the options of `choices` mean; a type alone means all of it where `unnamed` are.
+    """The objects that `what` and the options of `selection_options` mean; a type alone means all of it where `unnamed` are.
 
     Raises:
         click.ClickException: nothing chooses among them, or names and something else do.

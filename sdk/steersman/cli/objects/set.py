@@ -18,11 +18,11 @@ import click
 from steersman import quantity
 from steersman._shared.mergepatch import create_merge_patch
 from steersman.cli.common.groups import LazyGroup
-from steersman.cli.common.options import pairs, several
+from steersman.cli.common.options import list_option, parse_pairs
 from steersman.cli.common.session import Session, Target
 from steersman.cli.objects.generators.access import subjects, subjects_options
-from steersman.cli.objects.selection import choices, chosen
-from steersman.cli.objects.writes import WriteOptions, each, writes, written
+from steersman.cli.objects.selection import select_objects, selection_options
+from steersman.cli.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document
@@ -70,7 +70,7 @@ def _run(
 ) -> int:
     """Change every selected object; one that would not change is left alone. Without `how` they are only read."""
 
-    async def one(client: AsyncClient, target: Target, namespace: str) -> None:
+    async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
         while True:
             (name,) = target.names
             before = await client.get(target.key, name, namespace, timeout=session.timeout)
@@ -86,7 +86,7 @@ def _run(
             request = client.patch_request(target.key, name, patch, namespace)
             request.options.CopyFrom(how.options(client))
             try:
-                how.print_result(await written(session, client, "Patch", request), done)
+                how.print_result(await send_write(session, client, "Patch", request), done)
             except ApiError as error:
                 if error.reason != "Conflict":
                     raise click.ClickException(
@@ -96,8 +96,8 @@ def _run(
                 return
 
     async def work(client: AsyncClient) -> int:
-        meant = await chosen(session, client, what, options)
-        return await each(("", one(client, *single)) for single in meant)
+        meant = await select_objects(session, client, what, options)
+        return await run_all(("", handle_object(client, *single)) for single in meant)
 
     return session.run(work)
 
@@ -115,8 +115,8 @@ def set_() -> None:
 
 @set_.command()
 @click.argument("words", nargs=-1, required=True, metavar="TYPE NAME CONTAINER=IMAGE…")
-@choices
-@writes("steer-set")
+@selection_options
+@write_options("steer-set")
 @click.pass_obj
 def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
     """Update the images of a pod template.
@@ -144,7 +144,7 @@ def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **opti
 
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME")
-@choices
+@selection_options
 @click.option(
     "-c",
     "--containers",
@@ -159,7 +159,7 @@ def image(session: Session, /, words: tuple[str, ...], how: WriteOptions, **opti
 @click.option(
     "--requests", default="", metavar="RESOURCE=QUANTITY,…", help="Resource requests, such as cpu=100m,memory=256Mi."
 )
-@writes("steer-set")
+@write_options("steer-set")
 @click.pass_obj
 def resources(
     session: Session,
@@ -183,7 +183,7 @@ def resources(
         )
     try:
         amounts = {
-            field: {resource: quantity.canonical(amount) for resource, amount in pairs(text).items()}
+            field: {resource: quantity.canonical(amount) for resource, amount in parse_pairs(text).items()}
             for field, text in (("limits", limits), ("requests", requests))
         }
     except ValueError as error:
@@ -203,8 +203,8 @@ def resources(
 
 @set_.command()
 @click.argument("words", nargs=-1, required=True, metavar="TYPE NAME SERVICEACCOUNT")
-@choices
-@writes("steer-set")
+@selection_options
+@write_options("steer-set")
 @click.pass_obj
 def serviceaccount(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
     """Update the service account of a pod template.
@@ -225,8 +225,8 @@ def serviceaccount(session: Session, /, words: tuple[str, ...], how: WriteOption
 
 @set_.command()
 @click.argument("words", nargs=-1, required=True, metavar="service NAME KEY=VALUE,…")
-@choices
-@writes("steer-set")
+@selection_options
+@write_options("steer-set")
 @click.pass_obj
 def selector(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> int:
     """Set the selector of a Service.
@@ -238,7 +238,7 @@ def selector(session: Session, /, words: tuple[str, ...], how: WriteOptions, **o
     what, changes = _split(words)
     if len(changes) != 1:
         raise click.UsageError("exactly one selector is required, such as app=web,tier=front")
-    labels = pairs(changes[0])
+    labels = parse_pairs(changes[0])
 
     async def change(_client: AsyncClient, document: Document) -> None:
         if document["kind"] != "Service":
@@ -250,9 +250,9 @@ def selector(session: Session, /, words: tuple[str, ...], how: WriteOptions, **o
 
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME")
-@choices
+@selection_options
 @subjects_options
-@writes("steer-set")
+@write_options("steer-set")
 @click.pass_obj
 def subject(
     session: Session,
@@ -285,7 +285,7 @@ def subject(
 
 @set_.command()
 @click.argument("words", nargs=-1, metavar="TYPE NAME KEY=VALUE… [KEY-…] [-]")
-@choices
+@selection_options
 @click.option(
     "-c",
     "--containers",
@@ -304,14 +304,14 @@ def subject(
     metavar="configmap/NAME|secret/NAME",
     help="Set a variable from each key of this ConfigMap or Secret.",
 )
-@several("--keys", text="With --from, import only these keys.")
+@list_option("--keys", text="With --from, import only these keys.")
 @click.option("--prefix", default="", help="With --from, add this prefix to the variable names.")
 @click.option(
     "--overwrite/--no-overwrite", default=True, help="Allow existing variables to be overwritten.  [default: overwrite]"
 )
 @click.option("--list", "listing", is_flag=True, help="Print the environment variables, and change nothing.")
 @click.option("--resolve", is_flag=True, help="With --list, show the values that come from ConfigMaps and Secrets.")
-@writes("steer-set")
+@write_options("steer-set")
 @click.pass_obj
 def env(
     session: Session,
@@ -346,7 +346,7 @@ def env(
     variables = [dict(zip(("name", "value"), word.split("=", 1), strict=True)) for word in entries if "=" in word]
 
     async def change(client: AsyncClient, document: Document) -> None:
-        added = [*variables, *(await _from(session, client, source, keys, prefix) if source else ())]
+        added = [*variables, *(await _variables_from(session, client, source, keys, prefix) if source else ())]
         found = containers(document, pattern)
         if not found:
             name = f"{document['kind']}/{document['metadata']['name']}"
@@ -368,7 +368,7 @@ def env(
             if listing:
                 click.echo(f"# {document['kind']} {document['metadata']['name']}, container {container['name']}")
                 for variable in kept:
-                    click.echo(await _shown(session, client, variable, resolve=resolve))
+                    click.echo(await _variable_line(session, client, variable, resolve=resolve))
 
     return _run(session, what, options, None if listing else how, change, "env updated")
 
@@ -384,7 +384,9 @@ async def _data(session: Session, client: AsyncClient, kind: str, name: str) -> 
     return {key: base64.b64decode(value).decode(errors="replace") for key, value in data.items()}
 
 
-async def _from(session: Session, client: AsyncClient, source: str, keys: Iterable[str], prefix: str) -> list[Document]:
+async def _variables_from(
+    session: Session, client: AsyncClient, source: str, keys: Iterable[str], prefix: str
+) -> list[Document]:
     """A variable for each key of a ConfigMap or Secret, which it goes on to refer to."""
     plural, slash, name = source.partition("/")
     info = await session.kind(client, plural)
@@ -405,7 +407,7 @@ async def _from(session: Session, client: AsyncClient, source: str, keys: Iterab
     return found
 
 
-async def _shown(session: Session, client: AsyncClient, variable: Document, *, resolve: bool) -> str:
+async def _variable_line(session: Session, client: AsyncClient, variable: Document, *, resolve: bool) -> str:
     """A variable as a line: KEY=VALUE, or a comment that says where its value comes from."""
     name, origin = variable["name"], variable.get("valueFrom") or {}
     for field, kind in (("configMapKeyRef", "configmap"), ("secretKeyRef", "secret")):

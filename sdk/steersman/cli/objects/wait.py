@@ -12,8 +12,8 @@ from steersman._shared.jsonpath import JsonPathError, relaxed, text_of
 from steersman.cli.common.durations import seconds_of
 from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session, Target, label_of
-from steersman.cli.objects.selection import choices, chosen
-from steersman.cli.objects.writes import each
+from steersman.cli.objects.selection import select_objects, selection_options
+from steersman.cli.objects.writes import run_all
 from steersman.client import AsyncClient
 
 Document = dict[str, Any]
@@ -63,7 +63,7 @@ def condition_of(text: str) -> Callable[[Document], bool]:
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
-@choices
+@selection_options
 @click.option(
     "--for",
     "goal",
@@ -86,11 +86,11 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
     gone = goal == "delete"
     test = (lambda _: False) if gone else condition_of(goal)
 
-    async def one(client: AsyncClient, target: Target, namespace: str) -> None:
+    async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
         (name,) = target.names
         try:
             async with asyncio.timeout(limit):
-                await _met(client, target, name, namespace, test, gone=gone, must_exist=goal != "create")
+                await _wait_for_condition(client, target, name, namespace, test, gone=gone, must_exist=goal != "create")
         except TimeoutError:
             place = f"{target.info.plural}/{name}"
             raise click.ClickException(f"timed out waiting for the condition on {place}") from None
@@ -99,15 +99,15 @@ def wait(session: Session, /, what: tuple[str, ...], goal: str, timeout: str, **
         )
 
     async def work(client: AsyncClient) -> int:
-        meant = await chosen(session, client, what, options)
+        meant = await select_objects(session, client, what, options)
         if not meant and not gone:
             raise click.ClickException("no matching resources found")
-        return await each(("", one(client, *single)) for single in meant)
+        return await run_all(("", handle_object(client, *single)) for single in meant)
 
     return session.run(work)
 
 
-async def _met(
+async def _wait_for_condition(
     client: AsyncClient,
     target: Target,
     name: str,

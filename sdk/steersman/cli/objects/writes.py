@@ -11,7 +11,7 @@ from typing import Any
 import click
 
 from steersman.changes import LAST_APPLIED
-from steersman.cli.common.errors import because, print_errors
+from steersman.cli.common.errors import print_errors, with_context
 from steersman.cli.common.options import F
 from steersman.cli.common.output import print_line, print_warnings
 from steersman.cli.common.session import FIELD_MANAGER, Session, label_of
@@ -44,7 +44,7 @@ class WriteOptions:
         if not self.save_config:
             return document
         metadata = document.get("metadata") or {}
-        annotations = {**(metadata.get("annotations") or {}), LAST_APPLIED: noted(document)}
+        annotations = {**(metadata.get("annotations") or {}), LAST_APPLIED: last_applied_json(document)}
         return {**document, "metadata": {**metadata, "annotations": annotations}}
 
     def print_result(self, document: Document, done: str) -> None:
@@ -69,16 +69,16 @@ class WriteOptions:
     ) -> Document:
         """Create one object; return it as it is stored. Raises ApiError."""
         if self.save_config:
-            document = await _placed(session, client, document)
+            document = await _with_namespace(session, client, document)
         request = pb.CreateRequest(
             object=pb.Object(json=encode(self.prepared(document))),
             namespace=session.namespace,
             options=self.options(client, validation),
         )
-        return await written(session, client, "Create", request)
+        return await send_write(session, client, "Create", request)
 
 
-async def _placed(session: Session, client: AsyncClient, document: Document) -> Document:
+async def _with_namespace(session: Session, client: AsyncClient, document: Document) -> Document:
     """The document with the namespace that it will be in, which kubectl notes too."""
     metadata = document.get("metadata") or {}
     kind = document.get("kind"), document.get("apiVersion")
@@ -89,7 +89,7 @@ async def _placed(session: Session, client: AsyncClient, document: Document) -> 
     return {**document, "metadata": {**metadata, "namespace": session.namespace}}
 
 
-def noted(manifest: Document, namespace: str = "") -> str:
+def last_applied_json(manifest: Document, namespace: str = "") -> str:
     """A manifest as the annotation holds it, the same bytes as kubectl's: with its namespace, without the annotation."""
     metadata = {**({"namespace": namespace} if namespace else {}), **(manifest.get("metadata") or {})}
     others = {key: value for key, value in (metadata.get("annotations") or {}).items() if key != LAST_APPLIED}
@@ -97,7 +97,7 @@ def noted(manifest: Document, namespace: str = "") -> str:
     return go_json(plain) + "\n"
 
 
-async def written(session: Session, client: AsyncClient, method: str, request: Any) -> Document:
+async def send_write(session: Session, client: AsyncClient, method: str, request: Any) -> Document:
     """Send one write, show its warnings, return the object as it is stored. Raises ApiError."""
     answer = await client.transport.unary(
         "Objects", method, request, timeout=session.timeout, idempotent=method != "Create"
@@ -117,7 +117,7 @@ def dry_run_option(*, client: bool = True) -> Callable[[F], F]:
     return click.option("--dry-run", type=click.Choice(choices), default="none", help=text)
 
 
-def writes(manager: str, *, client: bool = True, save_config: bool = False) -> Callable[[F], F]:
+def write_options(manager: str, *, client: bool = True, save_config: bool = False) -> Callable[[F], F]:
     """The options of a command that writes, handed to it as one `how`; `manager` owns the fields by default."""
 
     def decorate(function: F) -> F:
@@ -153,7 +153,7 @@ def writes(manager: str, *, client: bool = True, save_config: bool = False) -> C
     return decorate
 
 
-async def each(writes: Iterable[tuple[str, Coroutine[Any, Any, None]]]) -> int:
+async def run_all(writes: Iterable[tuple[str, Coroutine[Any, Any, None]]]) -> int:
     """Run several operations, continuing after failures, and report those last; return the exit code.
 
     Each comes with a prefix for its error, such as `error when creating "web.yaml"`, or nothing.
@@ -163,6 +163,6 @@ async def each(writes: Iterable[tuple[str, Coroutine[Any, Any, None]]]) -> int:
         try:
             await write
         except (ApiError, click.ClickException) as error:
-            failures.append(because(what, error) if what and isinstance(error, ApiError) else error)
+            failures.append(with_context(what, error) if what and isinstance(error, ApiError) else error)
     print_errors(*failures)
     return 1 if failures else 0

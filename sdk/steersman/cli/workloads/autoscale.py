@@ -9,7 +9,7 @@ import click
 from steersman import quantity
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
 from steersman.cli.common.session import Session, Target, targets
-from steersman.cli.objects.writes import WriteOptions, writes
+from steersman.cli.objects.writes import WriteOptions, write_options
 from steersman.client import AsyncClient
 
 API_VERSION, KIND = "autoscaling/v2", "HorizontalPodAutoscaler"
@@ -49,7 +49,7 @@ def metric_of(resource: str, text: str) -> Document:
 @click.option("--memory", help="Target memory usage per pod: a percentage of the request (70%) or a quantity (200Mi).")
 @click.option("--cpu-percent", type=int, default=-1, hidden=True)
 @click.option("--name", default="", help="Name of the autoscaler.  [default: the workload's name]")
-@writes("steer-autoscale", save_config=True)
+@write_options("steer-autoscale", save_config=True)
 @click.pass_obj
 def autoscale(
     session: Session,

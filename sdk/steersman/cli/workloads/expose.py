@@ -7,12 +7,12 @@ from typing import Any, Final
 import click
 
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman.cli.common.options import pairs
+from steersman.cli.common.options import parse_pairs
 from steersman.cli.common.overrides import overridden, overrides_option
 from steersman.cli.common.session import Session, Target, namespace_for, targets
 from steersman.cli.objects.generators import meta
 from steersman.cli.objects.generators.services import target_port
-from steersman.cli.objects.writes import WriteOptions, writes
+from steersman.cli.objects.writes import WriteOptions, write_options
 from steersman.client import AsyncClient
 from steersman.manifests import Document
 
@@ -122,7 +122,7 @@ def ports_of(document: Document) -> list[tuple[int, str]]:
 @click.option("--load-balancer-ip", default="", help="IP address to request from the load balancer.")
 @click.option("--session-affinity", default="", help="Session affinity: None or ClientIP.")
 @overrides_option
-@writes("steer-expose", save_config=True)
+@write_options("steer-expose", save_config=True)
 @click.pass_obj
 def expose(
     session: Session, /, what: tuple[str, ...], files: tuple[str, ...], how: WriteOptions, **options: Any
@@ -153,7 +153,7 @@ def expose(
 def _exposed(session: Session, target: Target, document: Document, options: dict[str, Any]) -> Document:
     if target.info.kind not in KINDS:
         raise click.ClickException(f"cannot expose a {target.info.kind}")
-    selector = pairs(options["selector"]) if options["selector"] else selector_of(document)
+    selector = parse_pairs(options["selector"]) if options["selector"] else selector_of(document)
     try:
         ports = [(int(port), "") for port in options["port"].split(",")] if options["port"] else ports_of(document)
     except ValueError:
@@ -168,7 +168,7 @@ def _exposed(session: Session, target: Target, document: Document, options: dict
         selector,
         protocol=options["protocol"],
         target=options["target_port"],
-        labels=pairs(options["labels"]) if options["labels"] else document["metadata"].get("labels"),
+        labels=parse_pairs(options["labels"]) if options["labels"] else document["metadata"].get("labels"),
         type=options["kind"],
         clusterIP=options["cluster_ip"],
         externalIPs=[options["external_ip"]] if options["external_ip"] else [],

@@ -13,8 +13,8 @@ from steersman.cli.common.groups import LazyGroup
 from steersman.cli.common.output import print_line, print_rows
 from steersman.cli.common.session import Session, Target
 from steersman.cli.objects.descriptions.workloads import template_text
-from steersman.cli.objects.selection import CHOICES, choices, chosen
-from steersman.cli.objects.writes import each
+from steersman.cli.objects.selection import SELECTION_PARAMETERS, select_objects, selection_options
+from steersman.cli.objects.writes import run_all
 from steersman.cli.workloads.rollout_history import revisions, roll_back
 from steersman.cli.workloads.rollout_status import Workload, rollout_state
 from steersman.client import AsyncClient
@@ -46,12 +46,12 @@ def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., 
 
     def decorate(make: Callable[..., Step]) -> click.Command:
         @click.argument("what", nargs=-1, metavar="TYPE [NAME…] | TYPE/NAME…")
-        @choices
+        @selection_options
         @click.pass_obj
         def run(session: Session, /, what: tuple[str, ...], **given: Any) -> int:
-            step = make(**{key: value for key, value in given.items() if key not in CHOICES})
+            step = make(**{key: value for key, value in given.items() if key not in SELECTION_PARAMETERS})
 
-            async def one(client: AsyncClient, target: Target, namespace: str) -> None:
+            async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
                 info, (called,) = target.info, target.names
                 if info.kind not in KINDS:
                     named = f'{info.plural} "{called}"'
@@ -59,10 +59,10 @@ def _command(name: str, *options: Any, refusal: str) -> Callable[[Callable[..., 
                 await step(client, await client.get(KINDS[info.kind], called, namespace, timeout=session.timeout))
 
             async def work(client: AsyncClient) -> int:
-                meant = await chosen(session, client, what, given, unnamed=True)
+                meant = await select_objects(session, client, what, given, unnamed=True)
                 if not meant:
                     raise click.ClickException("no resources found")
-                return await each(("", one(client, *single)) for single in meant)
+                return await run_all(("", handle_object(client, *single)) for single in meant)
 
             return session.run(work)
 

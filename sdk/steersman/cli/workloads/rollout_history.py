@@ -21,7 +21,7 @@ from steersman.types import Deployment
 
 HASH_LABEL: Final = "pod-template-hash"
 # Annotations that say something of a Deployment itself; all others belong to a revision, and come back with it.
-OWN_NOTES: Final = (
+DEPLOYMENT_ANNOTATIONS: Final = (
     LAST_APPLIED,
     REVISION,
     *(f"deployment.kubernetes.io/{name}" for name in ("revision-history", "desired-replicas", "max-replicas")),
@@ -95,7 +95,9 @@ def _patch(workload: Workload, revision: Revision) -> list[dict[str, Any]]:
     changes: list[dict[str, Any]] = [{"op": "replace", "path": "/spec/template", "value": template}]
     if isinstance(workload, Deployment):
         (template.get("metadata", {}).get("labels") or {}).pop(HASH_LABEL, None)
-        annotations = {key: value for key, value in workload.metadata.annotations.items() if key in OWN_NOTES}
-        annotations |= {key: value for key, value in revision.annotations.items() if key not in OWN_NOTES}
+        annotations = {
+            key: value for key, value in workload.metadata.annotations.items() if key in DEPLOYMENT_ANNOTATIONS
+        }
+        annotations |= {key: value for key, value in revision.annotations.items() if key not in DEPLOYMENT_ANNOTATIONS}
         changes.append({"op": "add", "path": "/metadata/annotations", "value": annotations})
     return changes

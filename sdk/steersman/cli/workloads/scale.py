@@ -7,8 +7,8 @@ from typing import Any
 import click
 
 from steersman.cli.common.session import Session, Target
-from steersman.cli.objects.selection import choices, chosen
-from steersman.cli.objects.writes import WriteOptions, each, writes, written
+from steersman.cli.objects.selection import select_objects, selection_options
+from steersman.cli.objects.writes import WriteOptions, run_all, send_write, write_options
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
@@ -16,12 +16,12 @@ from steersman.types import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="TYPE NAME… | TYPE/NAME…")
-@choices
+@selection_options
 @click.option("--replicas", type=int, required=True, help="The new number of replicas.")
 @click.option(
     "--current-replicas", type=int, default=-1, help="Scale only if the current number of replicas matches this value."
 )
-@writes("steer-scale", client=False)
+@write_options("steer-scale", client=False)
 @click.pass_obj
 def scale(
     session: Session, /, what: tuple[str, ...], replicas: int, current_replicas: int, how: WriteOptions, **options: Any
@@ -37,7 +37,7 @@ def scale(
             "The --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0"
         )
 
-    async def one(client: AsyncClient, target: Target, namespace: str) -> None:
+    async def handle_object(client: AsyncClient, target: Target, namespace: str) -> None:
         (name,) = target.names
         patch: dict[str, Any] = {"spec": {"replicas": replicas}}
         if current_replicas >= 0:
@@ -48,15 +48,15 @@ def scale(
             patch["metadata"] = {"resourceVersion": document["metadata"]["resourceVersion"]}
         request = client.patch_request(target.key, name, patch, namespace, subresource="scale")
         request.options.CopyFrom(how.options(client))
-        await written(session, client, "Patch", request)
+        await send_write(session, client, "Patch", request)
         place = {"apiVersion": target.info.api_version, "kind": target.info.kind, "metadata": {"name": name}}
         how.print_result(
             place if how.output in (None, "name") else await client.get(target.key, name, namespace), "scaled"
         )
 
     async def work(client: AsyncClient) -> int:
-        meant = await chosen(session, client, what, options)
-        return await each(("", one(client, *single)) for single in meant)
+        meant = await select_objects(session, client, what, options)
+        return await run_all(("", handle_object(client, *single)) for single in meant)
 
     return session.run(work)
 

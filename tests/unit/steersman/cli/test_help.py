@@ -32,20 +32,19 @@ def walk(command: click.Command, path: str) -> Iterator[tuple[str, click.Command
 COMMANDS = dict(walk(steer, "steer"))
 GROUPS = {path: command for path, command in COMMANDS.items() if isinstance(command, click.Group)}
 # Aliases, and the commands that `whatif` shares, appear once.
-OWN = {path: command for path, command in COMMANDS.items() if not command.callback.__module__.startswith("lab.")}
-DISTINCT = {path: command for command, path in {command: path for path, command in reversed(OWN.items())}.items()}
+DISTINCT = {path: command for command, path in {command: path for path, command in reversed(COMMANDS.items())}.items()}
 
 
 def examples_of(command: click.Command) -> list[list[str]]:
-    """The arguments of `steer` in each line of a command's examples."""
+    """The arguments of each call of `steer` in a command's examples."""
     section = inspect.cleandoc(command.help or "").partition("\b\nExamples:\n")[2].replace("\\\n", " ")
     examples = []
     for line in section.splitlines():
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
         lexer.whitespace_split = True
         words = list(lexer)
-        if "steer" in words:
-            arguments = words[words.index("steer") + 1 :]
+        for start in (i + 1 for i, word in enumerate(words) if word == "steer"):
+            arguments = words[start:]
             end = next((i for i, word in enumerate(arguments) if re.fullmatch(r"[()<>|&;]+", word)), len(arguments))
             examples.append(arguments[:end])
     return examples

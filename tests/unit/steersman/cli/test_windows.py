@@ -59,7 +59,7 @@ def test_a_lab_says_that_it_needs_linux(
 )
 def test_a_drive_letter_is_not_a_pod(monkeypatch: pytest.MonkeyPatch, argument: str, place: object) -> None:
     monkeypatch.setattr(sys, "platform", "win32")
-    assert cp._place(argument) == place
+    assert cp._parse_remote_path(argument) == place
 
 
 def test_names_that_windows_treats_specially_are_not_copied_out_of_a_container(
@@ -84,4 +84,4 @@ def test_an_editors_path_may_have_spaces(monkeypatch: pytest.MonkeyPatch, quote:
 
 def test_an_editor_that_only_changes_line_endings_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBE_EDITOR", r"sed -i 's/$/\r/'")
-    assert edit.edited("# help\nname: Grüße\n") == "name: Grüße\n"
+    assert edit.run_editor("# help\nname: Grüße\n") == "name: Grüße\n"

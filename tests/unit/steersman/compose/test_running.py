@@ -5,7 +5,7 @@ import pytest
 
 from steersman.compose.convert import PROJECT, SERVICE, convert
 from steersman.compose.project import Project
-from steersman.compose.running import Running, StartError
+from steersman.compose.running import ProjectRunner, StartError
 from steersman.types import Job
 
 LABELS = {PROJECT: "p", SERVICE: "migrate"}
@@ -30,7 +30,7 @@ class Jobs:
 @pytest.mark.parametrize("ended", [True, False])
 async def test_who_needs_its_work_waits_for_the_end_of_a_job(ended):
     jobs = Jobs(after=3)
-    await Running(jobs, "p", "p", print).ready(["migrate"], 60, ended=ended)
+    await ProjectRunner(jobs, "p", "p", print).ready(["migrate"], 60, ended=ended)
     assert jobs.after == 0
 
 
@@ -44,5 +44,5 @@ async def test_a_container_that_an_earlier_version_left_with_its_data_inside_is_
     client.list.return_value = SimpleNamespace(items=[old])
     new = project({"type": "bind", "source": str(tmp_path), "target": "/var/lib/mysql"})
     with pytest.raises(StartError, match="keeps /var/lib/mysql inside its container"):
-        await Running(client, "p", "p", print).up(convert(new, local=False), new, (), 1)
+        await ProjectRunner(client, "p", "p", print).up(convert(new, local=False), new, (), 1)
     client.apply.assert_not_called()

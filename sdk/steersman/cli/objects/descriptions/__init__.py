@@ -91,7 +91,7 @@ def _secret(page: Page, document: Document) -> None:
         page.put(key, f"{len(value) * 3 // 4 - value[-2:].count('=')} bytes")
 
 
-def _anything(page: Page, document: Document) -> None:
+def _generic_object(page: Page, document: Document) -> None:
     header(page, document)
     label_lines(page, document)
     page.put("API Version", document["apiVersion"])
@@ -116,7 +116,7 @@ def _tree(page: Page, value: Any, level: int) -> None:
             page.put(title, "<none>" if inner in ("", None, {}) else str(inner).split("\n"), level=level)
 
 
-def _when(event: Document) -> tuple[str, int]:
+def _event_order(event: Document) -> tuple[str, int]:
     """The order of events: times have whole seconds; within a second, the order of writing decides."""
     written = event["metadata"].get("resourceVersion") or "0"
     return event.get("lastTimestamp") or event.get("eventTime") or "", int(written) if written.isdigit() else 0
@@ -138,7 +138,7 @@ async def _events(client: AsyncClient, page: Page, document: Document, now: dt.d
         return
     page.text("Events:")
     rows = [["Type", "Reason", "Age", "From", "Message"], ["----", "------", "----", "----", "-------"]]
-    for event in sorted(mine, key=_when):
+    for event in sorted(mine, key=_event_order):
         age = age_of(event.get("lastTimestamp") or event.get("eventTime"), now)
         if (event.get("count") or 1) > 1:
             age = f"{age} (x{event['count']} over {age_of(event.get('firstTimestamp'), now)})"
@@ -176,7 +176,7 @@ async def description(client: AsyncClient, document: Document) -> str:
         case "PersistentVolumeClaim":
             pods = await client.list("v1/Pod", namespace)
             users = [pod["metadata"]["name"] for pod in pods.items if meta["name"] in _claims(pod)]
-            usage = await fullness.measured(client, namespace)
+            usage = await fullness.claim_usage(client, namespace)
             describe_claim(page, document, usage.get((namespace, meta["name"])), users)
         case "ConfigMap":
             _config_map(page, document)
@@ -184,7 +184,7 @@ async def description(client: AsyncClient, document: Document) -> str:
             _secret(page, document)
             return page.render()
         case _:
-            _anything(page, document)
+            _generic_object(page, document)
     await _events(client, page, document, now)
     return page.render()
 

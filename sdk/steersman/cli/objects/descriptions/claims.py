@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from steersman.cli.formats.fullness import sentence
+from steersman.cli.formats.fullness import usage_text
 from steersman.cli.objects.descriptions.page import Page, condition_lines, header, label_lines
 from steersman.manifests import Document
 
@@ -21,7 +21,7 @@ def describe_claim(page: Page, document: Document, usage: Document | None, pods:
     page.put("Finalizers", f"[{' '.join(meta.get('finalizers') or ())}]")
     page.put("Capacity", status.get("capacity", {}).get("storage", ""))
     if usage is not None:
-        page.put("Used", sentence(usage))
+        page.put("Used", usage_text(usage))
     page.put("Access Modes", ",".join(MODES.get(mode, mode) for mode in status.get("accessModes") or ()))
     page.put("VolumeMode", spec.get("volumeMode", "Filesystem"))
     page.put("Used By", pods or ["<none>"])

@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from steersman.cli.common.session import Session
-from steersman.cli.objects.writes import WriteOptions, writes
+from steersman.cli.objects.writes import WriteOptions, write_options
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.manifests import Document
@@ -35,7 +35,7 @@ def generator(
 
     def decorate(make: Callable[..., Document | Ask]) -> click.Command:
         @click.argument("words", nargs=-1, metavar="NAME [-- COMMAND…]" if command else "NAME")
-        @writes("steer-create", save_config=True)
+        @write_options("steer-create", save_config=True)
         @click.pass_obj
         def run(session: Session, /, words: tuple[str, ...], how: WriteOptions, **options: Any) -> None:
             if not words or (len(words) > 1 and not command):

@@ -7,11 +7,11 @@ from typing import Final
 import click
 
 from steersman.cli.common.durations import DURATION
-from steersman.cli.common.options import F, pairs, several
+from steersman.cli.common.options import F, list_option, parse_pairs
 from steersman.cli.common.session import Session
 from steersman.cli.formats.documents import output_option, print_documents
 from steersman.cli.objects.generators import Ask, generator, meta
-from steersman.cli.objects.writes import written
+from steersman.cli.objects.writes import send_write
 from steersman.client import AsyncClient, encode
 from steersman.errors import ApiError
 from steersman.manifests import Document
@@ -46,8 +46,8 @@ SPECIAL: Final = {
 PATH_VERBS: Final = ("get", "put", "post", "head", "options", "delete", "patch", "*")
 BOUND: Final = {"Node": "v1", "Pod": "v1", "Secret": "v1"}
 
-_verbs_option = several("--verb", "verbs", text="Verbs that the rule allows, such as get,list,create.")
-_resources_option = several(
+_verbs_option = list_option("--verb", "verbs", text="Verbs that the rule allows, such as get,list,create.")
+_resources_option = list_option(
     "--resource", "resources", text="Resources that the rule applies to, such as pods, deployments/scale or jobs.batch."
 )
 _names_option = click.option(
@@ -123,7 +123,7 @@ def role(name: str, verbs: tuple[str, ...], resources: tuple[str, ...], names: t
 @_verbs_option
 @_resources_option
 @_names_option
-@several("--non-resource-url", "paths", text="Non-resource URL that the rule applies to, such as /logs/*.")
+@list_option("--non-resource-url", "paths", text="Non-resource URL that the rule applies to, such as /logs/*.")
 @click.option(
     "--aggregation-rule",
     "aggregated",
@@ -151,7 +151,7 @@ def clusterrole(
             raise click.ClickException(
                 "aggregation rule must be specified without nonResourceURLs, verbs, resources or resourceNames"
             )
-        selector = {"matchLabels": pairs(aggregated)}
+        selector = {"matchLabels": parse_pairs(aggregated)}
         return {**made, "aggregationRule": {"clusterRoleSelectors": [selector]}, "rules": None}
     if not verbs:
         raise click.ClickException("at least one verb must be specified")
@@ -254,7 +254,7 @@ def serviceaccount(name: str) -> Document:
 
 @click.command()
 @click.argument("names", nargs=-1, metavar="SERVICEACCOUNT")
-@several("--audience", "audiences", text="Audience of the token.  [default: the API server]")
+@list_option("--audience", "audiences", text="Audience of the token.  [default: the API server]")
 @click.option(
     "--duration",
     type=DURATION,
@@ -313,7 +313,7 @@ def token(
             subresource="token",
         )
         try:
-            return await written(session, client, "Create", request)
+            return await send_write(session, client, "Create", request)
         except ApiError as error:
             raise click.ClickException(f"failed to create token: {error.message}") from error
 

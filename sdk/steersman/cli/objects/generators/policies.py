@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from steersman import quantity
-from steersman.cli.common.options import pairs, several
+from steersman.cli.common.options import list_option, parse_pairs
 from steersman.cli.objects.generators import generator, meta
 from steersman.manifests import Document
 
@@ -23,7 +23,7 @@ def namespace(name: str) -> Document:
 
 @generator("quota", failure="failed to create quota")
 @click.option("--hard", default="", metavar="RESOURCE=QUANTITY,…", help="Hard limits, such as pods=10,requests.cpu=4.")
-@several("--scopes", text="Count only objects that match all of these scopes, such as BestEffort.")
+@list_option("--scopes", text="Count only objects that match all of these scopes, such as BestEffort.")
 def quota(name: str, hard: str, scopes: tuple[str, ...]) -> Document:
     """Create a ResourceQuota.
 
@@ -72,7 +72,7 @@ def poddisruptionbudget(name: str, selector: str, least: str, most: str) -> Docu
         "apiVersion": "policy/v1",
         "kind": "PodDisruptionBudget",
         "metadata": meta(name),
-        "spec": {"selector": {"matchLabels": pairs(selector)}, **limit},
+        "spec": {"selector": {"matchLabels": parse_pairs(selector)}, **limit},
         "status": {"currentHealthy": 0, "desiredHealthy": 0, "disruptionsAllowed": 0, "expectedPods": 0},
     }
 

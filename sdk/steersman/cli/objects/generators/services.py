@@ -7,14 +7,14 @@ from typing import Any, Final
 
 import click
 
-from steersman.cli.common.options import several
+from steersman.cli.common.options import list_option
 from steersman.cli.objects.generators import generator, meta
 from steersman.manifests import Document
 
 _RULE: Final = re.compile(
     r"(?P<host>[\w\-*.]*)(?P<path>/[^=]*)=(?P<service>[\w\-]+):(?P<port>[\w\-]+)(?P<tls>,tls(?:=(?P<secret>[\w\-]+))?)?"
 )
-_ports_option = several("--tcp", "ports", text="Ports, as PORT or PORT:TARGET_PORT.")
+_ports_option = list_option("--tcp", "ports", text="Ports, as PORT or PORT:TARGET_PORT.")
 
 
 def target_port(text: str) -> int | str:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import click
 
-from steersman.cli.common.options import F, several
+from steersman.cli.common.options import F, list_option
 from steersman.cli.common.output import print_warnings
 from steersman.cli.objects.generators import generator, meta
 from steersman.gojson import go_json
@@ -25,7 +25,7 @@ DOCKER_KEY: Final = ".dockerconfigjson"
 _KEY: Final = re.compile(r"[-._a-zA-Z0-9]+")
 _VARIABLE: Final = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
 # Shells and Docker Compose leave these out of a value.
-_TAKEN_WHOLE: Final = re.compile(r"""(?P<comment>\s\#)|^(["']).*\2\s*$""")
+_QUOTES_OR_COMMENT: Final = re.compile(r"""(?P<comment>\s\#)|^(["']).*\2\s*$""")
 _HASH_LETTERS: Final = str.maketrans("013ae", "ghkmt")  # so that a hash never spells a word
 
 
@@ -80,13 +80,13 @@ def _from_environment(path: str) -> Iterator[tuple[str, bytes]]:
                 f"characters, digits, "
                 "'_', '-', or '.', and must not start with a digit"
             )
-        if found := _TAKEN_WHOLE.search(value):
+        if found := _QUOTES_OR_COMMENT.search(value):
             what = "comment" if found["comment"] else "quotes"
             print_warnings([f"{path}, line {number}: the value of {key} includes the {what}, as it does with kubectl"])
         yield key, (value if equals else os.environ.get(key, "")).encode()
 
 
-def _gathered(
+def _collect_data(
     kind: str, name: str, literals: tuple[str, ...], files: tuple[str, ...], environments: tuple[str, ...]
 ) -> dict[str, bytes]:
     """All data, each key once. Raises click.ClickException."""
@@ -113,8 +113,8 @@ def _gathered(
 def _data_options(function: F) -> F:
     for option in (
         click.option("--append-hash", is_flag=True, help="Append a hash of the data to the name."),
-        several("--from-env-file", "environments", text="File with KEY=VALUE lines."),
-        several(
+        list_option("--from-env-file", "environments", text="File with KEY=VALUE lines."),
+        list_option(
             "--from-file", "files", text="File or directory to add, as [KEY=]PATH. The default key is the file name."
         ),
         click.option(
@@ -154,7 +154,7 @@ def configmap(
     """
     texts: dict[str, str] = {}
     others: dict[str, bytes] = {}
-    for key, value in _gathered("ConfigMap", name, literals, files, environments).items():
+    for key, value in _collect_data("ConfigMap", name, literals, files, environments).items():
         try:
             texts[key] = value.decode()
         except UnicodeDecodeError:
@@ -201,7 +201,9 @@ def generic(
     Examples:
       steer create secret generic login --from-literal user=admin --from-file password.txt
     """
-    return _secret(name, _gathered("Secret", name, literals, files, environments), secret_type, append_hash=append_hash)
+    return _secret(
+        name, _collect_data("Secret", name, literals, files, environments), secret_type, append_hash=append_hash
+    )
 
 
 @generator("tls", failure="failed to create secret")
@@ -243,7 +245,7 @@ def tls(name: str, cert: str, key: str, append_hash: bool) -> Document:
 @click.option("--docker-username", "user", default="", help="Username for the registry.")
 @click.option("--docker-password", "password", default="", help="Password for the registry.")
 @click.option("--docker-email", "email", default="", help="Email address for the registry.")
-@several(
+@list_option(
     "--from-file", "files", text=f"Read the credentials from a Docker config.json instead, as [{DOCKER_KEY}=]PATH."
 )
 @click.option("--append-hash", is_flag=True, help="Append a hash of the data to the name.")
@@ -258,7 +260,7 @@ def docker_registry(
     """
     if files:
         named = tuple(file if "=" in file else f"{DOCKER_KEY}={file}" for file in files)
-        data = _gathered("Secret", name, (), named, ())
+        data = _collect_data("Secret", name, (), named, ())
     elif user and password and server:
         login = {"username": user, "password": password, "email": email}
         login["auth"] = base64.b64encode(f"{user}:{password}".encode()).decode()

@@ -6,8 +6,8 @@ import re
 
 import click
 
-from steersman.cli.common.options import several
-from steersman.cli.common.session import Session, one
+from steersman.cli.common.options import list_option
+from steersman.cli.common.session import Session, single_target
 from steersman.cli.objects.generators import Ask, generator, meta
 from steersman.client import AsyncClient
 from steersman.clock import SystemEntropy
@@ -29,7 +29,7 @@ def _container(name: str, image: str, command: list[str]) -> Document:
 
 
 @generator("deployment", failure="failed to create deployment", command=True)
-@several("--image", "images", required=True, text="Image to run. Repeat it for a pod with several containers.")
+@list_option("--image", "images", required=True, text="Image to run. Repeat it for a pod with several containers.")
 @click.option("-r", "--replicas", default=1, show_default=True, help="Number of replicas.")
 @click.option("--port", default=-1, help="Port that the first container exposes.")
 def deployment(name: str, images: tuple[str, ...], replicas: int, port: int, command: list[str]) -> Document:
@@ -93,7 +93,7 @@ def job(name: str, image: str, origin: str, command: list[str]) -> Document | As
 
 async def _planned(session: Session, client: AsyncClient, name: str, origin: str) -> Document:
     """Metadata and spec of what a CronJob would run."""
-    target, owner = await one(session, client, [origin])
+    target, owner = await single_target(session, client, [origin])
     found = await client.get(target.key, owner, session.namespace, timeout=session.timeout)
     if target.info.kind != "CronJob":
         raise click.ClickException("from must be an existing cronjob")

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from steersman.cli.common.errors import because, message_of, print_errors
+from steersman.cli.common.errors import message_of, print_errors, with_context
 from steersman.cli.main import run
 from steersman.errors import ApiError, Cause, invalid, not_found
 
@@ -30,7 +30,7 @@ def test_an_error_is_one_message(error: Exception, text: str) -> None:
 
 
 def test_of_several_errors_each_is_a_line(capsys: pytest.CaptureFixture[str]) -> None:
-    print_errors(because('error when creating "a.yaml"', not_found("pods", "a")), ValueError("it is so"))
+    print_errors(with_context('error when creating "a.yaml"', not_found("pods", "a")), ValueError("it is so"))
     assert capsys.readouterr().err == (
         'Error from server (NotFound): error when creating "a.yaml": pods "a" not found\nit is so\n'
     )

@@ -49,9 +49,18 @@ def test_a_template_may_come_from_a_file(tmp_path, capsys: pytest.CaptureFixture
     assert capsys.readouterr().out == "NAME   KIND\na      Pod\n"
 
 
-@pytest.mark.parametrize("output", ["nosuch", "wide", "yaml=x", "jsonpath", "jsonpath-file=/nowhere"])
-def test_a_form_that_is_none_is_refused(output: str) -> None:
-    with pytest.raises(click.ClickException):
+@pytest.mark.parametrize(
+    ("output", "message"),
+    [
+        ("nosuch", "unable to match a printer"),
+        ("wide", "unable to match a printer"),
+        ("yaml=x", "unable to match a printer"),
+        ("jsonpath", "no template given"),
+        ("jsonpath-file=/nowhere", "error reading template"),
+    ],
+)
+def test_an_invalid_output_format_is_refused(output: str, message: str) -> None:
+    with pytest.raises(click.ClickException, match=message):
         _OutputFormat().convert(output, None, None)
     assert _OutputFormat("wide").convert("wide", None, None) == "wide"
 

@@ -22,6 +22,6 @@ def test_it_is_an_error_only_if_the_object_was_named(words, code, monkeypatch):
     async def chosen(*_):
         return [(SimpleNamespace(key="pods", names=("web",)), "default")]
 
-    monkeypatch.setattr(delete, "chosen", chosen)
+    monkeypatch.setattr(delete, "select_objects", chosen)
     session = SimpleNamespace(timeout=1.0, run=lambda work: asyncio.run(work(Emptied())))
     assert delete.delete.main(["pods", *words.split()], obj=session, standalone_mode=False) == code

@@ -7,7 +7,7 @@ import click
 import pytest
 
 from steersman.cli.common.session import Session
-from steersman.cli.objects.selection import chosen
+from steersman.cli.objects.selection import select_objects
 from steersman.v1 import objects_pb2 as pb
 
 PODS = pb.KindInfo(api_version="v1", kind="Pod", plural="pods", singular="pod", short_names=["po"], namespaced=True)
@@ -35,7 +35,7 @@ class Cluster:
 
 async def meant(words: str, *, unnamed: bool = False, **options: Any) -> list[tuple[str, str]]:
     session = Session(namespace="shop")
-    found = await chosen(session, Cluster(), tuple(words.split()), {**NOTHING, **options}, unnamed=unnamed)
+    found = await select_objects(session, Cluster(), tuple(words.split()), {**NOTHING, **options}, unnamed=unnamed)
     return [(f"{target.info.plural}/{name}", place) for target, place in found for name in target.names]
 
 
