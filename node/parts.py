@@ -17,6 +17,7 @@ from node.config import AgentConfig, kubelet_configuration
 from node.controlplane.leadercalls import LeaderCalls
 from node.controlplane.reporter import Reporter
 from node.controlplane.session import ControlPlane
+from node.dataplane import DataPlane
 from node.events import EventRecorder
 from node.host.isolation import Sleep, Slots, in_thread
 from node.host.notifier import Notifier
@@ -26,7 +27,6 @@ from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
 from node.metrics.sampler import Sampler
 from node.metrics.usage import Reader, Size
-from node.network.dataplane import DataPlane
 from node.network.networking import MakeNetwork
 from node.nodestatus import Observer, allocatable
 from node.pods.checkpoint import Checkpoint

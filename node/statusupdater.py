@@ -15,7 +15,7 @@ import msgspec
 
 from node.cleanup.image_gc import ImageCollector
 from node.controlplane.reporter import Reporter
-from node.network.dataplane import DataPlane
+from node.dataplane import DataPlane
 from node.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from node.pods.host import PodHost
 from steersman.clock import rfc3339

@@ -13,11 +13,10 @@ import threading
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
 
-from node.controlplane.reporter import Reporter
 from node.host import mounts
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
@@ -38,6 +37,15 @@ T = TypeVar("T")
 CONTROL_PLANE_TIMEOUT_S: Final = 15.0  # for what the control plane answers within milliseconds
 RECOUNT_S: Final = 10.0  # the shortest period that a driver may ask for
 REPUBLISH_S: Final = 60.0  # between calls for volumes whose drivers require republishing, as in the kubelet
+
+
+class Reporter(Protocol):
+    """The part of `node.controlplane.reporter.Reporter` that CSI needs."""
+
+    on_node_acknowledged: Callable[[bytes], None]
+
+    def drivers_changed(self, drivers: node_pb2.CSIDrivers) -> None: ...
+    def claim_grown(self, claim: node_pb2.GrownClaim) -> None: ...
 
 
 class CSIManager:
