@@ -17,6 +17,8 @@ GLOBAL: Final = ("-n", "--namespace", "--cluster", "--config", "--request-timeou
 def reorder_arguments(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:
     """The same command line for click: global options before the command, flags without values."""
     first, rest = _global_options_apart(context, words)
+    if rest[:1] == ["help"]:  # `help get` means `get --help`
+        rest = [*rest[1:], "--help"]
     return first + _plain(group, context, rest)
 
 
