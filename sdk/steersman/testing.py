@@ -6,7 +6,7 @@ start their pods.
             (result,) = cluster.client.apply(POD)
             assert "needs a limit of memory" in str(result.error)
 
-It needs Steersman's servers installed beside this library, as `pip install steersman` brings them.
+It needs the full installation of Steersman, which includes the servers: run `pip install .` in a checkout.
 """
 
 from __future__ import annotations

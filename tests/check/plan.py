@@ -24,6 +24,7 @@ CHECKED = (
     "steersman_servers.py",
     "scripts/setup_venv.py",
     "tests/check",
+    "tests/reference",
 )
 LINTERS = {
     "formatting": ("ruff", "format", "--check", "--quiet", "."),

@@ -1,0 +1,147 @@
+"""The SDK's reference, generated from its source text so that it is the same with every version of Python."""
+
+from __future__ import annotations
+
+import ast
+import copy
+import re
+import textwrap
+from collections.abc import Iterator
+from pathlib import Path
+
+from tests.reference.markdown import code_block, code_list, link_to_heading, prose, summary, table
+
+SDK = Path(__file__).resolve().parents[2] / "sdk"
+
+# The modules that programs usually need are described in full. Every other public module gets one line.
+MAIN_MODULES = tuple(
+    f"steersman.{name}"
+    for name in (
+        *("client", "sync", "cache", "errors", "config", "streams", "quantity", "selectors"),
+        *("policies", "testing", "simulation", "answers", "traces", "undoing"),
+    )
+)
+TYPES = "steersman.types."
+NOT_PUBLIC = re.compile(r"\._|^steersman\.(cli|v1)\b")
+SECTION = re.compile(r"(Args|Attributes|Raises|Returns|Yields):\n")
+SIGNATURE_WIDTH = 110  # characters; a longer signature gets one parameter on each line
+
+Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+
+def blocks() -> Iterator[str]:
+    modules = dict(_public_modules())
+    types = [name for name in modules if name.startswith(TYPES)]
+    described = [*MAIN_MODULES, *types]
+    yield "## Modules"
+    yield table(("Module", "Description"), ((link_to_heading(name), _summary(modules[name])) for name in described))
+    for name in described:
+        yield f"## {name}"
+        yield from _docstring_blocks(modules[name])
+        yield from _type_blocks(modules[name]) if name in types else _module_blocks(modules[name])
+    yield "## Other public modules"
+    yield "`steer` and the servers are built from these modules. Use Python's `help()` to read their documentation."
+    others = [name for name in modules if name not in described]
+    yield table(("Module", "Description"), ((f"`{name}`", _summary(modules[name])) for name in others))
+
+
+def _public_modules() -> Iterator[tuple[str, ast.Module]]:
+    """Every public module that defines something. That leaves out the deprecated aliases of internal modules."""
+    for path in sorted((SDK / "steersman").rglob("*.py")):
+        name = ".".join(path.relative_to(SDK).with_suffix("").parts)
+        if not NOT_PUBLIC.search(name):
+            module = ast.parse(path.read_text())
+            if any(_definitions(module)):
+                yield name, module
+
+
+def _definitions(parent: ast.Module | ast.ClassDef) -> Iterator[ast.ClassDef | Function]:
+    for node in parent.body:
+        public = isinstance(node, ast.ClassDef | Function) and not node.name.startswith("_")
+        if public and isinstance(node, ast.ClassDef | Function) and "overload" not in _decorators(node):
+            yield node
+
+
+def _module_blocks(module: ast.Module) -> Iterator[str]:
+    for node in _definitions(module):
+        yield f"### {node.name}"
+        if not isinstance(node, ast.ClassDef):
+            yield code_block(_signature(node, node.name), "python")
+            yield from _docstring_blocks(node)
+            continue
+        for method in node.body:
+            if isinstance(method, Function) and method.name == "__init__":
+                yield code_block(_signature(method, node.name).removesuffix(" -> None"), "python")
+        yield from _docstring_blocks(node)
+        yield code_block("\n".join(map(_unparse, _fields(node))), "python") if _fields(node) else ""
+        for method in _definitions(node):
+            if isinstance(method, Function):
+                yield code_block(_signature(method, f"{node.name}.{method.name}"), "python")
+                yield from _docstring_blocks(method)
+
+
+def _type_blocks(module: ast.Module) -> Iterator[str]:
+    """Typed views follow Kubernetes' API, so the names of their fields are enough."""
+    rows = []
+    for node in _definitions(module):
+        if isinstance(node, ast.ClassDef):
+            fields = [ast.unparse(field.target) for field in _fields(node)]
+            methods = [
+                method.name if "property" in _decorators(method) else f"{method.name}()"
+                for method in _definitions(node)
+            ]
+            rows.append((f"`{node.name}`", code_list(fields), code_list(methods)))
+    yield table(("Type", "Fields", "Properties and methods"), rows)
+
+
+def _fields(node: ast.ClassDef) -> list[ast.AnnAssign]:
+    return [
+        field
+        for field in node.body
+        if isinstance(field, ast.AnnAssign) and not re.match(r"_|\w+: ClassVar", ast.unparse(field))
+    ]
+
+
+def _decorators(node: ast.ClassDef | Function) -> set[str]:
+    return {ast.unparse(decorator) for decorator in node.decorator_list}
+
+
+def _signature(function: Function, name: str) -> str:
+    returns = _unparse(function.returns) if function.returns else "Any"
+    if "property" in _decorators(function):
+        return f"{name}: {returns}"
+    arguments = copy.deepcopy(function.args)
+    for positional in (arguments.posonlyargs, arguments.args):
+        positional[:] = [argument for argument in positional if argument.arg not in ("self", "cls")]
+    prefix = "async " if isinstance(function, ast.AsyncFunctionDef) else ""
+    parameters = re.sub(r"(?<=[\w\]])=(?=[^=])", " = ", _unparse(arguments))
+    line = f"{prefix}{name}({parameters}) -> {returns}"
+    if len(line) <= SIGNATURE_WIDTH:
+        return line
+    one_per_line = re.sub(r", (?=\*|\w+: )", ",\n    ", parameters)
+    return f"{prefix}{name}(\n    {one_per_line},\n) -> {returns}"
+
+
+def _unparse(node: ast.AST) -> str:
+    return ast.unparse(node).replace("'", '"')
+
+
+def _summary(module: ast.Module) -> str:
+    return summary(ast.get_docstring(module) or "")
+
+
+def _docstring_blocks(node: ast.Module | ast.ClassDef | Function) -> Iterator[str]:
+    # An indented block continues across blank lines.
+    for paragraph in re.split(r"\n\n(?! )", ast.get_docstring(node) or ""):
+        text, _, indented = paragraph.partition("\n\n")
+        if section := SECTION.match(text):
+            entries = re.split(r"\n(?=\S)", textwrap.dedent(text[section.end() :]))
+            yield f"{section[1]}:"
+            yield "\n".join(f"- {prose(entry)}" for entry in entries)
+        elif text.startswith(">>>"):
+            yield code_block(text, "pycon")
+        elif re.search(r"^- ", text, re.MULTILINE):
+            yield "\n".join(map(prose, re.split(r"\n(?=- )", text)))
+        else:
+            yield code_block(text) if "\n    " in text else prose(text)
+        yield code_block(indented) if indented else ""
