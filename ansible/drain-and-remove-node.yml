@@ -5,6 +5,7 @@
 #     -e force=true                   also pods that nothing will replace
 #     -e delete_volumes=true          even if the node has local volumes, whose data will be lost
 #     -e gone=true                    the host is dead and cannot be reached: only the cluster forgets it
+#   To keep the data of its volumes, first run `steer drain HOST --ignore-daemonsets` and `steer volume move --from HOST`.
 - name: Drain the host
   hosts: localhost
   connection: local

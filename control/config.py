@@ -97,6 +97,8 @@ class MemberConfig:
     history_age_s: float = 3600.0
     history_bytes: int = 64 << 20
     image_storage: int = 20 << 30  # bytes that the cluster's own image registry may take in the data folder
+    snapshot_interval_s: float = 6 * 3600.0  # 0: no scheduled snapshots
+    snapshot_retention: int = 8
     autoscaler_sync_s: float = 15.0
     autoscaler_metrics: Path | None = None  # of custom and external metrics; None: there are none
     # the first issues tokens, all are accepted; empty: derived from the cluster's domain
@@ -215,6 +217,10 @@ class MemberConfig:
             raise ConfigError(
                 f"--history-size {self.history_bytes} is too small: the minimum is {MIN_HISTORY_BYTES >> 20}Mi"
             )
+        if 0 < self.snapshot_interval_s < 1:
+            raise ConfigError(f"--snapshot-interval {self.snapshot_interval_s:g}s is too short: use at least 1s, or 0")
+        if self.snapshot_retention < 1:
+            raise ConfigError("--snapshot-retention must be at least 1; --snapshot-interval 0 turns snapshots off")
         if self.image_storage < 0:
             raise ConfigError("--image-storage must not be negative (0 disables pushing to the image registry)")
         for issuer in self.service_account_issuers:

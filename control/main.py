@@ -191,6 +191,10 @@ def main() -> None:
     help="Maximum disk space for the built-in image registry. 0 disables pushing.",
 )
 @click.option(
+    "--snapshot-interval", default="6h", show_default=True, help="Time between scheduled snapshots; 0 turns them off."
+)
+@click.option("--snapshot-retention", default=8, show_default=True, help="Number of scheduled snapshots to keep.")
+@click.option(
     "--service-account-issuer",
     multiple=True,
     metavar="URL",
@@ -303,6 +307,7 @@ def run(log_level: str, initial_cluster: str, join: str, node_lease: str, histor
             history_age_s=parse_seconds("--history-age", history_age),
             history_bytes=parse_bytes("--history-size", flags.pop("history_size")),
             image_storage=parse_bytes("--image-storage", flags.pop("image_storage")),
+            snapshot_interval_s=parse_seconds("--snapshot-interval", flags.pop("snapshot_interval")),
             autoscaler_sync_s=parse_seconds("--autoscaler-sync-period", flags.pop("autoscaler_sync_period")),
             encrypt=parse_resources(flags.pop("encrypt")),
             unreachable_toleration_s=flags.pop("default_unreachable_toleration"),

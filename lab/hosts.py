@@ -11,6 +11,7 @@ import json
 import os
 import resource
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -35,6 +36,7 @@ from lab.topology import (
 )
 from lab.uplink import nodes
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
+from node.volumes import freezer
 
 OPEN_FILES = 65536
 PKI = "/etc/steersman/pki"
@@ -328,13 +330,26 @@ def kill(topology: Topology, host: Host) -> None:
     if not cgroups.processes(group):
         raise LabError(f"{host.name} is already off")
     network.pull_plug(topology, host)
-    cgroups.signal_all(group)
     wait_empty(group)
     network.unplug(topology, host)
 
 
+def _thaw_volumes(group: str) -> None:
+    """End the freezing for a backup. The kernel outlives a lab's host, and frozen processes cannot be killed."""
+    for pid in cgroups.processes(group):
+        with suppress(OSError):
+            command_line = Path(f"/proc/{pid}/cmdline")
+            if os.fsencode(freezer.__file__) in command_line.read_bytes().split(b"\0"):
+                os.kill(pid, signal.SIGTERM)
+                for _ in range(250):
+                    if not command_line.read_bytes():  # it has exited
+                        break
+                    time.sleep(0.02)
+
+
 def wait_empty(group: str, *, tries: int = 3000) -> None:
     """Wait until no process of the group is left. Raises LabError after a minute."""
+    _thaw_volumes(group)
     for _ in range(tries):
         if not cgroups.processes(group):
             return

@@ -14,14 +14,18 @@ from steersman.clock import SystemClock, SystemEntropy
 ADMIN_GROUPS = ("system:masters",)
 
 
-def create(topology: Topology) -> None:
+def create(topology: Topology, restored_keys: Path | None = None) -> None:
     """The cluster's CA, a certificate for every member and the administrator, and the first join token.
 
     secrets.json is written last: a lab that has it is complete enough to be started.
     """
     clock, entropy = SystemClock(), SystemEntropy()
     directory = topology.directory / "pki"
-    authority = files.create_ca(directory, clock)
+    if restored_keys:
+        files.write_new(
+            {directory / name: content for name, content in files.PkiFolder(restored_keys).shared_files().items()}
+        )
+    authority = files.PkiFolder(directory).authority(clock) if restored_keys else files.create_ca(directory, clock)
     token = f"{entropy.token(6)}.{entropy.token(16)}"
     for host in topology.controls:
         create_member(topology, host, token)

@@ -137,7 +137,13 @@ def push_missing(cluster: ClusterConfig, wanted: Mapping[str, BuiltImage]) -> li
     while True:
         try:
             with ClusterRegistry.of(cluster) as registry:
-                return [name for name, image in wanted.items() if _push_if_absent(registry, parse(name), image)]
+                # In a restored lab, these names wait for their contents from the backup.
+                reserved = {parse(f"{image.name}:{image.tag}") for image in registry.list() if image.missing}
+                return [
+                    name
+                    for name, image in wanted.items()
+                    if parse(name) not in reserved and _push_if_absent(registry, parse(name), image)
+                ]
         except ApiError as error:  # there may be no leader just now
             left -= 0.1
             if left <= 0:

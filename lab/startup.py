@@ -12,6 +12,7 @@ import os
 import shutil
 from collections.abc import Coroutine, Mapping
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, Final
 
 import steersman_servers
@@ -28,6 +29,7 @@ from lab import (
     preflight,
     readiness,
     registry_images,
+    restoring,
     sharedstorage,
 )
 from lab.invoker import Invoker
@@ -54,7 +56,13 @@ TRUE, FALSE = ("1", "true", "yes", "on"), ("0", "false", "no", "off")
 
 
 async def up(
-    name: str, settings: Settings, invoker: Invoker, progress: Progress, *, timeout: float | None = None
+    name: str,
+    settings: Settings,
+    invoker: Invoker,
+    progress: Progress,
+    *,
+    timeout: float | None = None,
+    restore: Path | None = None,
 ) -> Topology:
     """Create or resume the lab and wait until it is Ready; without `timeout`, as long as this machine may need.
 
@@ -70,14 +78,18 @@ async def up(
     os.umask(0o022)  # sudo may keep the user's stricter mask, and the user needs to reach the lab's kubeconfig
     with cluster.lab_lock(name, progress):
         resumed = cluster.is_complete(name)
-        topology = _reopen(name, settings, progress) if resumed else _create(name, settings, progress)
+        if resumed and restore:
+            raise LabError(
+                f"--restore creates a new lab, and {name!r} exists: choose another --name, or delete that lab"
+            )
+        topology = _reopen(name, settings, progress) if resumed else _create(name, settings, progress, restore)
         watch = readiness.ExitWatch(topology)
         began = SystemClock().now()
         booted = _start_missing(topology, invoker, progress)
         timeout = timeout or patience(120.0)
         try:
             async with asyncio.timeout(timeout), cluster.connect(topology) as client:
-                await _unless_exited(_wait_ready(topology, client, progress, resumed=resumed), watch)
+                await _unless_exited(_wait_ready(topology, client, progress, resumed=resumed or bool(restore)), watch)
                 if resumed:
                     await readiness.pods_reported(client, booted, began)
         except TimeoutError:
@@ -102,11 +114,13 @@ def _reserved_ports(name: str) -> dict[int, str]:
     return ports.reserved_by(lab for lab in cluster.all_labs() if lab.name != name)
 
 
-def _create(name: str, settings: Settings, progress: Progress) -> Topology:
+def _create(name: str, settings: Settings, progress: Progress, restore: Path | None) -> Topology:
     fields = {"offline": False, **settings}
     if fields.pop("monitoring", False):
         fields.setdefault("prometheus_port", PROMETHEUS_PORT)
     topology = Topology(name, **fields)
+    if restore:
+        restoring.check(topology, restore)
     _check_machine(topology, progress)
     if any(topology.directory.glob("hosts/*/state")) or cluster.is_running(topology):
         raise LabError(
@@ -120,7 +134,9 @@ def _create(name: str, settings: Settings, progress: Progress) -> Topology:
         shutil.rmtree(topology.directory, ignore_errors=True)  # of a start that was interrupted before any host booted
         topology.directory.mkdir(parents=True, mode=0o711)
         cluster.save(topology)
-    pki.create(topology)
+    if restore:
+        restoring.restore_members(topology, restore)
+    pki.create(topology, restore / restoring.PKI if restore else None)
     return topology
 
 

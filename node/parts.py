@@ -49,6 +49,7 @@ from node.volumes.csi.manager import CSIManager
 from node.volumes.health import VolumeMonitor
 from node.volumes.inventory import volumes_on_disk
 from node.volumes.provisioned import ProvisionedVolumes
+from node.volumes.transfer.streams import VolumeStreams
 from node.volumes.volumes import Volumes
 from steersman.clock import Clock
 
@@ -248,4 +249,7 @@ class Parts:
             stored=partial(volumes_on_disk, self.volumes.made),
         )
         self.pages = Pages(self.metrics, reader, sources)
-        self.streams = StreamServer(self.runtime, self.workers.find, config.logs_dir, self.clock, self.pages)
+        volume_streams = VolumeStreams(self.assignments, self.volumes.made, config.cgroup_parent)
+        self.streams = StreamServer(
+            self.runtime, self.workers.find, config.logs_dir, self.clock, self.pages, volume_streams
+        )

@@ -33,6 +33,7 @@ from node.runtime.interface import (
     Stream,
     log_directory,
 )
+from node.volumes.transfer.streams import VolumeStreams
 from steersman.clock import Clock, parse_time
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
@@ -157,7 +158,10 @@ class _Peer:
 class StreamServer:
     """Serves the streams of one node. `lookup(namespace, name)` finds a pod that is here."""
 
-    def __init__(self, runtime: Runtime, lookup: Lookup, logs_root: Path, clock: Clock, pages: Pages) -> None:
+    def __init__(
+        self, runtime: Runtime, lookup: Lookup, logs_root: Path, clock: Clock, pages: Pages, volumes: VolumeStreams
+    ) -> None:
+        self._volumes = volumes
         self._pages = pages
         self._runtime = runtime
         self._lookup = lookup
@@ -202,6 +206,8 @@ class StreamServer:
                         await self._logs(command.start.logs, peer)
                     case "page":
                         await self._page(command.start.page, peer)
+                    case "volumes":
+                        await self._volumes.serve(command.start.volumes, peer)
                     case other:
                         raise RefusedError(400, "BadRequest", f"this agent does not support streams of type {other}")
             except RefusedError as error:

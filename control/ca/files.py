@@ -55,6 +55,13 @@ class PkiFolder:
         """What secrets are encrypted with. Raises CertificateError."""
         return encryption_keys.decode(self.read(self.encryption_keys), str(self.encryption_keys))
 
+    def shared_files(self) -> dict[str, bytes]:
+        """The files that are the same on all members, by name. Raises CertificateError."""
+        optional = (self.encryption_keys, self.path / service_account_keys.FILE)
+        return {
+            path.name: self.read(path) for path in (self.ca_certificate, self.ca_key, *filter(Path.exists, optional))
+        }
+
     def read(self, path: Path) -> bytes:
         """Read a certificate or key file. Raises CertificateError, saying how the file is made."""
         try:
@@ -89,10 +96,7 @@ def create_member(folder: Path, ca_folder: Path, name: str, addresses: Sequence[
     pair = authority.issue_member(name, addresses)
     contents = {files.certificate: pair.certificate + authority.certificate_pem, files.key: pair.key}
     if folder.resolve() != ca_folder.resolve():
-        contents[files.ca_certificate] = authority.certificate_pem
-        contents[files.ca_key] = source.read(source.ca_key)
-        if source.encryption_keys.exists():
-            contents[files.encryption_keys] = source.read(source.encryption_keys)
+        contents |= {folder / file: content for file, content in source.shared_files().items()}
     write_new(contents)
 
 

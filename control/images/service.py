@@ -14,6 +14,7 @@ import asyncio
 import logging
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from itertools import compress
 from typing import Final
 
 from control.images import manifests
@@ -60,6 +61,17 @@ class ImageRegistry:
         return is_digest(digest) and (
             await self.contents.size(digest) is not None or await self.peers.fetch(digest, self.contents)
         )
+
+    async def missing(self, images: Iterable[NamedImage]) -> set[str]:
+        """The digests of the images whose manifest no member has, as after a snapshot was restored on new disks."""
+
+        async def is_missing(digest: str) -> bool:
+            with suppress(RegistryFullError):
+                return not await self.has(digest)
+            return False
+
+        digests = list({image.digest for image in images})
+        return set(compress(digests, await asyncio.gather(*map(is_missing, digests))))
 
     async def manifest(self, digest: str) -> tuple[Manifest, bytes]:
         """A manifest by its digest. Raises MissingContentError, ManifestError."""

@@ -87,7 +87,7 @@ from control.insight.state import Collector
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
 from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
 from control.insight.targets import ROLES, Targets
-from control.member import bootstrap, startup
+from control.member import backups, bootstrap, startup
 from control.member.certificate import ServingCertificate
 from control.member.health import checks
 from control.member.storage import backend
@@ -189,13 +189,17 @@ class Member:
         etcd = self.store.raft if isinstance(self.store, EtcdStore) else None
         self._membership = MembershipHandlers(self.context, self.store.raft, self.members, etcd)
         self._encryption = EncryptionHandlers(self.context, self.store.raft)
-        self._snapshots = SnapshotHandlers(self.context, self.store.raft, clock, version=VERSION)
+        self._snapshots = SnapshotHandlers(self.context, self.store.raft, clock, version=VERSION, pki=self._pki)
         settings = Settings(
             tolerations, network, self.context.root_ca, config.node_lease_s, config.load_balancer_addresses
         )
         self._simulations = Simulations(self.context, settings)
         self._reports = Reports(self.context, settings, version=VERSION)
         self.caller = identity.member(config.name)
+        self._scheduled_snapshots = backups.ScheduledSnapshots(
+            config, lambda: self._snapshots.save(cluster_pb2.SaveSnapshotRequest(), self.caller), clock, self.registry
+        )
+        backups.export_last_backup(self.store, self.registry)
         self.client = AsyncClient(LocalTransport(self.handlers, self.caller), entropy=entropy)
         shown = self._pki.certificate, self._pki.key
         self._webhooks = WebhookClient(self.context, self._dial_pod, shown)
@@ -309,6 +313,7 @@ class Member:
             ("custom resources", self._custom_resources.follow),
             ("flow control", self._flows.follow),
             ("images", self._images.keep),
+            ("snapshots", self._scheduled_snapshots.run),
             ("aggregation", self._aggregation.follow),
             ("remote apis", self._aggregation.explore),
         ):
@@ -469,7 +474,7 @@ class Member:
         async def search(identities: Sequence[str]) -> set[str]:
             if isinstance(self.store, EtcdStore):
                 return await self.store.raft.key_ids(identities)
-            return await asyncio.to_thread(key_ids_on_disk, self.config.data_dir, identities)
+            return await asyncio.to_thread(key_ids_on_disk, self.config.data_dir, identities, backups.DIRECTORY)
 
         async def send_report(request: Any) -> Any:
             report = self._encryption.report

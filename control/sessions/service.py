@@ -263,6 +263,11 @@ class SessionService:
     def authorize_page(self, caller: Caller, node: str) -> None:
         self._authorize(caller, "get", "nodes", "", node, "proxy")
 
+    def authorize_volumes(self, caller: Caller, start: streams_pb2.VolumesStart) -> None:
+        """Volume data has verbs of its own, so that a role that may `get` everything does not include it."""
+        verb = "export" if start.mode in (start.EXPORT, start.EXPORT_UNUSED) else "import"
+        self._authorize(caller, verb, "nodes", "", start.node, "volumes")
+
     async def led(self) -> None:
         """Wait while nobody is known to lead, or this member was elected and does not serve yet; gives up after
         `ELECTION_S`.
@@ -368,6 +373,10 @@ class _Streams(streams_pb2_grpc.StreamsServicer):
         async with stream("NodePage", context):
             await self._serve(await _first(context, "page"), context, serve_frames)
 
+    async def Volumes(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
+        async with stream("Volumes", context):
+            await self._serve(await _first(context, "volumes"), context, serve_frames)
+
     async def PortForward(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
         async with stream("PortForward", context):
             await self._serve(await _first(context, "dial"), context, serve_frames)
@@ -386,9 +395,11 @@ class _Streams(streams_pb2_grpc.StreamsServicer):
             subresource = "proxy"
         if kind == "page":
             service.authorize_page(caller, target.node)
+        elif kind == "volumes":
+            service.authorize_volumes(caller, target)
         else:
             service.authorize(caller, verb, target.namespace, target.pod, subresource)
-        if service.admit is not None and kind != "logs":
+        if service.admit is not None and kind not in ("logs", "volumes"):
             about = (
                 ("nodes", "", target.node) if kind == "page" else ("pods", target.namespace or "default", target.pod)
             )
@@ -406,6 +417,7 @@ ACCESS: Final = {  # what the first frame of a stream asks for: verb and subreso
     "dial": ("create", "portforward"),
     "logs": ("get", "log"),
     "page": ("get", "proxy"),  # of nodes
+    "volumes": ("export", "volumes"),  # of nodes; "import" for writing
 }
 
 

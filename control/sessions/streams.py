@@ -40,7 +40,14 @@ OPEN_TIMEOUT_S = 10.0  # for the agent to dial back: a busy node takes a moment,
 MAX_QUEUED_FRAMES = 16  # frames per direction, up to 32 KiB each
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 # The method's name, by the kind of the first frame.
-METHODS = {"exec": "Exec", "attach": "Attach", "dial": "PortForward", "logs": "Logs", "page": "NodePage"}
+METHODS = {
+    "exec": "Exec",
+    "attach": "Attach",
+    "dial": "PortForward",
+    "logs": "Logs",
+    "page": "NodePage",
+    "volumes": "Volumes",
+}
 
 
 class Bridge:
@@ -215,8 +222,8 @@ class Bridges:
         Raises:
             ApiError: there is no such node, pod or container, it runs nowhere yet, or its node does not answer.
         """
-        if start.WhichOneof("frame") == "page":
-            node, whose = start.page.node, ""
+        if (kind := start.WhichOneof("frame") or "") in ("page", "volumes"):
+            node, whose = getattr(start, kind).node, ""
             if self._feeds.get("Node", node) is None:
                 raise not_found("nodes", node)
         else:
@@ -389,6 +396,6 @@ async def serve_frames(duplex: Duplex, context: Any) -> None:
 async def _feed(duplex: Duplex, context: Any) -> None:
     """What the client sends: input, sizes; the end of its half closes the standard input, not the stream."""
     while (frame := await context.read()) is not grpc.aio.EOF:
-        if frame.WhichOneof("frame") in ("stdin", "close_stdin", "resize"):
+        if frame.WhichOneof("frame") in ("stdin", "close_stdin", "resize", "volume_end"):
             await duplex.send(frame)
     await duplex.send(Frame(close_stdin=True))

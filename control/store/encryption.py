@@ -221,16 +221,17 @@ def key_id(envelope: bytes) -> str:
     return envelope[len(MAGIC) : len(MAGIC) + ID_LENGTH].decode("ascii", "replace")
 
 
-def key_ids_on_disk(folder: Path, identities: Sequence[str]) -> set[str]:
-    """Which of these keys anything in a data folder still needs. Reads all of it: for a thread of its own. Raises
-    OSError.
+def key_ids_on_disk(folder: Path, identities: Sequence[str], skipped: str = "") -> set[str]:
+    """Which of these keys the files in a data directory still need, apart from those in its subdirectory `skipped`.
+
+    It reads every file, so call it in a thread. Raises OSError.
     """
     wanted = {MAGIC + identity.encode("ascii"): identity for identity in identities}
     overlap = len(MAGIC) + ID_LENGTH - 1
     found: set[str] = set()
     for path in sorted(folder.rglob("*")):
         try:
-            if not path.is_file():
+            if not path.is_file() or path.parent.name == skipped:
                 continue
             with path.open("rb") as file:
                 tail = b""

@@ -312,7 +312,8 @@ def restore(data_dir: Path, members: dict[str, str], cluster_id: str, origin: st
     """
     if (data_dir / "raft").exists():
         raise RecoveryError(
-            f"{data_dir} already contains a Raft log: move it aside, because a restore needs an empty directory"
+            f"{data_dir} already contains a Raft log: move {data_dir / 'raft'} aside. Leave the rest of the directory, "
+            "which has the cluster's images and the scheduled snapshots"
         )
     membership = Membership(frozenset(members), frozenset(), dict(sorted(members.items())), cluster_id)
     begin(data_dir, SnapshotMeta(1, 1, membership), rebase(chunks, origin, "snapshot"))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from pathlib import Path
 from typing import Any
 
 import click
@@ -73,10 +74,18 @@ LISTED_VOLUMES = 10
 @click.option(
     "--online", is_flag=True, help="Connect the lab to the internet and the LAN. New labs are online by default."
 )
+@click.option(
+    "--restore",
+    type=click.Path(path_type=Path, exists=True, file_okay=False),
+    metavar="DIR",
+    help="Start a new lab with the state and keys that `steer backup restore --control-plane DIR` wrote.",
+)
 @timeout_option(120.0, "Seconds to wait for all nodes to become Ready.")
 @format_option
 @click.pass_context
-def up(context: click.Context, /, name: str, timeout: float | None, output: str, **options: Any) -> None:
+def up(
+    context: click.Context, /, name: str, timeout: float | None, output: str, restore: Path | None, **options: Any
+) -> None:
     """Create or resume a lab, and wait until every node is Ready.
 
     An existing lab keeps its data, and keeps its settings except for the flags that you pass.
@@ -98,17 +107,19 @@ def up(context: click.Context, /, name: str, timeout: float | None, output: str,
     if "prometheus_port" in given and "monitoring" not in given:
         click.echo("warning: --prometheus-port has no effect without --monitoring", err=True)
         del given["prometheus_port"]
-    _bring_up(name, given, timeout, output)
+    _bring_up(name, given, timeout, output, restore)
 
 
-def _bring_up(name: str, settings: dict[str, Any], timeout: float | None, output: str) -> None:
+def _bring_up(
+    name: str, settings: dict[str, Any], timeout: float | None, output: str, restore: Path | None = None
+) -> None:
     from lab import cluster, contexts, invoker, startup  # noqa: PLC0415
     from steersman.config import ConfigError  # noqa: PLC0415
 
     progress, user = timed(), invoker.current()
 
     async def start_and_describe() -> tuple[Topology, dict[str, Any]]:
-        topology = await startup.up(name, settings, user, progress, timeout=timeout)
+        topology = await startup.up(name, settings, user, progress, timeout=timeout, restore=restore)
         return topology, await cluster.status(topology) if output == "json" else {}
 
     try:

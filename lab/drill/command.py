@@ -30,6 +30,7 @@ FAULTS = {
     "long-power-off": "Power off all hosts and let their certificates expire. Labs only; --for does not apply.",
     "full-node": "Limit a node's memory and let a pod fill it. Labs only; --for does not apply.",
     "lost-disk": "Restart a node without the data of the drill's volume. Labs only; --for does not apply.",
+    "restore-backup": "Delete the drill's namespace and restore it from a backup. Labs only; --for does not apply.",
 }
 
 
@@ -100,7 +101,7 @@ def drill(
       steer drill kill-node --ssh 'ssh admin@{address}'
     """
     from lab import cluster  # noqa: PLC0415 - keeps help quick
-    from lab.drill import fullnode, lostdisk, poweroff  # noqa: PLC0415
+    from lab.drill import fullnode, lostdisk, poweroff, restorebackup  # noqa: PLC0415
     from lab.drill.hosts import Hosts, LabHosts  # noqa: PLC0415
     from lab.drill.machines import Machines  # noqa: PLC0415
     from lab.drill.run import run  # noqa: PLC0415
@@ -115,7 +116,7 @@ def drill(
         name = config.load(session.config, session.cluster).name if ssh else session.cluster or name
     connect = partial(Client.connect, name, path=session.config)
     hosts: Hosts
-    if ssh and fault in (lostdisk.NAME, poweroff.NAME, fullnode.NAME):
+    if ssh and fault in (lostdisk.NAME, poweroff.NAME, fullnode.NAME, restorebackup.NAME):
         raise LabError(f"{fault} runs only on labs: remove --ssh")
     if ssh:
         with connect() as client:
@@ -137,6 +138,8 @@ def drill(
         verdict = lostdisk.run(cluster.load_running(name), session.config, image, timed())
     elif fault == poweroff.NAME:
         verdict = poweroff.run(cluster.load_running(name), session.config, image, timed())
+    elif fault == restorebackup.NAME:
+        verdict = restorebackup.run(cluster.load_running(name), session.config, image, timed())
     elif fault == fullnode.NAME:
         verdict = fullnode.run(cluster.load_running(name), session.config, image, timed())
     else:

@@ -5,26 +5,21 @@ its pods' writes wait until then. On disks that share blocks between files (XFS,
 no file system of its own can't be frozen: directories are copied file by file, and devices as they are. So stop their
 writers before copying these.
 
-A copy appears when it is whole. An agent that is killed meanwhile leaves a frozen file system behind; the next one
-thaws it before anything else.
+A copy appears when it is complete. `freezing` thaws the original even if the agent is killed meanwhile.
 """
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
 from node.host.commands import run
-from node.volumes import diskimage
-from steersman._shared.files import write_atomically
+from node.volumes import diskimage, freezing
 
-FIFREEZE, FITHAW = 0xC0045877, 0xC0045878  # linux/fs.h
-FROZEN: Final = ".frozen-"  # begins the names of notes
 COPY: Final = ("cp", "--archive", "--reflink=auto", "--sparse=always")
 
 
@@ -33,7 +28,7 @@ def copy_image(original: Path, place: Path, image: Path, notes: Path, *, formatt
     if formatted:
         diskimage.mount(original, place, 0)
     fresh = image.with_name(f".{image.name}")
-    with _frozen(place, notes) if formatted else _flushed(diskimage.attach(original)):
+    with freezing.frozen([place], notes) if formatted else flushed(diskimage.attach(original)):
         run(*COPY, str(original), str(fresh))
     fresh.rename(image)
 
@@ -48,37 +43,7 @@ def copy_directory(original: Path, fresh: Path) -> None:
 
 
 @contextmanager
-def _frozen(place: Path, notes: Path) -> Iterator[None]:
-    """Freeze a file system, with everything written to it flushed to disk."""
-    notes.mkdir(parents=True, exist_ok=True)
-    note = notes / f"{FROZEN}{place.name}"
-    write_atomically(note, str(place))
-    _control(place, FIFREEZE)
-    try:
-        yield
-    finally:
-        _control(place, FITHAW)
-        note.unlink()
-
-
-def thaw(notes: Path) -> None:
-    """Thaw the file systems that an earlier agent froze. `notes` is the directory of notes."""
-    for note in notes.glob(f"{FROZEN}*"):
-        with suppress(OSError):  # it was not frozen yet, or no longer
-            _control(Path(note.read_text()), FITHAW)
-        note.unlink()
-
-
-def _control(place: Path, request: int) -> None:
-    handle = os.open(place, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        fcntl.ioctl(handle, request, 0)
-    finally:
-        os.close(handle)
-
-
-@contextmanager
-def _flushed(device: Path) -> Iterator[None]:
+def flushed(device: Path) -> Iterator[None]:
     handle = os.open(device, os.O_RDONLY | os.O_CLOEXEC)
     try:
         os.fsync(handle)

@@ -30,7 +30,7 @@ from node.host import mounts as kernel
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, quota, shared
+from node.volumes import copies, diskimage, freezing, quota, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.plugin import VolumeUsage, of_file_system
 from node.volumes.usage import tree_size
@@ -43,12 +43,14 @@ from steersman._shared.localvolumes import (
     IMAGE,
     LAYOUT,
     LOSS_ACCEPTED,
+    MOVING_TO,
     PROTECTION,
     RESERVED,
     SIZE,
     WATCHED,
     is_local,
     missing_message,
+    moving_message,
     name_on_node,
 )
 
@@ -124,6 +126,8 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
     """
     with volume_lock(volume):
         path, image = path_of(volume), image_of(volume)
+        if MOVING_TO in volume.metadata.annotations:
+            raise ConfigError(moving_message(volume))
         if is_missing(volume, notes):
             raise ConfigError(missing_message(volume, path))
         if not has_data(volume, notes):
@@ -132,7 +136,7 @@ def prepare(volume: PersistentVolume, notes: Path) -> Path:
                 path.rmdir()
             make_directory(path.parent, Path(path.anchor))
             _make_device(volume) if is_block(volume) else _make_directory(volume)
-        _note(volume, notes)
+        record_layout(volume, notes)
         if is_block(volume):
             path = diskimage.attach(image)
         elif image.exists():
@@ -173,7 +177,8 @@ def needs_remount(volume: PersistentVolume, notes: Path, place: Path) -> bool:
     return not is_block(volume) and (not place.is_mount() or diskimage.has_failed(image))
 
 
-def _note(volume: PersistentVolume, notes: Path) -> None:
+def record_layout(volume: PersistentVolume, notes: Path) -> None:
+    """Note that a volume has data on this host, and how it is stored."""
     notes.mkdir(parents=True, exist_ok=True)
     note, text = notes / volume.name, IMAGE if image_of(volume).exists() else ""
     if not note.exists() or note.read_text() != text:  # a full disk must not keep an existing volume from its pods
@@ -198,7 +203,7 @@ def copy(volume: PersistentVolume, notes: Path) -> None:
                 _copy_directory(volume, original)
             else:
                 raise ConfigError(f'the clone source "{original}" no longer exists')
-        _note(volume, notes)
+        record_layout(volume, notes)
 
 
 def _copy_directory(volume: PersistentVolume, original: Path) -> None:
@@ -342,7 +347,8 @@ class ProvisionedVolumes:
 
     async def copy(self) -> None:
         """Make the copies that are asked for, until cancelled."""
-        await self._in_thread(copies.thaw, self._notes)
+        await self._in_thread(freezing.thaw, self._notes)
+        await self._in_thread(staging.sweep, self._notes)
         while True:
             await self._copy_requested.wait()
             self._copy_requested.clear()

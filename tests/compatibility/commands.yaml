@@ -118,6 +118,48 @@ steer autoscale -R: {takes: nothing}
 steer autoscale -f: {takes: text, repeatable: true}
 steer autoscale -o: {takes: form}
 steer autoscale <1>: {takes: text, values: -1}
+steer backup: {does: group}
+steer backup create: {does: command}
+steer backup create --max-freeze: {takes: duration, default: 5m}
+steer backup create --output: {takes: choice, choices: [text, json], default: text}
+steer backup create --password-file: {takes: file}
+steer backup create --repo: {takes: text}
+steer backup create --restic-flag: {takes: text, repeatable: true}
+steer backup create -o: {takes: choice, choices: [text, json], default: text}
+steer backup list: {does: command}
+steer backup list --output: {takes: choice, choices: [text, json], default: text}
+steer backup list --password-file: {takes: file}
+steer backup list --repo: {takes: text}
+steer backup list --restic-flag: {takes: text, repeatable: true}
+steer backup list -o: {takes: choice, choices: [text, json], default: text}
+steer backup prune: {does: command}
+steer backup prune --dry-run: {takes: nothing}
+steer backup prune --keep: {takes: integer range, required: true}
+steer backup prune --output: {takes: choice, choices: [text, json], default: text}
+steer backup prune --password-file: {takes: file}
+steer backup prune --repo: {takes: text}
+steer backup prune --restic-flag: {takes: text, repeatable: true}
+steer backup prune -o: {takes: choice, choices: [text, json], default: text}
+steer backup restore: {does: command}
+steer backup restore --all: {takes: nothing}
+steer backup restore --claim: {takes: text}
+steer backup restore --control-plane: {takes: directory}
+steer backup restore --into: {takes: text}
+steer backup restore --output: {takes: choice, choices: [text, json], default: text}
+steer backup restore --overwrite: {takes: nothing}
+steer backup restore --password-file: {takes: file}
+steer backup restore --repo: {takes: text}
+steer backup restore --restic-flag: {takes: text, repeatable: true}
+steer backup restore --to: {takes: text}
+steer backup restore -o: {takes: choice, choices: [text, json], default: text}
+steer backup restore <1>: {takes: text, default: latest}
+steer backup verify: {does: command}
+steer backup verify --output: {takes: choice, choices: [text, json], default: text}
+steer backup verify --password-file: {takes: file}
+steer backup verify --repo: {takes: text}
+steer backup verify --restic-flag: {takes: text, repeatable: true}
+steer backup verify -o: {takes: choice, choices: [text, json], default: text}
+steer backup verify <1>: {takes: text, default: latest}
 steer certificate: {does: group}
 steer certificate approve: {does: command}
 steer certificate approve <1>: {takes: text, values: -1, required: true}
@@ -764,7 +806,7 @@ steer drill --output: {takes: choice, choices: [text, json], default: text}
 steer drill --ssh: {takes: text}
 steer drill --yes: {takes: nothing}
 steer drill -o: {takes: choice, choices: [text, json], default: text}
-steer drill <1>: {takes: choice, choices: [quorum-loss, partition, kill-node, slow-disk, full-disk, clock-jump, long-power-off, full-node, lost-disk], required: true}
+steer drill <1>: {takes: choice, choices: [quorum-loss, partition, kill-node, slow-disk, full-disk, clock-jump, long-power-off, full-node, lost-disk, restore-backup], required: true}
 steer edit: {does: command}
 steer edit --dry-run: {takes: choice, choices: [none, server], default: none}
 steer edit --field-manager: {takes: text, default: steer-edit}
@@ -991,6 +1033,7 @@ steer lab up --online: {takes: nothing}
 steer lab up --output: {takes: choice, choices: [text, json], default: text}
 steer lab up --prometheus-port: {takes: integer, default: 9090}
 steer lab up --rest-port: {takes: integer}
+steer lab up --restore: {takes: directory}
 steer lab up --shared-storage: {takes: nothing}
 steer lab up --store: {takes: choice, choices: [embedded, etcd], default: embedded}
 steer lab up --timeout: {takes: float, default: 120.0}
@@ -1568,6 +1611,12 @@ steer volume list: {does: command}
 steer volume list --node: {takes: text}
 steer volume list --output: {takes: choice, choices: [text, json], default: text}
 steer volume list -o: {takes: choice, choices: [text, json], default: text}
+steer volume move: {does: command}
+steer volume move --from: {takes: text}
+steer volume move --output: {takes: choice, choices: [text, json], default: text}
+steer volume move --to: {takes: text}
+steer volume move -o: {takes: choice, choices: [text, json], default: text}
+steer volume move <1>: {takes: text, values: -1}
 steer wait: {does: command}
 steer wait --all: {takes: nothing}
 steer wait --all-namespaces: {takes: nothing}
@@ -2496,6 +2545,8 @@ steer-control run --raft-listen: {takes: text}
 steer-control run --rest-listen: {takes: text, default: '0.0.0.0:6443'}
 steer-control run --service-account-issuer: {takes: text, repeatable: true}
 steer-control run --service-cidr: {takes: text, default: 10.96.0.0/16}
+steer-control run --snapshot-interval: {takes: text, default: 6h}
+steer-control run --snapshot-retention: {takes: integer, default: 8}
 steer-control run --store: {takes: text, default: embedded}
 steer-control run --store-ca: {takes: path}
 steer-control run --store-cert: {takes: path}

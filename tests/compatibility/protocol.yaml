@@ -144,6 +144,7 @@ steersman.v1.CloseStream.stream_id: 1 string
 steersman.v1.Cluster/AddMember: steersman.v1.AddMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/Announce: steersman.v1.AnnounceRequest -> steersman.v1.AnnounceResponse
 steersman.v1.Cluster/CreateJoinToken: steersman.v1.CreateJoinTokenRequest -> steersman.v1.JoinToken
+steersman.v1.Cluster/ExportKeys: steersman.v1.ExportKeysRequest -> steersman.v1.ExportKeysResponse
 steersman.v1.Cluster/ListJoinTokens: steersman.v1.ListJoinTokensRequest -> steersman.v1.ListJoinTokensResponse
 steersman.v1.Cluster/Members: steersman.v1.MembersRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/PromoteMember: steersman.v1.PromoteMemberRequest -> steersman.v1.MembersResponse
@@ -215,6 +216,9 @@ steersman.v1.ExecStart.stdout: 6 bool
 steersman.v1.ExecStart.tty: 8 bool
 steersman.v1.ExitStatus.code: 1 int32
 steersman.v1.ExitStatus.error: 2 string
+steersman.v1.ExportKeysResponse.FilesEntry.key: 1 string
+steersman.v1.ExportKeysResponse.FilesEntry.value: 2 bytes
+steersman.v1.ExportKeysResponse.files: 1 repeated steersman.v1.ExportKeysResponse.FilesEntry
 steersman.v1.FieldChange.after: 3 string
 steersman.v1.FieldChange.before: 2 string
 steersman.v1.FieldChange.path: 1 string
@@ -552,11 +556,15 @@ steersman.v1.StreamFrame.resize: 6 steersman.v1.TerminalSize
 steersman.v1.StreamFrame.stderr: 8 bytes
 steersman.v1.StreamFrame.stdin: 4 bytes
 steersman.v1.StreamFrame.stdout: 7 bytes
+steersman.v1.StreamFrame.volume_end: 17 steersman.v1.VolumeEnd
+steersman.v1.StreamFrame.volumes: 15 steersman.v1.VolumesStart
+steersman.v1.StreamFrame.volumes_ready: 16 steersman.v1.VolumesReady
 steersman.v1.Streams/Attach: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.Streams/Exec: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.Streams/Logs: steersman.v1.LogsRequest -> stream steersman.v1.LogsResponse
 steersman.v1.Streams/NodePage: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.Streams/PortForward: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
+steersman.v1.Streams/Volumes: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.TerminalSize.height: 2 uint32
 steersman.v1.TerminalSize.width: 1 uint32
 steersman.v1.TraceRequest.change: 1 steersman.v1.ChangeName
@@ -578,6 +586,18 @@ steersman.v1.UsageSample.cpu_ns: 1 uint64
 steersman.v1.UsageSample.memory_bytes: 2 uint64
 steersman.v1.UsageSample.window_cpu_ns: 4 uint64
 steersman.v1.UsageSample.window_ms: 3 uint64
+steersman.v1.VolumeEnd.layout: 2 string
+steersman.v1.VolumeEnd.sha256: 1 string
+steersman.v1.VolumesReady.live_reason: 1 string
+steersman.v1.VolumesStart.Mode.EXPORT: '1'
+steersman.v1.VolumesStart.Mode.EXPORT_UNUSED: '2'
+steersman.v1.VolumesStart.Mode.IMPORT: '3'
+steersman.v1.VolumesStart.Mode.IMPORT_OVERWRITE: '4'
+steersman.v1.VolumesStart.Mode.MODE_UNSPECIFIED: '0'
+steersman.v1.VolumesStart.max_freeze_seconds: 4 uint32
+steersman.v1.VolumesStart.mode: 3 steersman.v1.VolumesStart.Mode
+steersman.v1.VolumesStart.node: 1 string
+steersman.v1.VolumesStart.volumes: 2 repeated bytes
 steersman.v1.WatchEvent.Kind.ADDED: '1'
 steersman.v1.WatchEvent.Kind.BOOKMARK: '4'
 steersman.v1.WatchEvent.Kind.DELETED: '3'

@@ -339,7 +339,7 @@ steersman.images.cluster_registry.ConfigError: steersman.config.ConfigError
 steersman.images.cluster_registry.MANIFESTS: value
 steersman.images.cluster_registry.READ_TIMEOUT_S: value
 steersman.images.cluster_registry.Reference: steersman.images.reference.Reference
-steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by)'
+steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False)'
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
@@ -366,7 +366,7 @@ steersman.images.registry.ClusterRegistry.put_blob: '(image, digest, size, conte
 steersman.images.registry.ClusterRegistry.put_manifest: '(image, media_type, data, target='''')'
 steersman.images.registry.ClusterRegistry.remove: (image)
 steersman.images.registry.ConfigError: steersman.config.ConfigError
-steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by)'
+steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, pushed, by, missing=False)'
 steersman.images.registry.MANIFESTS: value
 steersman.images.registry.READ_TIMEOUT_S: value
 steersman.images.registry.Reference: steersman.images.reference.Reference
@@ -381,7 +381,7 @@ steersman.images.registry.Registry.put_blob: '(image, digest, size, content)'
 steersman.images.registry.Registry.put_manifest: '(image, media_type, data, target='''')'
 steersman.images.registry.Registry.remove: (image)
 steersman.images.registry.SILENT_S: value
-steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by)'
+steersman.images.registry.StoredImage: 'class (name, tag, digest, size, platforms, pushed, by, missing=False)'
 steersman.images.registry.server_of: steersman.kubeconfig.server_of
 steersman.images.transfer: module
 steersman.images.transfer.Archive: steersman.images.archives.Archive
@@ -431,6 +431,7 @@ steersman.localvolumes.IMAGE: value
 steersman.localvolumes.KubeObject: steersman.types.meta.KubeObject
 steersman.localvolumes.LAYOUT: value
 steersman.localvolumes.LOSS_ACCEPTED: value
+steersman.localvolumes.MOVING_TO: value
 steersman.localvolumes.PROBLEM: value
 steersman.localvolumes.PROBLEMS: value
 steersman.localvolumes.PROBLEM_MESSAGE: value
@@ -445,6 +446,7 @@ steersman.localvolumes.SIZE: value
 steersman.localvolumes.WATCHED: value
 steersman.localvolumes.is_local: (volume)
 steersman.localvolumes.missing_message: '(volume, path)'
+steersman.localvolumes.moving_message: (volume)
 steersman.localvolumes.name_on_node: (volume)
 steersman.localvolumes.node_gone_message: (volume)
 steersman.localvolumes.node_of: (volume)

@@ -30,6 +30,7 @@ SERVICES: Final[Mapping[str, tuple[str, str]]] = {
     "PromoteMember": ("update", "members"),
     "RemoveMember": ("delete", "members"),
     "SaveSnapshot": ("get", "snapshots"),
+    "ExportKeys": ("export", "keys"),
     "EncryptionStatus": ("get", "encryption"),
     "RotateEncryption": ("update", "encryption"),
 }

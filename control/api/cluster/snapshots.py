@@ -17,6 +17,7 @@ from typing import Protocol
 from control.api.authorization import Access, require
 from control.api.context import ApiContext
 from control.api.errors import from_store, no_leader
+from control.ca.files import PkiFolder
 from control.identity import Caller
 from control.raft.interface import NotLeaderError
 from control.raft.messages import SnapshotMeta
@@ -36,11 +37,17 @@ class Raft(Protocol):
 class SnapshotHandlers:
     """`SaveSnapshot`, as `(request, caller) -> parts`."""
 
-    def __init__(self, context: ApiContext, raft: Raft, clock: Clock, *, version: str) -> None:
+    def __init__(self, context: ApiContext, raft: Raft, clock: Clock, *, version: str, pki: PkiFolder) -> None:
+        self._pki = pki
         self._context = context
         self._raft = raft
         self._clock = clock
         self._version = version
+
+    async def export_keys(self, _request: pb.ExportKeysRequest, caller: Caller) -> pb.ExportKeysResponse:
+        """The keys that a snapshot needs. The verb is not `get`, which read-only roles may have on everything."""
+        require(self._context.authorizer, caller, Access("export", "cluster", "keys"))
+        return pb.ExportKeysResponse(files=await asyncio.to_thread(self._pki.shared_files))
 
     async def save(self, _request: pb.SaveSnapshotRequest, caller: Caller) -> AsyncGenerator[pb.SnapshotPart, None]:
         """Stream the current state in parts. Raises ApiError."""

@@ -222,6 +222,9 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
     async def RemoveMember(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("RemoveMember", context, self._membership.remove_member, request)
 
+    async def ExportKeys(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._unary("ExportKeys", context, self._snapshots.export_keys, request)
+
     async def SaveSnapshot(self, request: Any, context: Any) -> AsyncIterator[Any]:  # noqa: N802
         async with aclosing(
             self._stream("SaveSnapshot", context, lambda caller: self._snapshots.save(request, caller), request)

@@ -18,6 +18,7 @@ METHODS: Final = {
     "attach": "Attach",
     "portforward": "PortForward",
     "proxy": "PortForward",
+    "volumes": "Volumes",
 }
 
 

@@ -122,7 +122,9 @@ class ImageRoutes:
             return await self._by_leader(request, caller)
         if path == LIST_PATH:
             await self._context.barrier.wait()
-            return _json([msgspec.to_builtins(image) for image in self._registry.names.list()])
+            images = self._registry.names.list()
+            missing = await self._registry.missing(images)
+            return _json([msgspec.to_builtins(image) | {"missing": image.digest in missing} for image in images])
         if path == "/v2/_catalog":
             return _json({"repositories": sorted({image.name for image in self._registry.names.list()})})
         place = _PLACE.fullmatch(path)

@@ -84,6 +84,33 @@ groups:
             New objects are rejected at 100 %. Find out which objects are accumulating (often a controller creates them in a
             loop), and delete the unused ones.
 
+      - alert: SteersmanSnapshotTooOld
+        expr: time() - steersman_snapshot_last_success_timestamp_seconds > 2 * steersman_snapshot_interval_seconds
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.instance }} has no recent scheduled snapshot"
+          description: >-
+            The member has missed a scheduled snapshot. Its log has the reason, which is usually a nearly full disk.
+
+      - alert: SteersmanBackupTooOld
+        expr: time() - (max(steersman_backup_last_success_timestamp_seconds) != 0) > 36 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The last complete backup is {{ $value | humanizeDuration }} old"
+          description: >-
+            Everything written since then would be lost with the cluster's disks. Run `steer backup create` and read its
+            errors. A partial backup does not count.
+
+      - alert: SteersmanNoBackup
+        expr: max(steersman_backup_last_success_timestamp_seconds) == 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: The cluster has never been backed up
+          description: >-
+            Scheduled snapshots stay on the members' disks and contain no volume data. Run `steer backup create` every day.
+
       - alert: SteersmanCertificateExpiring
         expr: |
           steersman_certificate_expiration_seconds{certificate="member"} - time() < 30 * 86400

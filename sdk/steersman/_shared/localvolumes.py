@@ -36,6 +36,7 @@ PROBLEMS: Final = (DATA_MISSING, DISK_FULL, READ_ONLY)
 # Annotations that `steer volume` sets.
 LOSS_ACCEPTED: Final = "steersman.io/loss-accepted"  # the node may replace missing data with an empty volume, once
 ADOPTED: Final = "steersman.io/adopted"  # the name of the orphaned directory that the volume was created for
+MOVING_TO: Final = "steersman.io/moving-to"  # the node that the data is being copied to; no pod may mount the volume
 
 SHARED_PATH: Final = "/var/lib/steersman/shared"  # where nodes mount what they share
 
@@ -82,5 +83,17 @@ def node_gone_message(volume: KubeObject) -> str:
     return f"The volume's data is on {node}, which is not in the cluster: bring {node} back, or {_accept(volume)}"
 
 
+def moving_message(volume: KubeObject) -> str:
+    """Says that a volume is being moved, and what to do if the move was interrupted."""
+    return (
+        f"The volume is being moved to {volume.metadata.annotations[MOVING_TO]}. If the move was interrupted, repeat it, "
+        f"or cancel it: steer annotate pv {volume.name} {MOVING_TO}-"
+    )
+
+
 def _accept(volume: KubeObject) -> str:
-    return f"continue with an empty volume: steer volume accept-loss {volume.name}"
+    claim = volume.to_dict()["spec"].get("claimRef") or {}
+    restore = f"steer backup restore --claim {claim.get('namespace', 'NAMESPACE')}/{claim.get('name', 'CLAIM')}"
+    return (
+        f"restore a backup with `{restore}`, or continue with an empty volume: steer volume accept-loss {volume.name}"
+    )

@@ -1,3 +1,5 @@
-"""The logic of `steer volume`: `listing` compares the store with the nodes' disks, `recovery` resolves the
-differences.
+"""The logic of `steer volume`.
+
+`listing` compares the store with the nodes' disks, and `recovery` resolves the differences. `transfer` reads and writes
+the data of volumes, and `placement` moves them with it. `removal` checks a node before its disk is erased.
 """

@@ -49,13 +49,13 @@ def select(volumes: Iterable[Volume], name: str, namespace: str, *, orphans_firs
 async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name: str, size: str = "") -> str:
     """Bind an unclaimed volume to a new or pending claim. Returns the PersistentVolume's name. Raises ApiError, VolumeError."""
     _check_unclaimed(volume, "adopted")
-    claim = await _get(client, CLAIMS, claim_name, namespace)
+    claim = await get_or_none(client, CLAIMS, claim_name, namespace)
     if claim is not None and claim["spec"].get("volumeName"):
         raise VolumeError(
             f"the claim {namespace}/{claim_name} already has the volume {claim['spec']['volumeName']}. "
             "Name a new claim with --claim, or delete that claim first, which deletes its data"
         )
-    if await _get(client, "namespaces", namespace) is None:
+    if await get_or_none(client, "namespaces", namespace) is None:
         raise VolumeError(
             f"the namespace {namespace} does not exist: run `steer create namespace {namespace}`, or use -n"
         )
@@ -90,7 +90,7 @@ async def adopt(client: AsyncClient, volume: Volume, namespace: str, claim_name:
     async def bound() -> bool:
         return bool((await client.get(CLAIMS, claim_name, namespace)).get("status", {}).get("phase") == "Bound")
 
-    await _until(bound, f"the claim {namespace}/{claim_name} is not bound to {name}")
+    await until(bound, f"the claim {namespace}/{claim_name} is not bound to {name}")
     return name
 
 
@@ -111,14 +111,14 @@ async def delete(client: AsyncClient, volume: Volume) -> None:
         )
 
     async def gone() -> bool:
-        return await _get(client, VOLUMES, name) is None
+        return await get_or_none(client, VOLUMES, name) is None
 
-    await _until(node_knows, f"{volume.node} has not taken over {name}")
+    await until(node_knows, f"{volume.node} has not taken over {name}")
     if (await client.get(VOLUMES, name))["spec"].get("claimRef") != reference:
         raise VolumeError(f"a claim has just been bound to {name}, so it was not deleted")
     await client.patch(VOLUMES, name, {"spec": {"persistentVolumeReclaimPolicy": "Delete"}})
     await _delete_object(client, name)
-    await _until(gone, f"{volume.node} has not finished deleting {name}")
+    await until(gone, f"{volume.node} has not finished deleting {name}")
 
 
 def _check_unclaimed(volume: Volume, verb: str) -> None:
@@ -140,7 +140,7 @@ def _check_provisioned(volume: Volume) -> None:
 
 async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
     """A PersistentVolume for an orphan. It retains its data."""
-    taken = await _get(client, VOLUMES, orphan.name) is not None
+    taken = await get_or_none(client, VOLUMES, orphan.name) is not None
     annotations = {
         local.PROVISIONED_BY: local.PROVISIONER,
         local.SELECTED_NODE: orphan.node,
@@ -158,7 +158,7 @@ async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
             "accessModes": orphan.document.get("accessModes", ["ReadWriteOnce"]),
             "capacity": {"storage": orphan.capacity or "1Gi"},
             "local": {"path": orphan.path},
-            "nodeAffinity": _affinity(await client.get(Node, orphan.node)),
+            "nodeAffinity": affinity(await client.get(Node, orphan.node)),
             "persistentVolumeReclaimPolicy": "Retain",
             "storageClassName": orphan.document.get("storageClass", "local"),
             "volumeMode": orphan.document["volumeMode"],
@@ -166,7 +166,7 @@ async def _document_for(client: AsyncClient, orphan: Volume) -> Document:
     }
 
 
-def _affinity(node: Node) -> Document:
+def affinity(node: Node) -> Document:
     expression = {"key": HOSTNAME, "operator": "In", "values": [node.metadata.labels.get(HOSTNAME, node.name)]}
     return {"required": {"nodeSelectorTerms": [{"matchExpressions": [expression]}]}}
 
@@ -194,27 +194,43 @@ async def accept_loss(client: AsyncClient, volume: Volume, target: str = "") -> 
         raise VolumeError(
             f"specify a Ready, schedulable node with --to; available nodes: {', '.join(usable) or 'none'}"
         )
-    await _recreate_on(client, volume.document, nodes[target])
+    await recreate_on(client, volume.document, nodes[target])
     return target
 
 
-async def _recreate_on(client: AsyncClient, old: Document, node: Node) -> None:
-    """Replace a PersistentVolume, whose node affinity can't change, by an empty one on another node. Its claim stays."""
+async def recreate_on(client: AsyncClient, old: Document, node: Node, layout: str = "") -> None:
+    """Replace a PersistentVolume, whose node affinity cannot change, by one on another node. Its claim stays.
+
+    `layout` is how that node stores the volume's data. Without it, the volume starts empty.
+    """
     name = old["metadata"]["name"]
-    dropped = (local.COPY_OF, local.LAYOUT, local.ACTUAL_CAPACITY, local.PROBLEM, local.PROBLEM_MESSAGE)
+    dropped = (
+        local.COPY_OF,
+        local.LAYOUT,
+        local.ACTUAL_CAPACITY,
+        local.PROBLEM,
+        local.PROBLEM_MESSAGE,
+        local.MOVING_TO,
+        local.LOSS_ACCEPTED,
+    )
     annotations = {key: value for key, value in old["metadata"]["annotations"].items() if key not in dropped}
-    annotations |= {local.SELECTED_NODE: node.name, local.LOSS_ACCEPTED: "true"}
+    annotations |= {local.SELECTED_NODE: node.name} | (
+        {local.LAYOUT: layout} if layout else {local.LOSS_ACCEPTED: "true"}
+    )
     labels = old["metadata"].get("labels", {})
     new: Document = {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
         "metadata": {"name": name, "labels": labels, "annotations": annotations, "finalizers": [local.FINALIZER]},
-        "spec": {**old["spec"], "nodeAffinity": _affinity(node)},
+        "spec": {**old["spec"], "nodeAffinity": affinity(node)},
     }
     # Find out about missing permissions or a policy's objection while the old volume still exists.
     await client.create({**new, "metadata": {**new["metadata"], "name": f"{name}-new"}}, dry_run=True)
+    await client.patch(
+        VOLUMES, name, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}
+    )  # the old node keeps its data
     await _delete_object(client, name)
-    if await _get(client, VOLUMES, name) is not None:
+    if await get_or_none(client, VOLUMES, name) is not None:
         await client.patch(VOLUMES, name, {"metadata": {"finalizers": None}})
     await client.create(new)
 
@@ -227,7 +243,7 @@ async def _delete_object(client: AsyncClient, name: str) -> None:
             raise
 
 
-async def _get(client: AsyncClient, kind: str, name: str, namespace: str | None = None) -> Document | None:
+async def get_or_none(client: AsyncClient, kind: str, name: str, namespace: str | None = None) -> Document | None:
     try:
         document: Document = await client.get(kind, name, namespace)
     except ApiError as error:
@@ -237,7 +253,7 @@ async def _get(client: AsyncClient, kind: str, name: str, namespace: str | None 
     return document
 
 
-async def _until(condition: Callable[[], Awaitable[bool]], otherwise: str) -> None:
+async def until(condition: Callable[[], Awaitable[bool]], otherwise: str) -> None:
     try:
         async with asyncio.timeout(WAIT_S):
             while not await condition():

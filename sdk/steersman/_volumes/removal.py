@@ -16,6 +16,7 @@ def refusal(node: str, listing: Listing, override: str) -> str:
     )
     return (
         f"{node} was not removed, because that would delete the data of these volumes:\n{table}\n"
-        "Copy the data to claims on other nodes and delete these claims. `steer volume delete VOLUME` deletes a volume "
-        f"that has no claim. To delete the data with the node, add {override}."
+        f"To move the data to another node, run `steer drain {node} --ignore-daemonsets`, then "
+        f"`steer volume move --from {node}`. `steer volume delete VOLUME` deletes a volume that has no claim. "
+        f"To delete the data with the node, add {override}."
     )

@@ -27,6 +27,7 @@ COMMANDS = {
     "attach": "containers.attach",
     "auth": "access.auth",
     "autoscale": "workloads.autoscale",
+    "backup": "admin.backup",
     "certificate": "access.certificates",
     "cluster": "admin.cluster",
     "cluster-info": "objects.discovery",
@@ -83,7 +84,7 @@ SECTIONS = {
     "Basic commands": ("create", "expose", "run", "set", "explain", "get", "edit", "delete"),
     "Deploy commands": ("apply", "rollout", "scale", "autoscale", "image", "compose", "package"),
     "Cluster management commands": (
-        *("lab", "cluster", "cluster-info", "token", "certificate", "volume"),
+        *("lab", "cluster", "cluster-info", "token", "certificate", "volume", "backup"),
         *("top", "cordon", "uncordon", "drain", "taint", "drill"),
     ),
     "Troubleshooting and debugging commands": (

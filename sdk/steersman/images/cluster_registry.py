@@ -37,6 +37,7 @@ class StoredImage(NamedTuple):
     platforms: tuple[str, ...]
     pushed: str
     by: str
+    missing: bool = False  # no member has its contents
 
 
 class ClusterRegistry:
@@ -79,6 +80,7 @@ class ClusterRegistry:
                 tuple(image["platforms"]),
                 image["pushed"],
                 image["by"],
+                image.get("missing", False),
             )
             for image in images
         ]

@@ -98,6 +98,28 @@ CASES: dict[str, Case] = {
         {"steersman_store_live_bytes": "75x99", "steersman_store_quota_bytes": "100x99"},
         5,
     ),
+    "SteersmanSnapshotTooOld": Case(
+        {
+            'steersman_snapshot_last_success_timestamp_seconds{instance="a"}': "0x99",
+            'steersman_snapshot_interval_seconds{instance="a"}': "60x99",
+        },
+        {
+            'steersman_snapshot_last_success_timestamp_seconds{instance="a"}': "0+15x99",
+            'steersman_snapshot_interval_seconds{instance="a"}': "60x99",
+        },
+        18,
+        'instance="a"',
+    ),
+    "SteersmanBackupTooOld": Case(
+        {"steersman_backup_last_success_timestamp_seconds": f"{-2 * DAY}x99"},
+        {"steersman_backup_last_success_timestamp_seconds": f"{-DAY}x99"},
+        0,
+    ),
+    "SteersmanNoBackup": Case(
+        {"steersman_backup_last_success_timestamp_seconds": "0x99"},
+        {"steersman_backup_last_success_timestamp_seconds": "1x99"},
+        15,
+    ),
     "SteersmanCertificateExpiring": Case(  # promtool's clock begins at 1970
         {'kubelet_certificate_manager_client_expiration_seconds{instance="n"}': f"{1 * DAY}x99"},
         {

@@ -16,7 +16,7 @@ from node.host import mounts
 from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import copies, diskimage, provisioned
+from node.volumes import diskimage, provisioned
 from node.volumes.local import LocalPlugin
 from node.volumes.plugin import VolumeUse
 from steersman._shared.localvolumes import COPY_OF, PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
@@ -175,18 +175,6 @@ def test_a_copy_holds_what_its_original_held_while_that_is_written_on(disk: Disk
     provisioned.copy(copy, disk.notes)
     assert (found / "rows").read_text() == "changed", "it is copied once"
     assert rows.read_text() != "changed"
-
-
-def test_a_file_system_that_a_killed_agent_froze_goes_on(disk: Disk) -> None:
-    place = disk.plugin.set_up(disk.use("16Mi"))
-    if (agent := os.fork()) == 0:
-        with copies._frozen(place, disk.notes):
-            os._exit(0)
-    os.waitpid(agent, 0)
-    copies.thaw(disk.notes)
-    with pytest.raises(OSError, match="Invalid argument"):  # the kernel's answer for a file system that is not frozen
-        copies._control(place, copies.FITHAW)
-    (place / "row").write_text("written")
 
 
 def test_a_mount_that_somebody_still_has_gets_no_second_device(disk: Disk) -> None:

@@ -17,7 +17,7 @@ from lab.topology import Topology
 def calls(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     calls = []
 
-    async def up(name: str, settings: dict[str, Any], *_: Any, timeout: float | None) -> Topology:
+    async def up(name: str, settings: dict[str, Any], *_: Any, timeout: float | None, restore: None) -> Topology:
         calls.append({"settings": settings, "timeout": timeout})
         return Topology(name, grpc_port=7453, rest_port=6453)
 

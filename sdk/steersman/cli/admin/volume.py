@@ -9,11 +9,13 @@ from typing import TypeVar
 import click
 
 from steersman import quantity
-from steersman._volumes import recovery, removal
-from steersman._volumes.listing import MISSING, ORPHANED, Listing, Volume, list_volumes
+from steersman._volumes import placement, recovery, removal
+from steersman._volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_volumes
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman.cli.common.progress import transfer_progress
 from steersman.cli.common.session import Session
 from steersman.client import AsyncClient
+from steersman.types import Node
 
 T = TypeVar("T")
 
@@ -23,7 +25,7 @@ _yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for con
 
 @click.group()
 def volume() -> None:
-    """List local volumes, and recover from missing or orphaned data.
+    """List and move local volumes, and recover from missing or orphaned data.
 
     \b
     Examples:
@@ -85,9 +87,8 @@ def list_(session: Session, node: str, output: str) -> None:
     print_rows([("NAME", "STATUS", "CLAIM", "NODE", "CAPACITY"), *([cell or "-" for cell in row] for row in rows)])
     hints = {
         ORPHANED: "Orphaned: keep the data with `steer volume adopt NAME`, or delete it with `steer volume delete NAME`.",
-        MISSING: (
-            "Missing: restore the disk or node, or continue with an empty volume with `steer volume accept-loss NAME`."
-        ),
+        MISSING: "Missing: bring back the disk or node, run `steer backup restore --claim CLAIM`, "
+        "or start empty with `steer volume accept-loss NAME`.",
     }
     for status, hint in hints.items():
         if any(entry.status == status for entry in listing.volumes):
@@ -166,6 +167,65 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
     node = _run(session, lambda client: recovery.accept_loss(client, selected, target))
     text = f"volume/{selected.name} of claim {selected.claim} starts empty{f' on {node}' if node else ''}"
     _report(output, text, volume=selected.name, claim=selected.claim, node=node)
+
+
+@volume.command()
+@click.argument("names", metavar="[CLAIM|VOLUME]...", nargs=-1)
+@click.option("--from", "source", default="", metavar="NODE", help="Move all volumes of this node.")
+@click.option("--to", "target", default="", metavar="NODE", help="The new node.  [default: the first schedulable node]")
+@format_option
+@click.pass_obj
+def move(session: Session, names: tuple[str, ...], source: str, target: str, output: str) -> None:
+    """Move volumes with their data to another node. The claims stay as they are.
+
+    No pod may use the volumes meanwhile: drain their node or scale the workload to 0 first. Move all claims of a pod
+    to the same node.
+
+    \b
+    Examples:
+      steer volume move data-db-0 --to node-2
+      steer volume move --from node-1
+    """
+    if bool(names) == bool(source):
+        raise click.UsageError("name the claims to move, or a node with --from")
+    volumes = _listing(session, source).volumes
+
+    async def move_all(client: AsyncClient) -> dict[str, list[dict[str, str]]]:
+        selected = [
+            recovery.select(volumes, name, session.namespace, orphans_first=False) for name in dict.fromkeys(names)
+        ]
+        nodes = {node.name: node for node in (await client.list(Node)).items}
+        if source:
+            placement.ready_node(nodes, source)
+            selected = at_risk(volumes)
+        sources = {entry.node for entry in selected}
+        others = {name: node for name, node in nodes.items() if name not in sources}
+        node = placement.ready_node(nodes, target or placement.schedulable(others)[0])
+        result: dict[str, list[dict[str, str]]] = {"moved": [], "unchanged": [], "failed": []}
+        with transfer_progress() as progress:
+            for entry in selected:
+                report = {"volume": entry.name, "claim": entry.claim, "from": entry.node, "to": node.name}
+                try:
+                    if entry.node != node.name:
+                        await placement.move(client, entry, node, progress)
+                    result["moved" if entry.node != node.name else "unchanged"].append(report)
+                except recovery.VolumeError as error:
+                    result["failed"].append(report | {"reason": str(error)})
+        return result
+
+    result = _run(session, move_all)
+    if output == "json":
+        print_json(result)
+    else:
+        for report in result["moved"]:
+            print_line(f"volume/{report['volume']} moved from {report['from']} to {report['to']}")
+        for report in result["unchanged"]:
+            print_line(f"volume/{report['volume']} is already on {report['to']}")
+        if not any(result.values()):
+            click.echo(f"No local volumes found on {source}.", err=True)
+    for report in result["failed"]:
+        click.echo(f"error: moving {report['claim'] or report['volume']} failed: {report['reason']}", err=True)
+    sys.exit(1 if result["failed"] else 0)
 
 
 @volume.command("check-removal")

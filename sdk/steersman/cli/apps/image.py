@@ -207,6 +207,11 @@ def list_images(session: Session, output: str) -> None:
     """
     with _registry(session) as registry:
         images = registry.list()
+    if missing := [f"{image.name}:{image.tag}" for image in images if image.missing]:
+        _print_progress(
+            f"Warning: no member that answers has the contents of {', '.join(missing)}. Restore them with "
+            "`steer backup restore --all`, load them again, or remove them with `steer image remove`"
+        )
     if output == "json":
         print_json({"images": [found._asdict() for found in images]})
         return
@@ -217,7 +222,14 @@ def list_images(session: Session, output: str) -> None:
 def _row(found: StoredImage) -> list[str]:
     name = parse(f"{found.name}:{found.tag}").familiar.removesuffix(f":{found.tag}")
     digest = found.digest.removeprefix("sha256:")[:12]
-    return [name, found.tag, digest, f"{found.size / 1e6:.1f} MB", found.pushed, found.by]
+    return [
+        name,
+        found.tag,
+        digest,
+        "missing" if found.missing else f"{found.size / 1e6:.1f} MB",
+        found.pushed,
+        found.by,
+    ]
 
 
 @image.command("save")

@@ -1,0 +1,140 @@
+"""The drill `restore-backup`: a namespace is deleted with its volume, and restored from a backup.
+
+The backup goes to a temporary repository and has only the drill's volume, so no other volume is frozen. The rows are
+random and are written from outside the pod, so only a restore can bring them back.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import tempfile
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, TypeVar
+
+from lab import cluster
+from lab.drill.lostdisk import POD, ROWS, database, eventually
+from lab.drill.verdict import Promise, Verdict
+from lab.output import Progress
+from lab.topology import LabError, Topology
+from steersman import ApiError, Client, streams
+from steersman._backup import catalog
+from steersman._backup.claims import VolumeRestorer
+from steersman._backup.create import Creator
+from steersman._backup.restic import BackupError, Restic
+from steersman._backup.restore import Restorer
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock, SystemEntropy
+from steersman.images.cluster_registry import ClusterRegistry
+from steersman.types import Pod
+
+T = TypeVar("T")
+
+NAME: Final = "restore-backup"
+MAX_FREEZE_S: Final = 60
+FILE: Final = "/data/orders"
+CLOCK = SystemClock()
+
+
+class _Steps:
+    """Shows the steps of a backup as the drill's progress."""
+
+    def __init__(self, progress: Progress) -> None:
+        self._progress = progress
+
+    def begin(self, step: str, total_bytes: int | None = None) -> None:  # noqa: ARG002
+        self._progress(step)
+
+    def advance(self, count: int) -> None:
+        """The drill's volume is too small for a progress bar."""
+
+    def warn(self, message: str) -> None:
+        self._progress(f"warning: {message}")
+
+
+def judge(written: list[str], restored: list[str], problems: list[str]) -> tuple[Promise, ...]:
+    """`problems`: what failed while the backup was made, verified and restored."""
+    intact = sum(before == after for before, after in zip(written, restored, strict=False))
+    return (
+        Promise(
+            "the backup is verified and restored",
+            not problems,
+            "; ".join(problems) or "without errors",
+            {"problems": problems},
+        ),
+        Promise(
+            "the pod starts with its data", restored == written, f"{intact} of {len(written)} rows", {"rows": intact}
+        ),
+    )
+
+
+def _drill(
+    topology: Topology, client: Client, restic: Restic, namespace: str, image: str, progress: Progress
+) -> Verdict:
+    def call(work: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        async def connected() -> T:
+            async with cluster.connect(topology) as async_client:
+                return await work(async_client)
+
+        return asyncio.run(connected())
+
+    def shell(script: str, stdin: bytes | None = None) -> list[str]:
+        result = call(lambda api: streams.run(api, POD, ["sh", "-c", script], namespace=namespace, stdin=stdin))
+        return result.stdout.decode().split()
+
+    def is_running() -> bool:
+        return client.get(Pod, POD, namespace).ready
+
+    def is_deleted() -> bool:
+        owners = {
+            volume["spec"].get("claimRef", {}).get("namespace") for volume in client.list("persistentvolumes").items
+        }
+        return namespace not in owners and all(
+            d["metadata"]["name"] != namespace for d in client.list("namespaces").items
+        )
+
+    client.apply([database(image)], namespace=namespace, check=True)
+    if not eventually(is_running):
+        raise LabError(f"the drill's pod did not start: steer why -n {namespace} pod/{POD}")
+    rows = [SystemEntropy().token(32) for _ in range(ROWS)]
+    shell(f"cat >{FILE}", "\n".join(rows).encode())
+    progress(f"a StatefulSet has {ROWS} random rows in its volume")
+
+    steps, fault = _Steps(progress), f"the namespace {namespace} is deleted with its volume"
+    with ClusterRegistry.of(cluster.access(topology)) as registry:
+        manifest, _ = call(
+            lambda api: Creator(api, registry, restic, topology.name, steps, MAX_FREEZE_S, namespace).run()
+        )
+        client.delete("namespaces", namespace)
+        if not eventually(is_deleted):
+            raise LabError(f"the drill's namespace was not deleted: steer why namespace/{namespace}")
+        progress(fault)
+        began = CLOCK.monotonic()
+        backup = catalog.open_backup(restic, manifest.id)
+        failures = [*manifest.failed, *catalog.verify(backup, steps)]
+        failures += call(
+            lambda api: Restorer(VolumeRestorer(api, backup, steps), registry).namespace(namespace, "")
+        ).failed
+    restored = shell(f"cat {FILE}") if not failures and eventually(is_running) else []
+    promises = judge(rows, restored, [f"{failure.what}: {failure.reason}" for failure in failures])
+    return Verdict(NAME, topology.name, fault, round(CLOCK.monotonic() - began, 1), False, promises)
+
+
+def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
+    """Run the drill on a lab. Its application uses `image`, a busybox. Raises ApiError, LabError."""
+    namespace = f"drill-{SystemEntropy().token(6)}"
+    with Client.connect(topology.name, path=config) as client, tempfile.TemporaryDirectory() as directory:
+        password_file = Path(directory, "password")
+        password_file.write_text(SystemEntropy().token(32))
+        try:
+            restic = Restic(str(Path(directory, "repository")), password_file, ("--no-cache",))
+            client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+            return _drill(topology, client, restic, namespace, image, progress)
+        except BackupError as error:
+            raise LabError(str(error)) from None
+        except KeyboardInterrupt:
+            return Verdict(NAME, topology.name, "", 0.0, True, ())
+        finally:
+            with suppress(ApiError):
+                client.delete("namespaces", namespace)

@@ -1,0 +1,67 @@
+"""Temporary volumes beside the real ones: the copy that a backup reads, and the volume that a restore fills.
+
+They are on the same disk as their volume, so that a copy can share its blocks and a restored volume can be renamed into
+place. Each has a note, by which the next agent deletes those that a killed agent left behind.
+"""
+
+from __future__ import annotations
+
+import logging
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from node.volumes import diskimage, quota
+from steersman._shared.files import write_atomically
+
+log = logging.getLogger(__name__)
+
+NOTE_PREFIX: Final = ".staging-"
+
+
+def image_at(path: Path) -> Path:
+    return path.with_name(f"{path.name}.img")
+
+
+@contextmanager
+def staged(volume_path: Path, purpose: str, notes: Path) -> Iterator[Path]:
+    """A free path for a temporary volume. What is there when the block ends is deleted. Raises OSError."""
+    path = volume_path.with_name(f".{volume_path.name}.{purpose}")
+    note = notes / f"{NOTE_PREFIX}{path.name}"
+    notes.mkdir(parents=True, exist_ok=True)
+    write_atomically(note, str(path))
+    try:
+        remove(path)
+        yield path
+    finally:
+        _discard(note)
+
+
+def remove(path: Path) -> None:
+    """Delete the volume at a path, be it a disk image or a directory. Raises OSError."""
+    if image_at(path).exists():
+        diskimage.remove(image_at(path), path)
+    elif path.exists():
+        project = quota.project_of(path)
+        shutil.rmtree(path)
+        if project and project != quota.project_of(path.parent):
+            quota.release(path.parent, project)
+
+
+def sweep(notes: Path) -> None:
+    """Delete the temporary volumes of an earlier agent."""
+    for note in notes.glob(f"{NOTE_PREFIX}*"):
+        _discard(note)
+
+
+def _discard(note: Path) -> None:
+    try:
+        path = Path(note.read_text())
+        remove(path)
+        image_at(path.with_name(f".{path.name}")).unlink(missing_ok=True)  # an image that was being formatted
+        note.with_name(path.name).unlink(missing_ok=True)  # the note of its layout
+        note.unlink()
+    except OSError as error:
+        log.warning("the temporary volume noted in %s cannot be deleted: %s", note, error)

@@ -1,0 +1,35 @@
+"""A volume as a GNU tar archive: its files below `./`, or for a block volume the one sparse file `block.img`.
+
+Owners, modes, times, links, extended attributes (which include ACLs) and holes are kept. Unchanged files give the same
+bytes each time, apart from the headers of sparse files, which lets restic store them once.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+BLOCK_FILE: Final = "block.img"
+FILES_CHANGED: Final = 1  # tar's exit code if a file changed or vanished while it was read
+_METADATA: Final = ("--numeric-owner", "--xattrs", "--xattrs-include=*", "--xattrs-exclude=security.selinux")
+_REPRODUCIBLE: Final = ("--sort=name", "--pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime")
+_CREATE: Final = ("tar", "--create", "--file=-", "--format=posix", "--sparse", *_METADATA, *_REPRODUCIBLE)
+_EXTRACT: Final = ("tar", "--extract", "--file=-", "--same-owner", "--same-permissions", *_METADATA)
+
+
+def environment() -> dict[str, str]:
+    """For tar: the host's locale must change neither file names nor messages."""
+    return {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C.UTF-8"}
+
+
+def create_command(source: Path, *, block: bool) -> list[str]:
+    """The command that writes the archive of a directory, or of a block volume's image, to standard output."""
+    if block:
+        return [*_CREATE, f"--directory={source.parent}", f"--transform=s,.*,{BLOCK_FILE},", "--", source.name]
+    return [*_CREATE, f"--directory={source}", "."]
+
+
+def extract_command(directory: Path, *, block: bool) -> list[str]:
+    """The command that unpacks an archive from standard input into an empty directory."""
+    return [*_EXTRACT, f"--directory={directory}", *([BLOCK_FILE] if block else [])]

@@ -1,0 +1,152 @@
+"""Copies volumes at one point in time, so that a backup can read the copies while pods continue to write.
+
+A disk image's file system is frozen. A directory or a block volume has no file system of its own to freeze, so its pods
+are paused instead. All volumes of one export are frozen together, because a database may keep its log on a second volume.
+The copies are reflinks where the disk supports them, which takes no time and no space.
+
+Where no such copy is possible, the volumes themselves are read, and `Sources.live_reason` says why.
+"""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from node.host.commands import run
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import copies, diskimage, freezing, provisioned, shared, staging
+from node.volumes.usage import tree_size
+
+# The share of a disk that a copy must leave free. By default, a node evicts pods when less than 15% of its disk is free.
+KEEP_FREE: Final = 0.15
+KEEP_FREE_MAX: Final = 20 << 30  # bytes
+
+
+class DataMissingError(ConfigError):
+    """The node does not have the volume's data."""
+
+
+class Sources(NamedTuple):
+    """What to archive: a directory for each volume, or the image of a block volume."""
+
+    paths: list[Path]
+    live_reason: str = ""
+
+
+def unused(volumes: Sequence[PersistentVolume], notes: Path) -> Sources:
+    """The volumes themselves, mounted if necessary. Raises ConfigError, OSError."""
+    paths = []
+    for volume in volumes:
+        with provisioned.volume_lock(volume):
+            paths.append(_source(volume, notes))
+    return Sources(paths)
+
+
+def _source(volume: PersistentVolume, notes: Path) -> Path:
+    path, image = provisioned.path_of(volume), provisioned.image_of(volume)
+    if shared.is_shared(volume):
+        shared.check(path)
+    if not provisioned.has_data(volume, notes):
+        raise DataMissingError(f"the data of {volume.name} is missing at {path}")
+    if provisioned.is_block(volume):
+        with copies.flushed(diskimage.attach(image)):
+            return image
+    if image.exists() and not path.is_mount():
+        diskimage.mount(image, path, 0)
+    return path
+
+
+@contextmanager
+def captured(
+    volumes: Sequence[PersistentVolume], pod_cgroups: Mapping[str, Sequence[str]], notes: Path, limit_s: int
+) -> Iterator[Sources]:
+    """Copies of the volumes, which are deleted when the block ends. `pod_cgroups`: the pods of each volume, by its name.
+
+    Raises ConfigError, OSError.
+    """
+    originals = unused(volumes, notes).paths
+    if any(map(shared.is_shared, volumes)):
+        yield Sources(originals, "shared storage cannot be frozen")
+        return
+    with ExitStack() as cleanup:
+        paths = [cleanup.enter_context(staging.staged(provisioned.path_of(v), "backup", notes)) for v in volumes]
+        if reason := _lack_of_space(volumes, paths):
+            yield Sources(originals, reason)
+            return
+        _copy_frozen(volumes, paths, pod_cgroups, notes, limit_s)
+        yield Sources([_opened(volume, path) for volume, path in zip(volumes, paths, strict=True)])
+
+
+def _copy_frozen(
+    volumes: Sequence[PersistentVolume],
+    paths: Sequence[Path],
+    pod_cgroups: Mapping[str, Sequence[str]],
+    notes: Path,
+    limit_s: int,
+) -> None:
+    with ExitStack() as locks:
+        for volume in sorted(volumes, key=lambda volume: volume.name):
+            locks.enter_context(
+                provisioned.volume_lock(volume)
+            )  # no new pod mounts it, and it neither grows nor is deleted
+        mount_points = [provisioned.path_of(volume) for volume in volumes if _has_file_system(volume)]
+        cgroups = {cgroup for v in volumes if not _has_file_system(v) for cgroup in pod_cgroups.get(v.name, ())}
+        pods = [target for cgroup in sorted(cgroups) if (target := freezing.cgroup_target(cgroup))]
+        # Pods first: a process that waits for a frozen file system cannot be paused.
+        with freezing.frozen([*pods, *mount_points], notes, limit_s):
+            for volume, path in zip(volumes, paths, strict=True):
+                _copy(volume, path)
+
+
+def _has_file_system(volume: PersistentVolume) -> bool:
+    return provisioned.image_of(volume).exists() and not provisioned.is_block(volume)
+
+
+def _copy(volume: PersistentVolume, path: Path) -> None:
+    image = provisioned.image_of(volume)
+    if not image.exists():
+        path.mkdir(mode=0o700)
+        copies.copy_directory(provisioned.path_of(volume), path)
+        return
+    with copies.flushed(diskimage.attach(image)):
+        run(*copies.COPY, str(image), str(staging.image_at(path)))
+
+
+def _opened(volume: PersistentVolume, path: Path) -> Path:
+    image = staging.image_at(path)
+    if provisioned.is_block(volume):
+        return image
+    if image.exists():
+        diskimage.mount(image, path, 0, discard=False)
+    return path
+
+
+def _lack_of_space(volumes: Sequence[PersistentVolume], paths: Sequence[Path]) -> str:
+    """Why the disks cannot take the copies; "" if they can."""
+    needed: Counter[int] = Counter()  # bytes, by device
+    for volume, path in zip(volumes, paths, strict=True):
+        if _supports_reflinks(path):
+            continue
+        image, device = provisioned.image_of(volume), path.parent.stat().st_dev
+        needed[device] += image.stat().st_blocks * 512 if image.exists() else tree_size(provisioned.path_of(volume))[0]
+        disk = shutil.disk_usage(path.parent)
+        spare = disk.free - min(KEEP_FREE_MAX, int(KEEP_FREE * disk.total))
+        if needed[device] > spare:
+            return f"a copy needs {needed[device] >> 20} MiB, and the disk of {path.parent} can spare {max(0, spare) >> 20} MiB"
+    return ""
+
+
+def _supports_reflinks(free_path: Path) -> bool:
+    free_path.mkdir()
+    try:
+        (free_path / "original").write_bytes(b"x")
+        command = ("cp", "--reflink=always", "original", "copy")
+        return subprocess.run(command, cwd=free_path, capture_output=True, check=False).returncode == 0
+    finally:
+        shutil.rmtree(free_path)

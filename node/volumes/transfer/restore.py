@@ -1,0 +1,106 @@
+"""Fills a new volume beside the old one, and renames it into place when it is complete.
+
+No pod ever sees a partly restored volume, and a restore that fails changes nothing. The new volume is created like any
+other, so it gets this node's kind of size limit whatever kind it had before.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from node.host import mounts as kernel
+from node.host.commands import run
+from node.podspec.environment import ConfigError
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, provisioned, shared, staging
+from node.volumes.interface import make_directory
+from node.volumes.transfer.archives import BLOCK_FILE
+from steersman._shared.localvolumes import DIRECTORY, IMAGE, SIZE
+
+
+class DataExistsError(ConfigError):
+    """The volume has data, and overwriting was not asked for."""
+
+
+class Restore:
+    """The restore of one volume. `check_unused` raises ConfigError if a pod uses the volume."""
+
+    def __init__(
+        self, volume: PersistentVolume, notes: Path, check_unused: Callable[[], None], *, overwrite: bool
+    ) -> None:
+        self._volume = volume
+        self._path = provisioned.path_of(volume)
+        self._notes = notes
+        self._check_unused = check_unused
+        self._overwrite = overwrite
+
+    def _check(self) -> None:
+        if shared.is_shared(self._volume):
+            shared.check(self._path)
+        has_files = self._path.is_dir() and any(self._path.iterdir())
+        if has_files or provisioned.has_data(self._volume, self._notes):
+            if not self._overwrite:
+                raise DataExistsError(f"{self._path} already has data")
+            self._check_unused()
+
+    @contextmanager
+    def directory(self) -> Iterator[Path]:
+        """The empty directory to unpack the archive into. Raises ConfigError, OSError."""
+        self._check()
+        with staging.staged(self._path, "restore", self._notes) as path:
+            if provisioned.is_block(self._volume):
+                make_directory(path.parent, Path(path.anchor))
+                path.mkdir(mode=0o700)
+            elif shared.is_shared(self._volume):
+                path.mkdir(mode=0o700)
+            else:
+                provisioned.prepare(self._empty_volume_at(path), self._notes)
+            yield path
+
+    def _empty_volume_at(self, path: Path) -> PersistentVolume:
+        volume = self._volume
+        annotations = {key: value for key, value in volume.metadata.annotations.items() if key == SIZE}
+        metadata = replace(volume.metadata, name=path.name, annotations=annotations)
+        return replace(volume, metadata=metadata, spec={**volume.spec, "local": {"path": str(path)}})
+
+    def commit(self, directory: Path) -> str:
+        """Make the unpacked data the volume's. Returns its layout. Raises ConfigError, OSError."""
+        run("sync", "--file-system", str(directory))
+        new_image = directory / BLOCK_FILE if provisioned.is_block(self._volume) else staging.image_at(directory)
+        if provisioned.is_block(self._volume):
+            self._check_block_file(new_image)
+        elif new_image.exists():
+            kernel.unmount(directory)
+            directory.rmdir()
+        with provisioned.volume_lock(self._volume), staging.staged(self._path, "replaced", self._notes) as replaced:
+            self._check()
+            image = provisioned.image_of(self._volume)
+            kernel.unmount(self._path)
+            if self._path.exists():
+                self._path.rename(replaced)
+            if image.exists():
+                diskimage.detach(image)
+                image.rename(staging.image_at(replaced))
+            new_image.rename(image) if new_image.exists() else directory.rename(self._path)
+            provisioned.record_layout(self._volume, self._notes)
+            _sync_directory(self._path.parent)
+            return IMAGE if image.exists() else DIRECTORY
+
+    def _check_block_file(self, file: Path) -> None:
+        if file.is_symlink() or not file.is_file():
+            raise ConfigError("the archive does not hold a block volume")
+        if file.stat().st_size >= provisioned.size_of(self._volume) + diskimage.BLOCK:
+            raise ConfigError(f"the block volume has {file.stat().st_size} bytes, which is more than the claim's size")
+
+
+def _sync_directory(path: Path) -> None:
+    handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)

@@ -1,0 +1,219 @@
+"""Serves the call `Streams.Volumes` (see streams.proto).
+
+Each call runs in a thread of its own from start to end, because nearly every step waits for a disk. When the stream
+breaks, the thread's next send or receive fails, and it cleans up. A volume has at most one transfer at a time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import subprocess
+import tempfile
+import threading
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from pathlib import Path
+from typing import IO, Any, Final, Protocol, TypeVar
+
+import msgspec
+
+from node.host.isolation import in_thread
+from node.podspec.environment import ConfigError
+from node.runtime.oci.cgroups import pod_path
+from node.state.assignments import Assignments
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import inventory, provisioned
+from node.volumes.transfer import archives, export
+from node.volumes.transfer.restore import DataExistsError, Restore
+from steersman._shared.localvolumes import is_local
+from steersman.references import claim_names
+from steersman.types.core import Pod
+from steersman.v1 import streams_pb2 as pb
+
+T = TypeVar("T")
+Frame = pb.StreamFrame
+
+CHUNK: Final = 256 << 10  # bytes per frame
+POLL_S: Final = 0.2  # how soon a waiting thread notices that its stream broke
+BUSY_WAIT_S: Final = 30.0  # for the previous transfer of a volume to clean up
+ERROR_TAIL: Final = 1000  # characters of tar's messages
+
+
+class Peer(Protocol):
+    """The client's side of the stream."""
+
+    gone: asyncio.Event
+
+    async def send(self, frame: Frame) -> None: ...
+    async def receive(self) -> Frame: ...
+
+
+class _BlockingPeer:
+    """A peer for use in a thread. Its methods raise ConnectionError when the stream is closed."""
+
+    def __init__(self, peer: Peer) -> None:
+        self._peer = peer
+        self._loop = asyncio.get_running_loop()
+        self.closed = False
+
+    def send(self, frame: Frame) -> None:
+        self._wait(lambda: self._peer.send(frame))
+
+    def receive(self) -> Frame:
+        return self._wait(self._peer.receive)
+
+    def _wait(self, call: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        if not self.closed:
+            future = asyncio.run_coroutine_threadsafe(call(), self._loop)
+            while not self.closed and not self._peer.gone.is_set():
+                with suppress(TimeoutError):
+                    return future.result(POLL_S)
+            future.cancel()
+        raise ConnectionError("the client is gone")
+
+
+class VolumeStreams:
+    """The volume transfers of one node. `notes` is the directory of notes about its volumes."""
+
+    def __init__(self, assignments: Assignments, notes: Path, cgroup_parent: str) -> None:
+        self._assignments = assignments
+        self._notes = notes
+        self._cgroup_parent = cgroup_parent
+        self._busy: set[Path] = set()
+        self._busy_changed = threading.Condition()
+
+    async def serve(self, start: pb.VolumesStart, peer: Peer) -> None:
+        """Serve one call, up to its last frame."""
+        blocking_peer = _BlockingPeer(peer)
+        try:
+            await in_thread(self._transfer, start, blocking_peer)
+            last = Frame(exit=pb.ExitStatus())
+        except DataExistsError as error:
+            last = Frame(refused=Frame.Refused(code=409, reason="AlreadyExists", message=str(error)))
+        except export.DataMissingError as error:
+            last = Frame(refused=Frame.Refused(code=410, reason="Gone", message=str(error)))
+        except ConfigError as error:
+            last = Frame(refused=Frame.Refused(code=400, reason="BadRequest", message=str(error)))
+        except OSError as error:
+            last = Frame(refused=Frame.Refused(code=500, reason="InternalError", message=str(error)))
+        finally:
+            blocking_peer.closed = True
+        await peer.send(last)
+
+    def _transfer(self, start: pb.VolumesStart, peer: _BlockingPeer) -> None:
+        volumes = [_decode(document) for document in start.volumes]
+        with self._exclusive({provisioned.path_of(volume) for volume in volumes}):
+            if start.mode in (start.EXPORT, start.EXPORT_UNUSED):
+                self._export(start, volumes, peer)
+            elif start.mode in (start.IMPORT, start.IMPORT_OVERWRITE) and len(volumes) == 1:
+                self._import(volumes[0], peer, overwrite=start.mode == start.IMPORT_OVERWRITE)
+            else:
+                raise ConfigError("the call must export volumes, or import exactly one")
+
+    @contextmanager
+    def _exclusive(self, paths: set[Path]) -> Iterator[None]:
+        with self._busy_changed:
+            if not self._busy_changed.wait_for(lambda: self._busy.isdisjoint(paths), BUSY_WAIT_S):
+                raise ConfigError("another backup, restore or move is using the volume: try again when it has finished")
+            self._busy |= paths
+        try:
+            yield
+        finally:
+            with self._busy_changed:
+                self._busy -= paths
+                self._busy_changed.notify_all()
+
+    def _pods_using(self, volume: PersistentVolume) -> list[Pod]:
+        claim = volume.spec.get("claimRef") or {}
+        return [
+            pod
+            for pod in list(self._assignments.pods.values())
+            if pod.namespace == claim.get("namespace") and claim.get("name") in claim_names(pod) and not pod.finished
+        ]
+
+    def _check_unused(self, volume: PersistentVolume) -> None:
+        if pods := self._pods_using(volume):
+            raise ConfigError(f"the pod {pods[0].key} uses the volume: stop the pod first")
+
+    def _export(self, start: pb.VolumesStart, volumes: Sequence[PersistentVolume], peer: _BlockingPeer) -> None:
+        opened: AbstractContextManager[export.Sources]
+        if start.mode == start.EXPORT_UNUSED:
+            opened = nullcontext(export.unused(volumes, self._notes))
+        else:
+            cgroups = {
+                volume.name: [pod_path(self._cgroup_parent, pod.uid) for pod in self._pods_using(volume)]
+                for volume in volumes
+            }
+            opened = export.captured(volumes, cgroups, self._notes, start.max_freeze_seconds)
+        with opened as sources:
+            peer.send(Frame(volumes_ready=pb.VolumesReady(live_reason=sources.live_reason)))
+            exit_codes = (0, archives.FILES_CHANGED) if sources.live_reason else (0,)
+            for volume, path in zip(volumes, sources.paths, strict=True):
+                digest = hashlib.sha256()
+                with _tar(archives.create_command(path, block=provisioned.is_block(volume)), exit_codes) as (_, output):
+                    while chunk := output.read(CHUNK):
+                        digest.update(chunk)
+                        peer.send(Frame(stdout=chunk))
+                peer.send(Frame(volume_end=pb.VolumeEnd(sha256=digest.hexdigest())))
+
+    def _import(self, volume: PersistentVolume, peer: _BlockingPeer, *, overwrite: bool) -> None:
+        restore = Restore(volume, self._notes, lambda: self._check_unused(volume), overwrite=overwrite)
+        with restore.directory() as directory:
+            peer.send(Frame(volumes_ready=pb.VolumesReady()))
+            digest = hashlib.sha256()
+            with _tar(archives.extract_command(directory, block=provisioned.is_block(volume))) as (tar_input, _):
+                while (frame := peer.receive()).WhichOneof("frame") == "stdin":
+                    digest.update(frame.stdin)
+                    with suppress(
+                        BrokenPipeError
+                    ):  # tar has read the archive's end, or its exit code tells what failed
+                        tar_input.write(frame.stdin)
+                if frame.volume_end.sha256 != digest.hexdigest():
+                    raise ConfigError("the archive is incomplete or damaged, so the volume was not changed")
+            layout = restore.commit(directory)
+        peer.send(Frame(volume_end=pb.VolumeEnd(layout=layout)))
+
+
+def _decode(document: bytes) -> PersistentVolume:
+    """Only the cluster's own volumes are accepted: the call gives no access to other paths of the host."""
+    try:
+        volume = PersistentVolume.decode(document)
+        path = provisioned.path_of(volume)
+        provisioned.size_of(volume)
+    except (msgspec.MsgspecError, KeyError, TypeError, ValueError) as error:
+        raise ConfigError(f"the call does not name a local PersistentVolume: {error!r}") from None
+    named_as_volume = (
+        inventory.VOLUME_NAME.fullmatch(path.name) and not path.suffix and volume.name.startswith(path.name)
+    )
+    if not (is_local(volume) and path.is_absolute() and named_as_volume and "/" not in volume.name):
+        raise ConfigError(f"{volume.name} was not provisioned by the cluster")
+    return volume
+
+
+@contextmanager
+def _tar(command: Sequence[str], exit_codes: Sequence[int] = (0,)) -> Iterator[tuple[IO[bytes], IO[bytes]]]:
+    """Run tar, and yield its standard input and output. Raises OSError with its messages if it fails."""
+    with tempfile.TemporaryFile() as messages:
+        process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=messages, env=archives.environment()
+        )
+        assert process.stdin is not None
+        assert process.stdout is not None
+        try:
+            yield process.stdin, process.stdout
+        except BaseException:
+            process.kill()
+            raise
+        finally:
+            with suppress(BrokenPipeError):
+                process.stdin.close()
+            process.stdout.close()
+            process.wait()
+        messages.seek(0)
+        text = " ".join(messages.read(ERROR_TAIL).decode(errors="replace").split())
+        if process.returncode and ("Wrote only" in text or "No space left" in text):
+            raise OSError(f"the data does not fit: enlarge the claim, or free space on the node's disk ({text})")
+        # For an extended attribute that it cannot set, tar only prints a warning.
+        if process.returncode not in exit_codes or "Cannot set" in text:
+            raise OSError(text or f"tar exited with {process.returncode}")

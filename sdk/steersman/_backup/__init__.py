@@ -1,0 +1,12 @@
+"""What `steer backup` does. restic runs on the user's machine, and all data reaches it through the API.
+
+restic.py       runs restic
+catalog.py      what a backup consists of, and finding, verifying and pruning backups
+create.py       makes a backup
+selection.py    decides which volumes are saved, and which of them together
+hooks.py        the commands that pods want run before and after
+images.py       saves and restores the cluster's own images
+restore.py      restores the control plane's files, all volumes, a namespace or a claim
+claims.py       gives one claim its saved data
+objects.py      decides which saved objects are created again, and in which form
+"""

@@ -1,0 +1,294 @@
+"""`backup`: create, list, verify, restore and prune backups of the whole cluster."""
+
+from __future__ import annotations
+
+import math
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+import msgspec
+
+from steersman import config as configuration
+from steersman._backup import catalog
+from steersman._backup import restore as restoring
+from steersman._backup.claims import VolumeRestorer
+from steersman._backup.create import Creator
+from steersman._backup.restic import BackupError, Restic
+from steersman._backup.selection import label
+from steersman._volumes.recovery import VolumeError
+from steersman.cli.common.durations import DURATION
+from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
+from steersman.cli.common.progress import TransferProgress, transfer_progress
+from steersman.cli.common.session import Session
+from steersman.client import AsyncClient
+from steersman.clock import SystemClock
+from steersman.images.cluster_registry import ClusterRegistry
+
+Command = TypeVar("Command", bound=Callable[..., None])
+
+_backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catalog.LATEST)
+
+
+def _repository_options(command: Command) -> Command:
+    options = (
+        click.option(
+            "--repo",
+            envvar="RESTIC_REPOSITORY",
+            default="",
+            help="Directory, sftp:USER@HOST:/PATH or s3:https://HOST/BUCKET.  [env: RESTIC_REPOSITORY]",
+        ),
+        click.option(
+            "--password-file",
+            type=click.Path(path_type=Path, exists=True, dir_okay=False),
+            help="File with the repository's password.  [env: RESTIC_PASSWORD_FILE]",
+        ),
+        click.option(
+            "--restic-flag",
+            "restic_flags",
+            multiple=True,
+            metavar="FLAG",
+            help="Flag for restic, such as --restic-flag=--limit-upload=10000; repeatable.",
+        ),
+        format_option,
+    )
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@contextmanager
+def _opened(
+    repo: str, password_file: Path | None, restic_flags: tuple[str, ...]
+) -> Iterator[tuple[Restic, TransferProgress]]:
+    try:
+        with transfer_progress() as progress:
+            yield Restic(repo, password_file, restic_flags, progress.warn), progress
+    except (BackupError, VolumeError) as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _size(count: int) -> str:
+    return f"{count / 1e9:.1f} GB" if count >= 1e9 else f"{count / 1e6:.1f} MB"
+
+
+def _fail_with(problems: list[catalog.Omission], verb: str) -> None:
+    for problem in problems:
+        click.echo(f"error: {problem.what} {verb}: {problem.reason}", err=True)
+    if problems:
+        sys.exit(1)
+
+
+def _warn_of_gaps(manifest: catalog.Manifest) -> None:
+    print_warnings(f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped)
+    print_warnings(
+        f"{label(volume.name, volume.claim)} was copied while it was in use, so its files may not match each other: "
+        f"{volume.live_reason}"
+        for volume in manifest.volumes
+        if volume.live_reason
+    )
+
+
+@click.group()
+def backup() -> None:
+    """Back up and restore the cluster's state, keys, images and volumes.
+
+    Backups are encrypted and stored by restic, which must be installed on this machine.
+
+    \b
+    Examples:
+      steer backup create --repo /mnt/backups --password-file ~/backup-password
+    """
+
+
+@backup.command()
+@click.option(
+    "--max-freeze",
+    type=DURATION,
+    default="5m",
+    show_default=True,
+    help="Longest time that a volume's writes may wait while it is copied; 0 for no limit.",
+)
+@_repository_options
+@click.pass_obj
+def create(session: Session, /, max_freeze: float, output: str, **repository: Any) -> None:
+    """Back up the whole cluster. The repository is created if it does not exist.
+
+    Exit code 1: the backup failed, or it lacks a volume or image that it should have.
+
+    \b
+    Examples:
+      steer backup create --repo /mnt/backups --password-file ~/backup-password
+      steer backup create --repo s3:https://s3.example.com/backups
+    """
+    if session.explicit_namespace:
+        raise click.UsageError("a backup always covers the whole cluster: leave out --namespace")
+    cluster = configuration.load(session.config, session.cluster)
+    with _opened(**repository) as (restic, progress), ClusterRegistry.of(cluster) as registry:
+        manifest, added = session.run(
+            lambda client: Creator(client, registry, restic, cluster.name, progress, math.ceil(max_freeze)).run()
+        )
+    _warn_of_gaps(manifest)
+    if output == "json":
+        print_json({**msgspec.to_builtins(manifest), "status": manifest.status, "addedBytes": added})
+    else:
+        contents = f"volumes: {len(manifest.volumes)}, images: {len(manifest.image_names)}, new data: {_size(added)}"
+        print_line(f"backup/{manifest.id} {'is partial' if manifest.failed else 'created'} ({contents})")
+    _fail_with(manifest.failed, "failed")
+
+
+@backup.command("list")
+@_repository_options
+def list_(output: str, **repository: Any) -> None:
+    """List the backups in a repository, oldest first. This needs no cluster.
+
+    \b
+    Examples:
+      steer backup list --repo /mnt/backups
+    """
+    with _opened(**repository) as (restic, _):
+        backups = catalog.summaries(restic.snapshots(catalog.TAG))
+    if output == "json":
+        print_json({"backups": msgspec.to_builtins(backups)})
+    elif backups:
+        rows = [(b.id, b.cluster, b.time, b.status, str(b.volumes), _size(b.size)) for b in backups]
+        print_rows([("ID", "CLUSTER", "TIME", "STATUS", "VOLUMES", "SIZE"), *rows])
+    else:
+        click.echo("No backups found.", err=True)
+
+
+@backup.command()
+@_backup_argument
+@_repository_options
+def verify(backup_id: str, output: str, **repository: Any) -> None:
+    """Read a whole backup and check its checksums. This needs no cluster. BACKUP defaults to the latest.
+
+    Exit code 1: the backup is damaged or partial.
+
+    \b
+    Examples:
+      steer backup verify
+    """
+    with _opened(**repository) as (restic, progress):
+        opened = catalog.open_backup(restic, backup_id)
+        damaged = catalog.verify(opened, progress)
+    manifest = opened.manifest
+    _warn_of_gaps(manifest)
+    if output == "json":
+        print_json(
+            {**msgspec.to_builtins(manifest), "status": manifest.status, "damaged": msgspec.to_builtins(damaged)}
+        )
+    else:
+        print_line(
+            f"backup/{manifest.id} {'is damaged' if damaged else 'is partial' if manifest.failed else 'verified'}"
+        )
+    _fail_with(damaged, "failed the check")
+    _fail_with(manifest.failed, "failed when the backup was made")
+
+
+@backup.command()
+@_backup_argument
+@click.option("--claim", default="", metavar="[NAMESPACE/]NAME", help="Restore the data of one claim.")
+@click.option("--all", "everything", is_flag=True, help="Restore all images and volume data that the cluster lacks.")
+@click.option(
+    "--control-plane",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="Write the state and the keys to DIR, to start a control plane from. This needs no cluster.",
+)
+@click.option("--into", default="", metavar="NAME", help="Restore the claim or namespace under another name.")
+@click.option(
+    "--to", "target", default="", metavar="NODE", help="Node for the data.  [default: each volume's own node]"
+)
+@click.option("--overwrite", is_flag=True, help="Replace the data that volumes have now. Their pods must be stopped.")
+@_repository_options
+@click.pass_obj
+def restore(
+    session: Session,
+    /,
+    backup_id: str,
+    claim: str,
+    everything: bool,
+    control_plane: Path | None,
+    into: str,
+    target: str,
+    overwrite: bool,
+    output: str,
+    **repository: Any,
+) -> None:
+    """Restore a claim, a namespace or the whole cluster. BACKUP defaults to the latest.
+
+    Objects that exist are never changed, and existing data is replaced only with --overwrite.
+
+    \b
+    Examples:
+      steer backup restore --claim shop/data-db-0
+      steer backup restore --namespace shop --into shop-copy
+      # The whole cluster: write the control plane's files, start it from them, then restore the rest.
+      steer backup restore --control-plane restored
+      steer backup restore --all
+    """
+    if [bool(claim or session.explicit_namespace), everything, control_plane is not None].count(True) != 1:
+        raise click.UsageError("say what to restore with one of --claim, --namespace, --all and --control-plane")
+    if into and (everything or control_plane):
+        raise click.UsageError("--into needs --claim or --namespace")
+    if control_plane and (target or overwrite):
+        raise click.UsageError("--to and --overwrite do not apply to --control-plane")
+    with _opened(**repository) as (restic, progress):
+        opened = catalog.open_backup(restic, backup_id)
+        manifest = opened.manifest
+        progress.begin(f"backup {manifest.id} of cluster {manifest.cluster}, made at {manifest.time}")
+        for entry in manifest.failed if not claim else ():
+            progress.warn(f"the backup is partial: {entry.what} failed: {entry.reason}")
+
+        async def into_cluster(client: AsyncClient) -> restoring.Outcome:
+            with ClusterRegistry.of(configuration.load(session.config, session.cluster)) as registry:
+                restorer = restoring.Restorer(VolumeRestorer(client, opened, progress, target, overwrite), registry)
+                if claim:
+                    namespace, _, name = claim.rpartition("/")
+                    return await restorer.claim(namespace or session.namespace, name, into)
+                return await (restorer.everything() if everything else restorer.namespace(session.namespace, into))
+
+        outcome = restoring.control_plane(opened, control_plane) if control_plane else session.run(into_cluster)
+    if output == "json":
+        print_json(msgspec.to_builtins(outcome))
+    else:
+        for line in (
+            *(f"{what} restored" for what in outcome.restored),
+            *(f"{what} unchanged" for what in outcome.unchanged),
+        ):
+            print_line(line)
+        if control_plane:
+            click.echo(
+                f"Start a control plane from these files: `steer lab up --restore {control_plane}` for a lab, or see "
+                f"docs/operating/backup.md for machines. Then run `steer backup restore {manifest.id} --all`.\n"
+                f"Delete {control_plane} afterwards, because it holds the cluster's private keys.",
+                err=True,
+            )
+    _fail_with(outcome.failed, "could not be restored")
+
+
+@backup.command()
+@click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
+@click.option("--dry-run", is_flag=True, help="Only print the backups that would be deleted.")
+@_repository_options
+def prune(keep: int, dry_run: bool, output: str, **repository: Any) -> None:
+    """Delete old backups and free their space. This needs no cluster.
+
+    \b
+    Examples:
+      steer backup prune --keep 14
+    """
+    with _opened(**repository) as (restic, progress):
+        progress.begin(f"pruning {restic.display_name}")
+        deleted = catalog.prune(restic, keep, SystemClock().now(), dry_run=dry_run)
+    if output == "json":
+        print_json({"deleted": deleted, "dryRun": dry_run})
+        return
+    for backup_id in deleted:
+        print_line(f"backup/{backup_id} deleted{' (dry run)' if dry_run else ''}")
+    if not deleted:
+        click.echo("No backups to delete.", err=True)

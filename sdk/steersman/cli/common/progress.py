@@ -1,0 +1,46 @@
+"""Progress of long transfers on standard error: a line for each step and, in a terminal, a bar for the current one."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from rich.console import Console
+from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
+
+
+class TransferProgress:
+    """Shows steps, byte counts and warnings."""
+
+    def __init__(self, bar: Progress) -> None:
+        self._bar = bar
+        self._task = bar.add_task("", total=None)
+
+    def begin(self, step: str, total_bytes: int | None = None) -> None:
+        self._bar.console.out(step, highlight=False)
+        previous, self._task = self._task, self._bar.add_task("", total=total_bytes)
+        self._bar.remove_task(previous)
+
+    def advance(self, count: int) -> None:
+        self._bar.advance(self._task, count)
+
+    def warn(self, message: str) -> None:
+        self._bar.console.out(f"Warning: {message}", style="yellow", highlight=False)
+
+
+@contextmanager
+def transfer_progress() -> Iterator[TransferProgress]:
+    """Show progress. Meanwhile SIGTERM acts like Ctrl-C, so that an interrupted transfer cleans up."""
+    console = Console(stderr=True)
+    columns = (BarColumn(), DownloadColumn(), TransferSpeedColumn())
+    previous = signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    bar = Progress(*columns, console=console, transient=True, redirect_stdout=False)
+    try:
+        if console.is_terminal:
+            bar.start()
+        yield TransferProgress(bar)
+    finally:
+        if console.is_terminal:
+            bar.stop()
+        signal.signal(signal.SIGTERM, previous)

@@ -1,0 +1,121 @@
+"""Backups in a directory, restored and moved with the real commands. S3, SFTP and new hosts: scripts/check-backup."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+from lab.drill.applications import BUSYBOX, stateful_set
+from steersman.types import Pod
+from tests.e2e.raised import Document, Lab, eventually
+
+HOOK = "{}.hook.backup.velero.io/command"
+
+
+def database() -> Document:
+    mounts = [{"name": "data", "mountPath": "/data"}]
+    container = {"name": "c", "image": BUSYBOX, "command": ["sleep", "86400"], "volumeMounts": mounts}
+    document = stateful_set("db", 1, containers=[container])
+    document["spec"]["template"]["metadata"]["annotations"] = {
+        HOOK.format(phase): json.dumps(["sh", "-c", f"echo {phase} >>/data/hooks"]) for phase in ("pre", "post")
+    }
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}}
+    document["spec"]["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+    return document
+
+
+def repository_flags(directory: Path) -> tuple[str, ...]:
+    (directory / "password").write_text("correct horse")
+    return (
+        "--repo",
+        str(directory / "repository"),
+        "--password-file",
+        str(directory / "password"),
+        "--restic-flag=--no-cache",
+    )
+
+
+def scale(lab: Lab, namespace: str, replicas: int) -> None:
+    lab.client.patch("statefulsets", "db", {"spec": {"replicas": replicas}}, namespace)
+    eventually(lambda: len(lab.pods(namespace)) == len(lab.ready_pods(namespace)) == replicas, f"{replicas} pods")
+
+
+def test_a_backup_restores_a_claim_and_a_namespace_and_a_volume_moves(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    flags = repository_flags(tmp_path)
+
+    def backup(*arguments: str) -> subprocess.CompletedProcess[str]:
+        return lab.run("backup", *arguments, *flags)
+
+    def node() -> str:
+        return lab.client.get(Pod, "db-0", namespace).spec.node_name
+
+    lab.apply(database(), namespace=namespace)
+    lab.wait_count(namespace, "", 1)
+    lab.in_pod(namespace, "db-0", "echo saved >/data/rows")
+    volume = lab.client.get("persistentvolumeclaims", "data-db-0", namespace)["spec"]["volumeName"]
+    eventually(
+        lambda: "steersman.io/layout" in str(lab.client.get("persistentvolumes", volume)), "the volume is reported"
+    )
+
+    created = backup("create", "-o", "json")
+    assert created.returncode == 0, created.stderr
+    assert f"{namespace}/data-db-0" in [saved["claim"] for saved in json.loads(created.stdout)["volumes"]]
+    assert lab.in_pod(namespace, "db-0", "cat /data/hooks; echo newer >/data/rows") == "pre\npost\n"
+    assert "steersman_backup_last_success_timestamp_seconds 1." in lab.page("/metrics")
+
+    claim = f"{namespace}/data-db-0"
+    assert "--overwrite" in backup("restore", "--claim", claim).stderr
+    assert "Stop the pod first" in lab.run("volume", "move", claim).stderr
+    old_node = node()
+    offered = lab.run("volume", "check-removal", old_node).stderr
+    assert f"steer volume move --from {old_node}" in offered
+
+    scale(lab, namespace, 0)
+    lab.steer("volume", "move", claim)
+    scale(lab, namespace, 1)
+    assert node() != old_node
+    assert lab.in_pod(namespace, "db-0", "cat /data/rows") == "newer\n"
+    assert volume not in lab.on(old_node, "ls -a /var/lib/steersman/volumes")
+
+    copy = f"{namespace}-copy"
+    try:
+        restored = backup("restore", "--namespace", namespace, "--into", copy)
+        assert restored.returncode == 0, restored.stderr
+        lab.wait_count(copy, "", 1)
+        assert lab.in_pod(copy, "db-0", "cat /data/rows /data/hooks") == "saved\npre\n"
+    finally:
+        lab.run("delete", "namespace", copy, "--wait=false")
+
+
+def test_permission_to_read_everything_includes_neither_keys_nor_volume_data(
+    lab: Lab, namespace: str, tmp_path: Path
+) -> None:
+    rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "list", "watch", "create", "patch"]}]
+    rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": namespace}}
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": namespace}
+    lab.apply(
+        {**rbac, "kind": "ClusterRole", "rules": rules},
+        {**rbac, "kind": "ClusterRoleBinding", "roleRef": role, "subjects": [{"kind": "User", "name": "reader"}]},
+    )
+    try:
+        refusal = lab.run("--as", "reader", "backup", "create", *repository_flags(tmp_path))
+        assert "Forbidden" in refusal.stderr
+        assert "export" in refusal.stderr
+        assert not (tmp_path / "repository").exists()
+
+        lab.apply(database(), namespace=namespace)
+        lab.wait_count(namespace, "", 1)
+        scale(lab, namespace, 0)
+        refusal = lab.run("--as", "reader", "volume", "move", f"{namespace}/data-db-0")
+        assert 'cannot export resource "nodes/volumes"' in refusal.stderr
+        assert "moving-to" not in str(lab.client.list("persistentvolumes").items)
+    finally:
+        lab.client.delete("clusterrolebindings", namespace)
+        lab.client.delete("clusterroles", namespace)
+
+
+def test_the_drill_restores_its_rows(lab: Lab) -> None:
+    verdict = json.loads(lab.steer("drill", "restore-backup", "--name", lab.topology.name, "-o", "json"))
+    assert verdict["kept"]
+    assert verdict["promises"][1]["figures"] == {"rows": 1000}

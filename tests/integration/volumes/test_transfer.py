@@ -1,0 +1,243 @@
+"""The agent's side of backups, on real disk images: what an archive keeps, and that nothing stays frozen or half restored."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import json
+import os
+import signal
+import subprocess
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from lab import cgroups
+from node.host import mounts
+from node.host.commands import run
+from node.state.assignments import Assignments
+from node.state.persistentvolumes import PersistentVolume
+from node.volumes import diskimage, freezer, freezing, provisioned, staging
+from node.volumes.transfer import export
+from node.volumes.transfer.streams import VolumeStreams
+from steersman._shared.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
+from steersman.types import Pod
+from steersman.v1 import streams_pb2 as pb
+from tests.patience import wait_until
+
+Frame, Start = pb.StreamFrame, pb.VolumesStart
+MIB = 1 << 20
+FILL = r"""
+mkdir -m 2750 dir empty; echo rows >dir/file; chown -R 70:71 dir; chmod 4711 dir/file
+ln dir/file hardlink; ln -s /etc/passwd absolute; ln -s nowhere dangling; mkfifo fifo
+echo x >"$(printf 'not-utf8-\377')"; echo x >"$(printf '%0200d')"; echo x >./--help; echo x >größe
+truncate -s 1G sparse; echo end >>sparse; chown 999:998 .; chmod 700 .
+"""
+DESCRIBE = r"""
+find . -printf '%p %y %m %U:%G %n %l %T@\n' -type f -printf '%s\n' | LC_ALL=C sort | cat -v
+cat dir/file; tail -c4 sparse
+"""
+
+
+class Peer:
+    def __init__(self, frames: list[Frame]) -> None:
+        self.frames, self.sent, self.gone = frames, [], asyncio.Event()
+
+    async def send(self, frame: Frame) -> None:
+        self.sent.append(frame)
+
+    async def receive(self) -> Frame:
+        return self.frames.pop(0)
+
+
+class Host:
+    def __init__(self, directory: Path) -> None:
+        self.parent, self.notes, self.assignments = directory / "volumes", directory / "notes", Assignments()
+        self.streams = VolumeStreams(self.assignments, self.notes, "nowhere")
+
+    def document(self, number: int, *, watched: bool = False, **spec: Any) -> dict[str, Any]:
+        name = f"pvc-{number:08d}-0000-0000-0000-000000000000"
+        annotations = {PROVISIONED_BY: PROVISIONER} | ({SIZE: WATCHED} if watched else {})
+        claim = {"namespace": "shop", "name": f"data-{number}"}
+        spec = {"local": {"path": str(self.parent / name)}, "capacity": {"storage": "16Mi"}, "claimRef": claim, **spec}
+        return {"metadata": {"name": name, "annotations": annotations}, "spec": spec}
+
+    def mount(self, document: dict[str, Any]) -> Path:
+        return provisioned.prepare(PersistentVolume.from_dict(document), self.notes)
+
+    async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame) -> list[Frame]:
+        peer = Peer(list(frames))
+        await self.streams.serve(Start(mode=mode, volumes=[json.dumps(document).encode()]), peer)
+        assert not list(self.parent.glob(".pvc-*")), "temporary volumes are deleted"
+        return peer.sent
+
+    async def export(self, document: dict[str, Any]) -> bytes:
+        frames = await self.call(Start.EXPORT, document)
+        assert frames[-1].HasField("exit"), frames[-1]
+        return b"".join(frame.stdout for frame in frames)
+
+    async def restore(self, document: dict[str, Any], archive: bytes, mode: Start.Mode = Start.IMPORT) -> str:
+        """Returns the refusal, or ""."""
+        end = Frame(volume_end=pb.VolumeEnd(sha256=hashlib.sha256(archive).hexdigest()))
+        return (await self.call(mode, document, Frame(stdin=archive), end))[-1].refused.message
+
+
+@pytest.fixture
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Host]:
+    monkeypatch.setattr(export, "KEEP_FREE", 0.0)
+    yield Host(tmp_path)
+    for place in mounts.mounts_below(tmp_path):
+        freezer.thaw(Path(place))
+        mounts.unmount(place)
+    for image in tmp_path.rglob("*.img"):
+        diskimage.detach(image)
+
+
+def shell(directory: Path, script: str) -> str:
+    return run("sh", "-ec", f'cd "$0"; {script}', str(directory))
+
+
+@pytest.mark.parametrize("watched", [False, True], ids=["image to directory", "directory to image"])
+async def test_owners_modes_links_attributes_and_holes_survive(host: Host, watched: bool) -> None:
+    source, target = host.document(1, watched=watched), host.document(2, watched=not watched)
+    original = host.mount(source)
+    shell(original, FILL)
+    capability = bytes.fromhex("0100000200040000" + "00" * 12)
+    acl = bytes.fromhex("02000000 01000700ffffffff 02000500d2040000 04000500ffffffff 10000500ffffffff 20000000ffffffff")
+    attributes = {"user.checksum": b"\0\xff", "security.capability": capability, "system.posix_acl_access": acl}
+    for name, value in attributes.items():
+        os.setxattr(original / "sparse", name, value)
+    archive = await host.export(source)
+    assert len(archive) < MIB
+    stable = archive[: archive.index(b"GNUSparseFile")]  # that header has tar's process ID
+    assert (await host.export(source)).startswith(stable), (
+        "unchanged files give the same bytes, which restic stores once"
+    )
+
+    assert await host.restore(target, archive) == ""
+    restored = host.mount(target)
+    assert shell(restored, DESCRIBE).split() == shell(original, DESCRIBE).split()
+    assert {name: os.getxattr(restored / "sparse", name) for name in attributes} == attributes
+    assert (restored / "sparse").stat().st_blocks * 512 < MIB
+
+
+async def test_a_block_volume_survives_with_what_was_not_synced(host: Host) -> None:
+    source, target = host.document(1, volumeMode="Block"), host.document(2, volumeMode="Block")
+    with host.mount(source).open("r+b", buffering=0) as device:
+        os.pwrite(device.fileno(), b"rows", 5 * MIB)
+        archive = await host.export(source)
+    assert "more than the claim's size" in await host.restore(
+        host.document(2, volumeMode="Block", capacity={"storage": "8Mi"}), archive
+    )
+    assert await host.restore(target, archive) == ""
+    assert host.mount(target).read_bytes() == bytes(5 * MIB) + b"rows" + bytes(11 * MIB - 4)
+
+
+async def test_data_is_replaced_only_when_asked_by_a_whole_archive_and_without_pods(host: Host) -> None:
+    document = host.document(1)
+    shell(host.mount(document), "echo saved >rows")
+    archive = await host.export(document)
+    shell(host.mount(document), "echo newer >rows; touch extra")
+
+    assert "already has data" in await host.restore(document, archive)
+    cut_off = await host.call(Start.IMPORT_OVERWRITE, document, Frame(stdin=archive[:1536]), Frame(close_stdin=True))
+    assert "incomplete" in cut_off[-1].refused.message
+    volumes = [{"name": "v", "persistentVolumeClaim": {"claimName": "data-1"}}]
+    host.assignments.pods["shop/db"] = Pod.from_dict(
+        {"metadata": {"name": "db", "namespace": "shop"}, "spec": {"volumes": volumes}}
+    )
+    assert "shop/db uses the volume" in await host.restore(document, archive, Start.IMPORT_OVERWRITE)
+    assert shell(host.mount(document), "ls; cat rows") == "extra\nrows\nnewer\n"
+
+    host.assignments.pods.clear()
+    assert await host.restore(document, archive, Start.IMPORT_OVERWRITE) == ""
+    assert shell(host.mount(document), "ls; cat rows") == "rows\nsaved\n"
+
+
+async def test_an_archive_that_does_not_fit_leaves_no_volume(host: Host) -> None:
+    source = host.document(1, watched=True)
+    shell(host.mount(source), "head -c 24M /dev/urandom >rows")
+    assert "does not fit" in await host.restore(host.document(2), await host.export(source))
+    assert [path.name for path in host.parent.iterdir()] == [source["metadata"]["name"]]
+
+
+async def test_other_directories_of_the_host_are_not_served(host: Host, tmp_path: Path) -> None:
+    document = host.document(1, local={"path": str(tmp_path)})
+    assert "not provisioned by the cluster" in (await host.call(Start.EXPORT, document))[-1].refused.message
+
+
+async def test_without_space_for_a_copy_the_volume_is_read_live_and_says_so(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(export, "KEEP_FREE", 1.0)
+    monkeypatch.setattr(export, "KEEP_FREE_MAX", 1 << 60)
+    monkeypatch.setattr(export, "_supports_reflinks", lambda _path: False)
+    shell(host.mount(host.document(1)), "echo saved >rows")
+    frames = await host.call(Start.EXPORT, host.document(1))
+    assert "can spare 0 MiB" in frames[0].volumes_ready.live_reason
+    assert b"saved" in b"".join(frame.stdout for frame in frames)
+
+
+@pytest.mark.parametrize("watched", [False, True], ids=["frozen file systems", "paused pod"])
+def test_the_volumes_of_a_pod_are_copied_at_the_same_moment(host: Host, watched: bool) -> None:
+    documents = [host.document(number, watched=watched) for number in (1, 2)]
+    log, table = (host.mount(document) / "rows" for document in documents)
+    group = f"steersman-test-{os.getpid()}-{host.notes.parent.name}"
+    enter = "".join(f"echo $$ >{file}; " for file in cgroups.create(group))
+    with subprocess.Popen(["sh", "-c", f"{enter}while :; do echo >>{log}; echo >>{table}; done"]) as writer:
+        try:
+            wait_until(table.exists)
+            volumes = [PersistentVolume.from_dict(document) for document in documents]
+            with export.captured(volumes, {volume.name: [group] for volume in volumes}, host.notes, 0) as sources:
+                logged, stored = ((path / "rows").stat().st_size for path in sources.paths)
+            assert logged - stored in (0, 1)
+            wait_until(lambda: table.stat().st_size > stored + 1)
+        finally:
+            writer.kill()
+    cgroups.remove(group)
+
+
+def accepts_writes(place: Path) -> None:
+    writer = threading.Thread(target=(place / "row").write_text, args=("written",), daemon=True)
+    writer.start()
+    wait_until(lambda: not writer.is_alive())
+
+
+def freezer_of_this_process() -> int:
+    children = Path(f"/proc/self/task/{threading.get_native_id()}/children").read_text().split()
+    return next(int(pid) for pid in children if "freezer.py" in Path(f"/proc/{pid}/cmdline").read_text())
+
+
+@pytest.mark.parametrize("with_freezer", [False, True], ids=["agent", "agent and freezer"])
+def test_a_file_system_is_thawed_after_the_agent_was_killed(host: Host, with_freezer: bool) -> None:
+    place = host.mount(host.document(1))
+    if (agent := os.fork()) == 0:
+        try:
+            with staging.staged(place, "backup", host.notes) as copy:
+                copy.mkdir()
+                with freezing.frozen([place], host.notes):
+                    if with_freezer:
+                        os.kill(freezer_of_this_process(), signal.SIGKILL)
+                    os._exit(0)
+        finally:
+            os._exit(1)
+    assert os.waitpid(agent, 0)[1] == 0
+    if with_freezer:
+        with pytest.raises(OSError, match="busy"):  # it is still frozen
+            freezer._ioctl(place, freezer.FIFREEZE)
+        freezing.thaw(host.notes)
+    accepts_writes(place)
+    staging.sweep(host.notes)
+    assert not list(host.parent.glob(".pvc-*"))
+
+
+def test_a_copy_fails_if_it_exceeds_the_limit_or_its_freezer_is_killed(host: Host) -> None:
+    place = host.mount(host.document(1))
+    with pytest.raises(OSError, match="longer than the 1 s"), freezing.frozen([place], host.notes, 1):
+        accepts_writes(place)
+    with pytest.raises(OSError, match="was killed"), freezing.frozen([place], host.notes):
+        os.kill(freezer_of_this_process(), signal.SIGKILL)
+    accepts_writes(place)
