@@ -58,6 +58,7 @@ class DataPlane:
             sleep,
             NamespaceLinks(config.envoy_dir / "namespaces"),
             proxy_ports=lambda: self.envoy.open_ports,
+            attached=self._pod_attached,
         )
         self.mesh = Mesh(
             config.envoy_dir,
@@ -105,6 +106,10 @@ class DataPlane:
     def _sync_rules(self) -> None:
         if self._knows_cluster:  # rules made from a partial list would cut off the missing nodes and Services
             self.network.outdated()
+
+    def _pod_attached(self) -> None:
+        if self.mesh.modes():  # Envoy finds a client's certificate by its address, which is known only now
+            self.envoy.outdated()
 
     def _envoy_toggled_mesh(self) -> None:
         self.network.outdated()

@@ -63,7 +63,9 @@ class Networking:
         sleep: Sleep,
         namespaces: NamespaceLinks | None = None,
         proxy_ports: Callable[[], frozenset[OpenPort]] = frozenset,
+        attached: Callable[[], None] = lambda: None,
     ) -> None:
+        self._attached = attached  # called when a pod has been connected to the network
         self._proxy_ports = proxy_ports
         self.health = NetworkHealth(self._self_test, changed, sleep)
         self._namespaces = namespaces
@@ -139,6 +141,7 @@ class Networking:
         await self._network.apply_policies(self._policies())
         await self._network.attach(pod_uid, netns_path, ip, ports)
         self._link(ip, netns_path)
+        self._attached()
 
     def _link(self, address: str, namespace: str) -> None:
         """Let the mesh's proxy find a client's network namespace."""

@@ -33,6 +33,13 @@ def test_one_label_joins_a_service_to_the_mesh(lab: Lab, namespace: str) -> None
     eventually(lambda: "says web" in ask(), "the Service answers through the mesh")
     assert "says web" not in ask(f"{one.status.pod_ip}:8080"), "past the mesh nobody comes to its pods"
 
+    lab.apply(pod("latecomer", node=first), namespace=namespace)  # it is in no Service, so nothing else changes
+    lab.wait_ready(namespace, "latecomer")
+    eventually(
+        lambda: "says web" in lab.in_pod(namespace, "latecomer", f"{ASK.format('web')} || true"),
+        "a pod that starts later gets an identity",
+    )
+
     header = {
         "type": "ResponseHeaderModifier",
         "responseHeaderModifier": {"add": [{"name": "x-routed", "value": "yes"}]},
