@@ -79,10 +79,11 @@ class PolicyControllers:
         (kind,) = function["resources"]
         while not policy.off:
             try:
-                for document in (await client.list(kind)).items:
+                listed = await client.list(kind)
+                for document in listed.items:
                     await self._make(client, policy, function, document)
                 async with asyncio.timeout(RESYNC_S):
-                    async for event in client.watch(kind, revision=(await client.moment()).revision):
+                    async for event in client.watch(kind, revision=listed.revision):
                         await asyncio.sleep(DEBOUNCE_S)
                         if event.type != "DELETED" and "deletionTimestamp" not in event.object["metadata"]:
                             await self._make(client, policy, function, event.object)

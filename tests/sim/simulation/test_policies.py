@@ -7,7 +7,10 @@ from typing import Any
 
 import pytest
 
+from control.api.pythonpolicies.controllers import RESYNC_S
 from steersman import ApiError
+from steersman.cli.insight.policy import policy_functions
+from steersman.clock import parse_time
 from steersman.testing import SimulatedCluster, simulated_cluster
 
 GOOD = """
@@ -128,3 +131,27 @@ def test_a_bad_policy_is_named_and_switched_off(cluster: SimulatedCluster) -> No
     assert "slow: the policy did not respond within 1 s" in condition["message"]
     with pytest.raises(ApiError, match="policy 'good'"):  # which goes on
         cluster.client.create(pod("nobodys"))
+
+
+def test_a_controller_sees_changes_that_happen_during_its_first_pass() -> None:
+    source = """
+from steersman.policies import controller
+
+@controller("configmaps")
+def descendants(configmap):
+    if name := {"parent": "child", "child": "grandchild"}.get(configmap["metadata"]["name"]):
+        yield {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}}
+"""
+    spec = {"source": source, "functions": policy_functions("family", source)}
+    with simulated_cluster(nodes=1) as cluster:
+        allow(cluster, "system:policy:family")
+        cluster.client.create(configmap("parent"))
+        cluster.client.create(
+            {"apiVersion": "steersman.io/v1", "kind": "PythonPolicy", "metadata": {"name": "family"}, "spec": spec}
+        )
+        cluster.settle()
+        child, grandchild = (
+            parse_time(cluster.client.get("configmaps", name, "default")["metadata"]["creationTimestamp"])
+            for name in ("child", "grandchild")
+        )
+    assert (grandchild - child).total_seconds() < RESYNC_S / 2, "it waited for the periodic pass (in simulated time)"
