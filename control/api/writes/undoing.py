@@ -7,6 +7,7 @@ so that undoing is a change like any other, which can be undone in turn.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from typing import Final
 
 import msgspec
 
@@ -16,10 +17,14 @@ from control.insight import undo
 from control.insight.undo import Inverse
 from steersman.clock import rfc3339
 from steersman.errors import ApiError
-from steersman.undoing import Step, Undoing
+from steersman.types.core import ObjectReference
+from steersman.undoing import Undoing
 from steersman.v1 import objects_pb2 as pb
 
 Write = Callable[[pb.BatchRequest], Awaitable[pb.BatchResponse]]
+Replan = Callable[[], Awaitable[list[Inverse]]]
+
+WRITE_ATTEMPTS: Final = 10  # during a rollout, controllers write an object's status several times a second
 
 
 async def undo_change(reasons: ReasonReader, request: pb.UndoRequest, caller: Caller, write: Write) -> pb.UndoResponse:
@@ -38,25 +43,38 @@ async def undo_change(reasons: ReasonReader, request: pb.UndoRequest, caller: Ca
         time=rfc3339(change.time),
         steps=tuple(one.step for one in plan),
     )
-    due = [one for one in plan if one.step.action != "none"]
+
+    async def replan() -> list[Inverse]:
+        return await reasons.reasoned(undo.inverse, await reasons.view(caller), change)
+
     if not request.dry_run and not any(one.step.conflicts for one in plan):
-        found = await _written(found, plan, due, write)
+        found = await _written(found, plan, write, replan)
     return pb.UndoResponse(json=found.encode())
 
 
-async def _written(found: Undoing, plan: list[Inverse], due: list[Inverse], write: Write) -> Undoing:
-    cause, errors = 0, dict[int, str]()
-    for part in (due[:1], due[1:]):
-        if not part:
-            continue
-        answer = await write(pb.BatchRequest(writes=[_request(one, cause) for one in part]))
-        for one, result in zip(part, answer.results, strict=True):
-            if result.HasField("error"):
-                errors[id(one)] = result.error.message
-            elif not cause:
-                cause = result.response.object.revision
-    steps: list[Step] = [msgspec.structs.replace(one.step, error=errors.get(id(one), "")) for one in plan]
-    return msgspec.structs.replace(found, steps=tuple(steps), done=not errors, undone_by=cause)
+async def _written(undoing: Undoing, plan: list[Inverse], write: Write, replan: Replan) -> Undoing:
+    """Carry out a plan. An update is planned again if its object was written meanwhile, such as its status."""
+    due = [inverse for inverse in plan if inverse.step.action != "none"]
+    cause, errors = 0, dict[ObjectReference, str]()
+    for batch in (due[:1], due[1:]):
+        for attempt in range(1, WRITE_ATTEMPTS + 1):
+            if not batch:
+                break
+            answer = await write(pb.BatchRequest(writes=[_request(inverse, cause) for inverse in batch]))
+            outdated = set()
+            for inverse, result in zip(batch, answer.results, strict=True):
+                errors[inverse.step.object] = result.error.message
+                if not result.HasField("error"):
+                    cause = cause or result.response.object.revision
+                elif result.error.reason == "Conflict" and attempt < WRITE_ATTEMPTS:
+                    outdated.add(inverse.step.object)
+            batch = [
+                inverse
+                for inverse in (await replan() if outdated else ())
+                if inverse.step.object in outdated and inverse.step.action == "change" and not inverse.step.conflicts
+            ]
+    steps = tuple(msgspec.structs.replace(inverse.step, error=errors.get(inverse.step.object, "")) for inverse in plan)
+    return msgspec.structs.replace(undoing, steps=steps, done=not any(errors.values()), undone_by=cause)
 
 
 def _request(one: Inverse, cause: int) -> pb.BatchRequest.Write:

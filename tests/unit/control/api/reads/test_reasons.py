@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from control.identity import AUTHENTICATED, Caller
@@ -64,6 +66,29 @@ async def test_undo_writes_the_inverse_and_is_itself_a_change_that_can_be_undone
     assert newest.revision == undone.undone_by
     await api.client.undo(pb.ChangeName(revision=undone.undone_by))
     assert (await api.client.get("configmaps", "c", "default"))["metadata"]["labels"] == {"colour": "blue"}
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "done", "labels"),
+    [({"size": "large"}, True, {"colour": "red", "size": "large"}), ({"colour": "green"}, False, {"colour": "green"})],
+    ids=["another field", "the same field"],
+)
+async def test_undo_plans_again_when_the_object_is_written_meanwhile(
+    api: ApiUnderTest, meanwhile: dict[str, str], done: bool, labels: dict[str, str]
+) -> None:
+    await api.config_map("c", colour="red")
+    await api.client.patch("configmaps", "c", {"metadata": {"labels": {"colour": "blue"}}}, "default")
+    pending = [meanwhile]
+
+    async def write(request: pb.BatchRequest) -> pb.BatchResponse:
+        if pending:
+            await api.client.patch("configmaps", "c", {"metadata": {"labels": pending.pop()}}, "default")
+        return await api.handlers.batch(request, api.admin)
+
+    name = pb.ChangeName(type=pb.Type(resource="configmaps"), namespace="default", name="c")
+    response = await api.handlers.undo(pb.UndoRequest(change=name), api.admin, write)
+    assert json.loads(response.json).get("done", False) is done
+    assert (await api.client.get("configmaps", "c", "default"))["metadata"]["labels"] == labels
 
 
 async def test_the_last_change_of_an_object_is_meant_by_its_name_and_conflicts_stop_all_of_it(
