@@ -17,12 +17,14 @@ import socket
 import subprocess
 import sys
 import traceback
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
 from importlib import import_module
 from pathlib import Path
 from tempfile import mkdtemp
 
+SOCKET = "socket"
 # Python without `site` and with no modules but those that are built in, so that it starts at once.
 CLIENT = """\
 #!/usr/bin/python3 -IS
@@ -43,23 +45,29 @@ def quick_steer() -> Path:
     """The program; its server ends with this process."""
     folder = Path(mkdtemp(prefix="steer-"))
     atexit.register(shutil.rmtree, folder)
-    address, program = folder / "socket", folder / "steer"
+    program, server = start(folder)
+    atexit.register(end, server)
+    return program
+
+
+def start(folder: Path, prefix: Sequence[str] = ()) -> tuple[Path, subprocess.Popen[bytes]]:
+    """The program, in `folder`, and its server. `prefix` runs the server as another user or in other namespaces."""
+    address, program = folder / SOCKET, folder / "steer"
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(address))
         listener.listen(64)
         server = subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", sys.executable, "-m", __name__, str(listener.fileno())],
+            [*prefix, "setpriv", "--pdeathsig", "KILL", sys.executable, "-m", __name__, str(listener.fileno())],
             pass_fds=[listener.fileno()],
             cwd=Path(__file__).resolve().parents[1],
             stdin=subprocess.DEVNULL,
         )
-    atexit.register(_end, server)
     program.write_text(CLIENT.format(socket=str(address)))
     program.chmod(0o755)
-    return program
+    return program, server
 
 
-def _end(server: subprocess.Popen[bytes]) -> None:
+def end(server: subprocess.Popen[bytes]) -> None:
     server.kill()
     server.wait()
 
@@ -88,7 +96,8 @@ def serve(listener: socket.socket) -> None:
                 status = 1
             with suppress(OSError):  # nobody reads any more
                 sys.stdout.flush()
-            client.send(bytes([status]))
+            with suppress(OSError):  # the client was killed
+                client.send(bytes([status]))
             os._exit(status)
         client.close()
 

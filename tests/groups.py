@@ -26,7 +26,7 @@ THREE_MEMBERS = ("test_clients", "test_history", "test_identity", "test_main_job
 # Modules that use the lab `quick`.
 MONITORED = ("test_autoscale", "test_monitoring")
 # Modules that raise a lab of their own, the longest first.
-LONG = ("test_faults", "test_first_hour")
+LONG = ("test_manual", "test_faults", "test_first_hour")
 SHORT = ("test_etcd_store", "test_lab_command", "test_replacement", "test_scale")
 
 ORDER = (*LONG, "kubectl", "provisioning", "three", "e2e", "quick", *SHORT)
