@@ -7,12 +7,12 @@ place. Each has a note, by which the next agent deletes those that a killed agen
 from __future__ import annotations
 
 import logging
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from node.host.commands import run
 from node.volumes import diskimage, quota
 from steersman._shared.files import write_atomically
 
@@ -45,7 +45,7 @@ def remove(path: Path) -> None:
         diskimage.remove(image_at(path), path)
     elif path.exists():
         project = quota.project_of(path)
-        shutil.rmtree(path)
+        run("rm", "--recursive", "--force", "--one-file-system", str(path))  # shutil fails on very deep directories
         if project and project != quota.project_of(path.parent):
             quota.release(path.parent, project)
 

@@ -36,6 +36,7 @@ from tests.ports import free_ports
 
 IMAGE, NAMESPACE, POD = "postgres:local", "shop", "db-0"
 ROWS = 200_000
+SSH_UID = 64123
 SERVER = (
     '[ -s "$PGDATA/PG_VERSION" ] || initdb --no-sync --data-checksums --auth=trust --waldir=/wal/log >/dev/null; '
     "exec postgres -k /data -c shared_buffers=16MB -c dynamic_shared_memory_type=mmap"
@@ -141,7 +142,7 @@ def s3(directory: Path) -> Iterator[dict[str, str]]:
 
 @contextmanager
 def sftp(directory: Path) -> Iterator[list[str]]:
-    """Yields the flags for `steer backup`. The server runs as nobody, so it needs no account of its own."""
+    """Yields the flags for `steer backup`. The server runs under an account that only its mount namespace has."""
     directory.chmod(0o711)
     directory /= "ssh"
     directory.mkdir()
@@ -155,12 +156,13 @@ def sftp(directory: Path) -> Iterator[list[str]]:
     )
     ssh = f"ssh -F none -p {port} -i {directory}/user -o UserKnownHostsFile={directory}/known_hosts -o BatchMode=yes"
     for path in (directory, directory / "host"):
-        shutil.chown(path, "nobody")
+        os.chown(path, SSH_UID, SSH_UID)
     sshd = [str(shutil.which("sshd")), "-D", "-e", "-f", str(directory / "sshd_config")]
-    with server(
-        ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", *sshd], port, directory / "sshd.log"
-    ):
-        option = f"--restic-flag=--option=sftp.command={ssh} nobody@127.0.0.1 -s sftp"
+    (directory / "passwd").write_text(f"backups:*:{SSH_UID}:{SSH_UID}::{directory}:/bin/sh\n")
+    setpriv = f"setpriv --reuid={SSH_UID} --regid={SSH_UID} --clear-groups"
+    as_account = f'mount --bind {directory}/passwd /etc/passwd; exec {setpriv} "$@"'
+    with server(["unshare", "--mount", "sh", "-ec", as_account, "sh", *sshd], port, directory / "sshd.log"):
+        option = f"--restic-flag=--option=sftp.command={ssh} backups@127.0.0.1 -s sftp"
         yield ["--repo", f"sftp:127.0.0.1:{directory}/sftp", option]
 
 

@@ -109,6 +109,8 @@ def test_a_backup_brings_back_what_was_deleted(site: Site, tmp_path: Path) -> No
     site.steer("delete", "configmap", "kept")
     site.must_play("restore.yml", backup=str(tmp_path / "backup"))
     assert json.loads(site.steer("get", "configmap", "kept", "-o", "json"))["data"] == {"a": "1"}
+    images = json.loads(site.steer("image", "list", "-o", "json"))["images"]
+    assert [image["missing"] for image in images if image["name"].endswith("/own")] == [False]
     site.steer("wait", "node", "--all", "--for=condition=Ready", f"--timeout={PATIENCE_S:.0f}s")
     assert site.containers() == before
 

@@ -17,7 +17,7 @@ from node.host import mounts as kernel
 from node.host.commands import run
 from node.podspec.environment import ConfigError
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, provisioned, shared, staging
+from node.volumes import diskimage, inventory, provisioned, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.transfer.archives import BLOCK_FILE
 from steersman._shared.localvolumes import DIRECTORY, IMAGE, SIZE
@@ -88,6 +88,9 @@ class Restore:
                 image.rename(staging.image_at(replaced))
             new_image.rename(image) if new_image.exists() else directory.rename(self._path)
             provisioned.record_layout(self._volume, self._notes)
+            if not shared.is_shared(self._volume):
+                # Without a UID, the data is listed as orphaned until a PersistentVolume on this node names it.
+                inventory.describe(replace(self._volume, metadata=replace(self._volume.metadata, uid="")), self._notes)
             _sync_directory(self._path.parent)
             return IMAGE if image.exists() else DIRECTORY
 

@@ -231,8 +231,7 @@ def verify(backup: Backup, progress: Progress) -> list[Omission]:
     damaged = []
     progress.begin("checking the repository")
     try:
-        backup.restic.run("unlock")  # removes only the locks of processes that are gone
-        backup.restic.run("check")
+        backup.restic.run("check", "--no-lock")  # its exclusive lock would make a running backup fail
     except BackupError as error:
         damaged.append(Omission("the repository", str(error)))
     for part in backup.manifest.parts:
@@ -278,7 +277,7 @@ def prune(restic: Restic, keep: int, now: dt.datetime, *, dry_run: bool) -> list
     restic_snapshots = restic.snapshots(TAG)
     doomed = expired(restic_snapshots, keep, now)
     if doomed and not dry_run:
-        restic.run("unlock")
+        restic.run("unlock")  # removes only the locks of processes that are gone
         # Manifests first: if this is interrupted, no listed backup lacks its archives.
         manifests = [backup.snapshot for backup in summaries(restic_snapshots) if backup.id in doomed]
         archives = [snapshot for group in doomed.values() for snapshot in group if snapshot not in manifests]

@@ -140,4 +140,7 @@ async def move(client: AsyncClient, volume: Volume, target: Node, progress: Prog
     for old in (await list_volumes(client, volume.node)).volumes:
         if old.status == ORPHANED and old.path == volume.path:
             progress.begin(f"deleting the old copy on {volume.node}")
-            await recovery.delete(client, old)
+            try:
+                await recovery.delete(client, old)
+            except VolumeError as error:
+                progress.warn(f"the volume was moved, but its old copy is not deleted yet: {error}")

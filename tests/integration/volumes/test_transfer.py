@@ -20,11 +20,13 @@ from node.host import mounts
 from node.host.commands import run
 from node.state.assignments import Assignments
 from node.state.persistentvolumes import PersistentVolume
-from node.volumes import diskimage, freezer, freezing, provisioned, staging
+from node.volumes import diskimage, freezer, freezing, inventory, provisioned, staging
 from node.volumes.transfer import export
 from node.volumes.transfer.streams import VolumeStreams
 from steersman._shared.localvolumes import PROVISIONED_BY, PROVISIONER, SIZE, WATCHED
-from steersman.types import Pod
+from steersman._volumes.listing import compare
+from steersman._volumes.recovery import affinity
+from steersman.types import Node, Pod
 from steersman.v1 import streams_pb2 as pb
 from tests.patience import wait_until
 
@@ -71,7 +73,7 @@ class Host:
     async def call(self, mode: Start.Mode, document: dict[str, Any], *frames: Frame) -> list[Frame]:
         peer = Peer(list(frames))
         await self.streams.serve(Start(mode=mode, volumes=[json.dumps(document).encode()]), peer)
-        assert not list(self.parent.glob(".pvc-*")), "temporary volumes are deleted"
+        assert {path.suffix for path in self.parent.glob(".pvc-*")} <= {".json"}, "temporary volumes are deleted"
         return peer.sent
 
     async def export(self, document: dict[str, Any]) -> bytes:
@@ -157,11 +159,45 @@ async def test_data_is_replaced_only_when_asked_by_a_whole_archive_and_without_p
     assert shell(host.mount(document), "ls; cat rows") == "rows\nsaved\n"
 
 
+async def test_the_copy_that_an_interrupted_move_leaves_is_listed_as_orphaned(host: Host) -> None:
+    host.mount(host.document(1))
+    moving = host.document(2, nodeAffinity=affinity(Node.from_dict({"metadata": {"name": "old"}})))
+    moving["metadata"]["uid"] = "u"
+    assert await host.restore(moving, await host.export(host.document(1))) == ""
+    volumes = compare([moving], [], {"new": inventory.volumes_on_disk(host.notes, [])})
+    assert (moving["metadata"]["name"], "Orphaned", "new") in [
+        (entry.name, entry.status, entry.node) for entry in volumes
+    ]
+
+
 async def test_an_archive_that_does_not_fit_leaves_no_volume(host: Host) -> None:
     source = host.document(1, watched=True)
     shell(host.mount(source), "head -c 24M /dev/urandom >rows")
     assert "does not fit" in await host.restore(host.document(2), await host.export(source))
     assert [path.name for path in host.parent.iterdir()] == [source["metadata"]["name"]]
+
+
+async def test_a_shared_volume_is_read_live_and_restored_as_a_directory(host: Host) -> None:
+    host.parent.mkdir()
+    mounts.mount_tmpfs(host.parent, "")
+    source, target = host.document(1), host.document(2)
+    for document in (source, target):
+        document["spec"]["hostPath"] = document["spec"].pop("local")
+    shell(host.parent, f"mkdir -m 777 {source['metadata']['name']}; echo saved >{source['metadata']['name']}/rows")
+    frames = await host.call(Start.EXPORT, source)
+    assert frames[0].volumes_ready.live_reason == "shared storage cannot be frozen"
+    assert await host.restore(target, b"".join(frame.stdout for frame in frames)) == ""
+    assert shell(Path(target["spec"]["hostPath"]["path"]), "cat rows; stat -c %a .") == "saved\n777\n"
+
+
+async def test_the_copy_of_a_very_deep_directory_is_deleted(host: Host) -> None:
+    document = host.document(1, watched=True)
+    place = host.mount(document)
+    shell(place, f"mkdir -p {'d/' * 1100}")
+    try:
+        assert await host.export(document)
+    finally:
+        shell(place, "rm -rf d")
 
 
 async def test_other_directories_of_the_host_are_not_served(host: Host, tmp_path: Path) -> None:
