@@ -129,6 +129,8 @@ def test_the_commands_of_a_page_work(reader: Reader, page: str) -> None:
         reader.station.lab_up(reader.lab, "--control", "1", "--nodes", "2")
     try:
         reader.follow(page)
-    except BaseException:  # what the page left behind must not fail the next one
+    except BaseException:
+        print(reader.station.run(STEER, "describe", "pods", "--all-namespaces").stdout)
+        # What the page left behind must not fail the next one.
         reader.station.output("sudo", STEER, "lab", "down", "--name", reader.lab)
         raise
