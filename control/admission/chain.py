@@ -1,11 +1,11 @@
 """The admission chain: small functions that each mutate a document or reject the request with a reason.
 
-A step is a pure function `(request, view) -> ApiError | None`. It may complete `request.document` in place; it reads
-nothing but its arguments. The API reads beforehand what `View` holds, in the state that the write is planned on, and lets
-the write depend on it (`store.Check`), so that no decision rests on stale state.
+A step is a function `(request, view) -> ApiError | None`. It may change `request.document` in place, and it reads
+nothing but its arguments. The API server builds the `View` from the state that the write is planned on. A create is
+committed only if its namespace is still unchanged (`store.Check`), so no object slips into a terminating namespace.
 
-`Request` is also what webhooks and policies are asked about (`control.api.webhooks`): they run after the mutating steps,
-and once more after the validating ones.
+Webhooks and policies (`control.api.webhooks`) receive the same `Request`. The mutating ones run after the mutating
+steps, and the validating ones after the validating steps.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from control.registry import Document, Resource
 from steersman.errors import ApiError, forbidden
 
 CREATE, UPDATE, DELETE, CONNECT = "CREATE", "UPDATE", "DELETE", "CONNECT"  # operations
-SERVICE_NAMESPACES: Final = ("default", "kube-system", "kube-public")  # that the cluster can't do without
+SERVICE_NAMESPACES: Final = ("default", "kube-system", "kube-public")  # these namespaces cannot be deleted
 
 
 class Kind(NamedTuple):
@@ -34,19 +34,19 @@ class Kind(NamedTuple):
 
 
 class Request(msgspec.Struct):
-    """One write, or one connection to a pod, as steps, webhooks and policies see it (Kubernetes: admission.Attributes).
+    """A write or a connection to a pod, as admission sees it. Kubernetes calls this admission.Attributes.
 
     Attributes:
-        operation: CREATE, UPDATE (also a patch or an apply to what exists), DELETE or CONNECT.
-        resource: the resource in the request's path, in the version of the path.
-        document: the object as it would be stored, decoded, with defaults and namespace; None when deleting. Of a
-            subresource with a kind of its own it is that object: a TokenRequest, PodExecOptions (see `kind`).
-        old: what is stored; None when creating.
-        subresource: "status", "scale", "binding", …; empty: the object itself.
-        dry_run: nothing will be written.
-        suffix: random letters for a name that a step makes up.
-        warnings: for the client.
-        annotations: for the audit log.
+        operation: CREATE, UPDATE, DELETE or CONNECT. A patch or an apply to an existing object is an UPDATE.
+        resource: The resource and API version in the request's path.
+        document: The decoded object, with its defaults and namespace, or None for a DELETE. Some subresources have
+            their own kind, such as TokenRequest or PodExecOptions. The document is then of that kind.
+        old: The stored object, or None for a CREATE.
+        subresource: For example "status", "scale" or "binding". Empty for the object itself.
+        dry_run: Whether the request is a dry run, which writes nothing.
+        suffix: Random letters that a step can use to generate a name.
+        warnings: Warnings to return to the client.
+        annotations: Annotations for the audit log.
     """
 
     operation: str
@@ -66,14 +66,14 @@ class Request(msgspec.Struct):
 
     @property
     def subject(self) -> Document:
-        """The object that the request is about: its new state if there is one."""
+        """The new object, or the old object for a DELETE."""
         subject = self.document if self.document is not None else self.old
         assert subject is not None
         return subject
 
     @property
     def kind(self) -> Kind:
-        """The kind of the object: the resource's, or that of a subresource with a kind of its own."""
+        """The object's kind. It differs from the resource's kind for subresources such as `scale`."""
         kind, api_version = self.subject.get("kind"), self.subject.get("apiVersion")
         if kind is None or kind == self.resource.kind or api_version is None:
             return Kind(self.resource.group, self.resource.version, self.resource.kind)
@@ -82,7 +82,7 @@ class Request(msgspec.Struct):
 
     @property
     def name(self) -> str:
-        """metadata.name; empty: the API will make one up."""
+        """The object's name. Empty if the API server has yet to generate it."""
         return str(self.subject["metadata"].get("name") or "")
 
     @property
@@ -90,29 +90,29 @@ class Request(msgspec.Struct):
         return str(self.subject["metadata"].get("namespace", "")) if self.resource.namespaced else ""
 
     def concerns(self, plural: str, group: str = "") -> bool:
-        """Whether the request is about objects of this resource."""
+        """Return whether the request is for this resource."""
         return self.resource.plural == plural and self.resource.group == group
 
     def forbidden(self, why: str) -> ApiError:
-        """The refusal of this request."""
+        """Build the Forbidden error that rejects this request."""
         name = self.name or str(self.subject["metadata"].get("generateName") or "")
         return forbidden(self.resource.plural, name, why, group=self.resource.group)
 
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """What an operator sets by flags.
+    """The admission settings that come from the server's flags.
 
-    The two tolerations say how long a pod stays bound to a node that is not ready or unreachable, unless the pod says
-    otherwise. A node that itself reports that it is not ready still looks after its pods, which mostly run on:
-    Kubernetes' 300 s. The state of an unreachable node is unknown, and only pods that may run twice are replaced:
-    waiting would cost availability.
+    `not_ready_seconds` and `unreachable_seconds` are the default tolerations: how long a pod stays bound to a node in
+    that condition. A node that reports NotReady still manages its pods, and most of them keep running, so the default
+    is Kubernetes' 300 s. The state of an unreachable node is unknown. Only pods that are safe to run twice are
+    replaced, so a long wait would just reduce availability.
     """
 
     not_ready_seconds: int = 300
     unreachable_seconds: int = 5
     pod_security: PodSecurityConfig = field(default_factory=PodSecurityConfig)
-    service_accounts: bool = False  # whether pods run as accounts that must exist, with tokens mounted
+    service_accounts: bool = False  # whether each pod needs an existing ServiceAccount and gets its token
 
 
 def _find_nothing(_kind: str, _namespace: str, _name: str) -> Mapping[str, Any] | None:
@@ -125,13 +125,13 @@ def _list_nothing(_kind: str, _namespace: str) -> Sequence[Mapping[str, Any]]:
 
 
 class View(msgspec.Struct, frozen=True):
-    """The state that the steps decide from.
+    """The cluster state that admission steps may read.
 
     Attributes:
-        namespace: the namespace of a namespaced object; None: it does not exist.
-        account: the ServiceAccount that a new pod names; None: it does not exist.
-        find: an object of a kind, by namespace and name, as this member has it.
-        objects: those of a kind in a namespace, likewise.
+        namespace: The object's Namespace, or None if it does not exist.
+        account: The ServiceAccount of a new pod, or None if it does not exist.
+        find: Looks up an object by kind, namespace and name in this member's store.
+        objects: Lists the objects of a kind in a namespace from this member's store.
     """
 
     namespace: Mapping[str, Any] | None = None
@@ -145,10 +145,10 @@ Step = Callable[[Request, View], ApiError | None]
 
 
 def run(steps: tuple[Step, ...], request: Request, view: View) -> None:
-    """Pass a request through the steps.
+    """Run the steps in order.
 
     Raises:
-        ApiError: the first refusal.
+        ApiError: A step rejected the request. The remaining steps do not run.
     """
     for step in steps:
         refusal = step(request, view)

@@ -1,7 +1,7 @@
 """Default tolerations: how long a pod stays bound to a node that is not ready or unreachable.
 
-Added to every pod that does not say so itself (a toleration of that taint, or of every taint, with effect NoExecute or
-any). Seconds: `Config`. Source: Kubernetes' DefaultTolerationSeconds.
+A pod gets a NoExecute toleration for each of the two taints, unless one of its own tolerations already covers that
+taint. The durations come from `Config`. Kubernetes' plug-in is called DefaultTolerationSeconds.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ def admit(request: Request, view: View) -> ApiError | None:
         return None
     assert request.document is not None
     spec = request.document["spec"]
-    present = spec.get("tolerations", [])
+    existing = spec.get("tolerations", [])
     added = [
         {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": seconds}
         for key, seconds in ((NOT_READY, view.config.not_ready_seconds), (UNREACHABLE, view.config.unreachable_seconds))
-        if not any(_covers(toleration, key) for toleration in present)
+        if not any(_covers(toleration, key) for toleration in existing)
     ]
     if added:
-        spec["tolerations"] = [*present, *added]
+        spec["tolerations"] = [*existing, *added]
     return None
 
 

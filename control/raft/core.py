@@ -1,29 +1,30 @@
-"""The Raft algorithm as a state machine without I/O, in the manner of etcd's raft library.
+"""The Raft algorithm as a state machine without I/O, in the style of etcd's raft library.
 
-The owner feeds it (`step` a message, `tick` the time, `propose`, `read_index`) and then takes what there is to do:
+The caller (`RaftNode`) provides input with `step`, `tick`, `propose` and `read_index`. It then performs the resulting
+work:
 
     ready = core.ready()
-    send(ready.messages)                 # at once; to the network only
+    send(ready.messages)                 # immediately
     apply(ready.committed)               # in order
-    answer(ready.reads)                  # when the state machine has applied their index
-    if ready.batch:                      # at most one is under way; ready() goes on working meanwhile
-        write and fsync(ready.batch)     # snapshot, hard state, entries: all of it or none
-        core.advance(ready.batch)        # only when it is durable
-        send(ready.batch.messages)       # only then: they promise what was just written
+    answer(ready.reads)                  # once the state machine has applied their index
+    if ready.batch:                      # one batch at a time; ready() may be called during the write
+        write and fsync(ready.batch)     # snapshot, hard state and entries, atomically
+        core.advance(ready.batch)        # only after the batch is durable
+        send(ready.batch.messages)       # only now, because they vouch for the data just written
 
-Duties of the owner: keep to that order; never `advance` a batch whose write failed (throw the core away and build
-another from the disk, as after a crash); call nothing from two threads.
+The caller must keep this order and use a single thread. If writing a batch fails, the caller must not call `advance`.
+It must discard the core and build a new one from the disk, as after a crash.
 
-What must be durable before what (paper, figure 2) is decided here, not by the owner. A vote, a request for votes and an
-acknowledgement of entries wait in `batch.messages`. A leader's Appends do not: it may send entries while it writes them
-itself (dissertation §10.2.1), because its own disk counts in the majority only after `advance`, like any other
-member's. For the same reason a candidate's vote for itself counts only once it is durable.
+The core decides which data must be durable before each message is sent (Raft paper, figure 2). Votes, vote requests and
+acknowledgements of entries wait in `batch.messages`. A leader's Append messages do not wait. The leader may send
+entries while it writes them (dissertation §10.2.1), because its own copy counts towards the majority only after
+`advance`. Likewise, a candidate's vote for itself counts only once it is durable.
 
-The module is longer than most here because the algorithm is one state machine whose invariants span elections,
-replication and reads; what can be separated (quorum, tracker, log, membership, reads) has its own module.
+Messages may be lost, duplicated, delayed and reordered. Time is counted in ticks and is used only for liveness. No
+safety property depends on clocks, not even for reads.
 
-Messages may be lost, repeated, late and out of order. Time is counted in ticks and used for liveness only: no safety
-property, reads included, depends on clocks.
+The module is long because the algorithm's invariants span elections, replication and reads. The separable parts have
+their own modules: quorum, tracker, log, membership and reads.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ from steersman.clock import Entropy
 
 logger = logging.getLogger(__name__)
 
-PROMOTE_LAG_ENTRIES = 1000  # a learner this close to the end of the log catches up faster than anyone notices
+PROMOTE_LAG_ENTRIES = 1000  # a learner with less lag catches up too quickly to delay commits noticeably
 
 
 class Role(Enum):
@@ -79,20 +80,20 @@ class Role(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CoreConfig:
-    """The core's settings; times are in ticks."""
+    """The core's settings. Times are in ticks."""
 
     name: str
     heartbeat_ticks: int = 2
-    election_ticks: int = 10  # the minimum; every wait is this plus a random part of as much again (§9.3)
+    election_ticks: int = 10  # the minimum; each timeout adds a random amount of up to the same length (§9.3)
     max_append_bytes: int = 1 << 20
     max_inflight_bytes: int = 8 << 20
     max_uncommitted_bytes: int = 64 << 20
-    max_apply_bytes: int = 4 << 20  # handed out by one ready()
+    max_apply_bytes: int = 4 << 20  # the limit on committed entries returned by one ready()
 
 
 @dataclass(frozen=True, slots=True)
 class StoredState:
-    """What a member's disk holds. A snapshot at index 0 stands for the first membership."""
+    """The state on a member's disk. A snapshot at index 0 carries the initial membership."""
 
     hard_state: HardState
     snapshot: SnapshotMeta
@@ -100,23 +101,23 @@ class StoredState:
 
 
 class ReadState(msgspec.Struct, frozen=True):
-    """The read that was asked for as `context` may go on once `index` is applied."""
+    """Permission for the read identified by `context` to proceed once `index` is applied."""
 
     context: int
     index: int
 
 
 class Batch(msgspec.Struct, frozen=True):
-    """What to write together, and the messages that promise it."""
+    """Data to write atomically, and the messages to send once it is durable."""
 
     hard_state: HardState
-    entries: tuple[Entry, ...]  # an index that the disk has already means: cut there, then append
-    snapshot: InstallSnapshot | None  # replaces everything; comes before the entries
+    entries: tuple[Entry, ...]  # if the disk already has the first index, truncate the log there before appending
+    snapshot: InstallSnapshot | None  # replaces the whole log, and is written before the entries
     messages: tuple[Message, ...]
 
 
 class Ready(msgspec.Struct, frozen=True):
-    """What there is to do now."""
+    """The work that the caller must do next."""
 
     messages: tuple[Message, ...]
     committed: tuple[Entry, ...]
@@ -125,10 +126,10 @@ class Ready(msgspec.Struct, frozen=True):
 
 
 class Core:
-    """One member's part in the algorithm."""
+    """The Raft state of one member."""
 
     def __init__(self, config: CoreConfig, stored: StoredState, entropy: Entropy, *, applied: int = 0) -> None:
-        """Begin as a follower with what the disk holds; a state machine that was kept has applied up to `applied`."""
+        """Start as a follower from the stored state. `applied` is the last index that the state machine already has."""
         self.config = config
         self.name = config.name
         self.term = stored.hard_state.term
@@ -142,56 +143,59 @@ class Core:
         self.history = changes.MembershipHistory(stored.snapshot.index, stored.snapshot.membership)
         for entry in stored.entries:
             self.history.append(entry)
-        self.progress: dict[str, Progress] = {}  # leader: every other member, and itself
-        self.transferee = ""  # leader: whom it is handing over to
-        self.term_start = 0  # leader: index of the empty entry that began its term
+        # On the leader, the replication progress of every member, including itself.
+        self.progress: dict[str, Progress] = {}
+        self.transferee = ""  # on the leader, the target of a leadership transfer
+        self.term_start = 0  # on the leader, the index of the empty entry that began its term
 
         self._entropy = entropy
         self._durable = stored.hard_state
         self._in_flight = False  # a batch is being written
-        self._restoring: InstallSnapshot | None = None  # taken in memory, not yet part of a batch
-        self._snapshot_durable = True  # no snapshot is waiting to be written or being written
-        self._now: list[Message] = []
-        self._after: list[Message] = []  # wait for the next batch
+        # A snapshot that was restored in memory but is not in a batch yet.
+        self._restoring: InstallSnapshot | None = None
+        self._snapshot_durable = True  # false while a snapshot is waiting to be written, or is being written
+        self._send_now: list[Message] = []
+        self._send_after_write: list[Message] = []  # sent once the next batch is durable
         self._votes: dict[str, bool] = {}
         self._reads = ReadQueue()
         self._reads_ready: list[ReadState] = []
         self._uncommitted_bytes = 0
-        self._elapsed = 0  # ticks since the leader was heard from, or (leader) since the quorum was checked
+        # Ticks since the last message from the leader; on the leader, since the last quorum check.
+        self._elapsed = 0
         self._heartbeat_elapsed = 0
-        # The first wait is shorter: a leader, if there is one, is heard within two heartbeats, and asking members that
-        # have heard one lately does no harm.
-        self._jitter = entropy.jitter()  # the random part of this wait
+        # The first election timeout is shorter. An existing leader is heard within two heartbeats, and a needless pre-
+        # vote does no harm, because members that have a leader ignore it.
+        self._jitter = entropy.jitter()  # the random part of the current election timeout
         self._first_wait = True
 
-    # --- what the owner may ask -------------------------------------------------------------------------------------
+    # --- public interface ---
 
     @property
     def membership(self) -> Membership:
-        """The membership in force here: the last in the log, committed or not."""
+        """The effective membership, which is the last one in the log, even if it is not committed."""
         return self.history.current
 
     @property
     def is_voter(self) -> bool:
-        """Whether this member elects and may be elected."""
+        """Whether this member can vote and be elected."""
         return self.name in self.membership.voters
 
     @property
     def has_ready(self) -> bool:
-        """Whether `ready` would return anything; cheap, and never wrongly False after something changed."""
+        """Whether `ready` has work to return. This check is cheap, and never misses pending work."""
         return bool(
-            self._now
+            self._send_now
             or self._reads_ready
             or self.log.applied < min(self.log.commit, self.log.stable)
-            or (not self._in_flight and (self._after or self._dirty))
+            or (not self._in_flight and (self._send_after_write or self._dirty))
             or (
                 self.role is Role.LEADER
-                and (self._may_begin_read_round or any(map(self._has_news, self.progress.items())))
+                and (self._may_begin_read_round or any(map(self._needs_append, self.progress.items())))
             )
         )
 
     def ready(self) -> Ready:
-        """Take everything there is to do."""
+        """Return all pending work, which the caller must then perform."""
         if self.role is Role.LEADER:
             self._begin_read_round()
             self._replicate()
@@ -200,33 +204,33 @@ class Core:
             if self._dirty:
                 batch = self._take_batch()
             else:
-                self._now += self._after
-                self._after = []
+                self._send_now += self._send_after_write
+                self._send_after_write = []
         ready = Ready(
-            tuple(self._now), self.log.take_committed(self.config.max_apply_bytes), tuple(self._reads_ready), batch
+            tuple(self._send_now), self.log.take_committed(self.config.max_apply_bytes), tuple(self._reads_ready), batch
         )
-        self._now = []
+        self._send_now = []
         self._reads_ready = []
         return ready
 
     def advance(self, batch: Batch) -> None:
-        """Everything in `batch` is durable."""
+        """Record that `batch` is durable."""
         self._in_flight = False
         self._durable = batch.hard_state
-        if self._restoring is None:  # else the next batch replaces all of this one, and writes what follows it again
+        if self._restoring is None:  # a pending snapshot supersedes this batch, and later entries are written again
             self._snapshot_durable = True
             if batch.entries:
                 last = batch.entries[-1]
                 self.log.stable_to(last.index, last.term)
         if self.role is Role.LEADER:
-            own = self.progress.get(self.name)
-            if own is not None and own.accepted(self.log.stable):
+            own_progress = self.progress.get(self.name)
+            if own_progress is not None and own_progress.accepted(self.log.stable):
                 self._maybe_commit()
         elif self.role is Role.CANDIDATE and (self._durable.term, self._durable.vote) == (self.term, self.name):
             self._count_vote(self.name, granted=True)
 
     def tick(self) -> None:
-        """Let one tick of time pass."""
+        """Advance the election and heartbeat timers by one tick."""
         self._elapsed += 1
         if self.role is Role.LEADER:
             self._heartbeat_elapsed += 1
@@ -240,14 +244,14 @@ class Core:
             if self.is_voter:
                 self._campaign_pre()
             else:
-                self.leader = ""  # it is silent: no client should be redirected to it
+                self.leader = ""  # do not redirect clients to a leader that has gone silent
 
     def propose(self, datas: Sequence[bytes], kind: EntryKind = EntryKind.COMMAND) -> int:
-        """Append entries to the leader's log; return the index of the first.
+        """Append entries to the leader's log, and return the index of the first.
 
         Raises:
-            NotLeaderError: this member does not lead, or is handing over.
-            BusyError: too many bytes wait to be committed.
+            NotLeaderError: This member is not the leader, or is transferring leadership.
+            BusyError: Too many bytes are waiting to be committed.
         """
         if self.role is not Role.LEADER:
             raise NotLeaderError(f"{self.name} is not the leader", leader=self.leader)
@@ -266,11 +270,11 @@ class Core:
         return first
 
     def change_membership(self, change: Callable[[Membership], Membership]) -> int:
-        """Append the membership that `change` makes of the present one; return its index.
+        """Propose the result of applying `change` to the current membership, and return its log index.
 
         Raises:
-            NotLeaderError: this member does not lead.
-            MembershipError: not allowed now; see `membership`.
+            NotLeaderError: This member is not the leader.
+            MembershipError: The change is not allowed now. See the module `membership`.
         """
         if self.role is not Role.LEADER:
             raise NotLeaderError(f"{self.name} is not the leader", leader=self.leader)
@@ -278,33 +282,35 @@ class Core:
             raise MembershipBusyError("the previous membership change is not committed yet: try again in a moment")
         if not self._committed_in_term:
             raise MembershipBusyError("the leader has not committed an entry of its term yet: try again in a moment")
-        after = change(self.membership)
-        for name in after.voters - self.membership.voters:
+        new_membership = change(self.membership)
+        for name in new_membership.voters - self.membership.voters:
             lag = self.log.last_index - self.progress[name].match if name in self.progress else self.log.last_index
             if lag > PROMOTE_LAG_ENTRIES:
                 raise MembershipError(
                     f"{name} is {lag} entries behind: it can be promoted when it is fewer than {PROMOTE_LAG_ENTRIES} "
                     "entries behind"
                 )
-        return self.propose([after.encode()], EntryKind.MEMBERSHIP)
+        return self.propose([new_membership.encode()], EntryKind.MEMBERSHIP)
 
     def read_index(self, context: int) -> bool:
-        """Ask for an index to read at; it comes in `Ready.reads` under `context`, or never (lost: ask again).
+        """Request an index for a linearizable read. Returns False if no leader is known.
 
-        Returns False when no leader is known.
+        The index arrives in `Ready.reads` under `context`. The request can be lost, so the caller must retry.
         """
         if self.role is Role.LEADER:
             self._reads.add(self.name, context)
             return True
         if not self.leader:
             return False
-        self._now.append(ReadIndex(self.name, self.leader, self.term, context))
+        self._send_now.append(ReadIndex(self.name, self.leader, self.term, context))
         return True
 
     def transfer(self, to: str) -> None:
-        """Hand leadership over to `to` when it has the whole log (§3.10); given up after an election time-out.
+        """Transfer leadership to `to` once it has the whole log (§3.10). The attempt ends after an election timeout.
 
-        Raises NotLeaderError and MembershipError (`to` is no other voter).
+        Raises:
+            NotLeaderError: This member is not the leader.
+            MembershipError: `to` is not one of the other voters.
         """
         if self.role is not Role.LEADER:
             raise NotLeaderError(f"{self.name} is not the leader", leader=self.leader)
@@ -316,30 +322,30 @@ class Core:
         self.transferee = to
         self._elapsed = 0
         self.progress[to].poked = True
-        self._maybe_hand_over()
+        self._maybe_finish_transfer()
 
     def campaign(self) -> None:
-        """Start an election at once, for a member that knows there is nobody to wait for."""
+        """Start an election without waiting for the timeout. Use this when no other leader can exist."""
         if self.is_voter and self.role is not Role.LEADER:
             self._campaign_pre()
 
     def resign(self) -> None:
-        """Stop leading at once and ask the most advanced voter to stand: for a leader that can no longer write."""
+        """Step down, and ask the most up-to-date voter to campaign. Use this when the leader cannot write."""
         if self.role is not Role.LEADER:
             return
         others = [(self.progress[name].match, name) for name in self.membership.voters if name != self.name]
         if others:
-            self._now.append(TimeoutNow(self.name, max(others)[1], self.term))
+            self._send_now.append(TimeoutNow(self.name, max(others)[1], self.term))
         self._become_follower(self.term, "")
 
     def compact(self, snapshot: SnapshotMeta, upto: int) -> None:
-        """A durable `snapshot` exists: entries up to `upto` (at most its index) are not needed any more."""
+        """Discard the entries up to `upto`, which the durable `snapshot` must cover."""
         self.snapshot = snapshot
         self.history.compact(snapshot.index)
         self.log.compact(upto)
 
     def report_snapshot(self, to: str, *, arrived: bool) -> None:
-        """A snapshot that this leader was asked to send has arrived, or has not."""
+        """Record whether a snapshot that this leader sent has arrived."""
         peer = self.progress.get(to)
         if peer is None or peer.state is not ProgressState.SNAPSHOT:
             return
@@ -347,28 +353,28 @@ class Core:
             peer.probe(max(peer.match, peer.snapshot_index) + 1)
         else:
             peer.probe(peer.match + 1)
-            peer.paused = True  # until it shows a sign of life: no hurry with a peer that just failed
+            peer.paused = True  # do not retry until the peer responds to a heartbeat
 
     def report_unreachable(self, to: str) -> None:
-        """Messages to `to` were dropped: Appends under way are probably lost."""
+        """Record that messages to `to` were dropped, so the Append messages in flight are probably lost."""
         peer = self.progress.get(to)
         if peer is not None and peer.state is ProgressState.REPLICATE:
             peer.probe(peer.match + 1)
-            peer.paused = True  # its next answer to a heartbeat lets it go on
+            peer.paused = True  # the peer's next heartbeat response resumes replication
 
     # --- messages -----------------------------------------------------------------------------------------------------
 
     def step(self, message: Message) -> None:
-        """Take a message from another member.
+        """Process a message from another member.
 
         Raises:
-            LostEntriesError: this member's disk has lost what it acknowledged; it must not take part any more.
+            LostEntriesError: This member's disk has lost entries that it acknowledged. The member must stop.
         """
         if message.term > self.term:
             if not self._accept_higher_term(message):
                 return
         elif message.term < self.term:
-            self._answer_lower_term(message)
+            self._reject_lower_term(message)
             return
         match message:
             case Append():
@@ -403,24 +409,24 @@ class Core:
                     self._campaign(transfer=True)
 
     def _accept_higher_term(self, message: Message) -> bool:
-        """Decide what a newer term means here; return whether the message is to be handled."""
+        """React to a message from a newer term, and return whether `step` should process it."""
         match message:
             case VoteRequest(transfer=False) if self.leader and self._elapsed < self.config.election_ticks:
-                # a leader was heard from lately: a member that did not hear it must not disrupt it (§4.2.3)
+                # The leader was heard recently. A member that cannot hear it must not disrupt it (§4.2.3).
                 return False
             case VoteRequest(pre=True) | VoteResponse(pre=True, granted=True):
-                return True  # the term is a hypothesis yet (§9.6)
+                return True  # a pre-vote's term has not started yet (§9.6)
             case Append() | Heartbeat() | InstallSnapshot():
                 self._become_follower(message.term, message.sender)
             case _:
                 self._become_follower(message.term, "")
         return True
 
-    def _answer_lower_term(self, message: Message) -> None:
+    def _reject_lower_term(self, message: Message) -> None:
         match message:
             case Append() | Heartbeat() | InstallSnapshot():
-                # A leader that was cut off does not know its term is over. With pre-vote it would not learn that any
-                # other way.
+                # Tell a formerly partitioned leader that its term is over. With pre-vote, it has no other way to find
+                # out.
                 self._send(AppendResponse(self.name, message.sender, self.term, 0, rejected=True))
             case VoteRequest():
                 self._send(VoteResponse(self.name, message.sender, self.term, granted=False, pre=message.pre))
@@ -428,7 +434,7 @@ class Core:
                 pass
 
     def _follow(self, leader: str) -> None:
-        """Handle a message from the leader of this term."""
+        """Follow the leader of the current term, and reset the election timer."""
         assert self.role is not Role.LEADER or leader == self.name, (
             f"two leaders in term {self.term}: {self.name} and {leader}"
         )
@@ -437,8 +443,8 @@ class Core:
         self._elapsed = 0
 
     def _handle_append(self, message: Append) -> None:
-        if message.prev_index < self.log.commit:  # late: what is committed is known to match
-            self._accept(message.sender, self.log.commit)
+        if message.prev_index < self.log.commit:  # a delayed message; committed entries are known to match
+            self._acknowledge(message.sender, self.log.commit)
             return
         if self.log.term(message.prev_index) != message.prev_term:
             hint = self.log.find_agreement(message.prev_index, message.prev_term)
@@ -456,13 +462,13 @@ class Core:
             return
         position = self.log.find_conflict(message.entries)
         if position is not None:
-            self._take_entries(message.entries[position:])
+            self._append_from_leader(message.entries[position:])
         last = message.prev_index + len(message.entries)
         self.log.commit_to(min(message.commit, last))
-        self._accept(message.sender, last)
+        self._acknowledge(message.sender, last)
 
-    def _take_entries(self, entries: Sequence[Entry]) -> None:
-        """Follower: make these the end of the log."""
+    def _append_from_leader(self, entries: Sequence[Entry]) -> None:
+        """Append entries to a follower's log, and first remove any entries that conflict with them."""
         if entries[0].index <= self.log.last_index:
             self.log.truncate(entries[0].index)
             self.history.truncate(entries[0].index)
@@ -471,18 +477,19 @@ class Core:
             if entry.kind is EntryKind.MEMBERSHIP:
                 self.history.append(entry)
 
-    def _accept(self, leader: str, index: int) -> None:
-        """Acknowledge entries up to `index`, now or when they are durable."""
-        answer = AppendResponse(self.name, leader, self.term, index)
-        if self._after:
-            last = self._after[-1]
+    def _acknowledge(self, leader: str, index: int) -> None:
+        """Acknowledge the entries up to `index` as soon as they are durable."""
+        response = AppendResponse(self.name, leader, self.term, index)
+        if self._send_after_write:
+            last = self._send_after_write[-1]
             if isinstance(last, AppendResponse) and not last.rejected and (last.to, last.term) == (leader, self.term):
-                self._after[-1] = answer if index > last.index else last  # one acknowledgement says it all
+                # Acknowledgements are cumulative, so keep only the highest.
+                self._send_after_write[-1] = response if index > last.index else last
                 return
         if index <= self.log.stable and self._snapshot_durable:
-            self._send(answer)
+            self._send(response)
         else:
-            self._after.append(answer)
+            self._send_after_write.append(response)
 
     def _handle_append_response(self, message: AppendResponse) -> None:
         peer = self.progress.get(message.sender)
@@ -493,14 +500,14 @@ class Core:
             retry_at = self.log.find_agreement(message.hint_index, message.hint_term) + 1
             peer.rejected(message.index, retry_at)
             return
-        news = peer.accepted(message.index)
+        advanced = peer.accepted(message.index)
         if peer.state is ProgressState.PROBE or (
             peer.state is ProgressState.SNAPSHOT and peer.match >= peer.snapshot_index
         ):
             peer.replicate()
-        if news:
+        if advanced:
             self._maybe_commit()
-            self._maybe_hand_over()
+            self._maybe_finish_transfer()
 
     def _handle_heartbeat_response(self, message: HeartbeatResponse) -> None:
         peer = self.progress.get(message.sender)
@@ -516,11 +523,12 @@ class Core:
     def _handle_snapshot(self, message: InstallSnapshot) -> None:
         meta = message.meta
         if meta.index <= self.log.commit:
-            self._accept(message.sender, self.log.commit)
+            self._acknowledge(message.sender, self.log.commit)
             return
-        if self.log.term(meta.index) == meta.term:  # the log has all of it: only the knowledge of the commit is news
+        # The log already has these entries, so only the commit index is new.
+        if self.log.term(meta.index) == meta.term:
             self.log.commit_to(meta.index)
-            self._accept(message.sender, meta.index)
+            self._acknowledge(message.sender, meta.index)
             return
         logger.info(
             "restoring a snapshot from the leader %s", fields(index=meta.index, term=meta.term, sender=message.sender)
@@ -530,15 +538,15 @@ class Core:
         self.history = changes.MembershipHistory(meta.index, meta.membership)
         self._restoring = message
         self._snapshot_durable = False
-        self._accept(message.sender, meta.index)
+        self._acknowledge(message.sender, meta.index)
 
     def _handle_vote_request(self, message: VoteRequest) -> None:
-        free = (
-            self.vote == message.sender  # asked again
+        can_vote = (
+            self.vote == message.sender  # a repeated request
             or (not self.vote and not self.leader)
             or (message.pre and message.term > self.term)
         )
-        granted = free and self.log.is_up_to_date(message.last_index, message.last_term)
+        granted = can_vote and self.log.is_up_to_date(message.last_index, message.last_term)
         term = message.term if granted else self.term
         if granted and not message.pre:
             self.vote = message.sender
@@ -548,7 +556,7 @@ class Core:
     # --- elections ----------------------------------------------------------------------------------------------------
 
     def _campaign_pre(self) -> None:
-        """Ask whether an election could be won, before disturbing anyone with a new term (§9.6)."""
+        """Run a pre-vote, so that a member that cannot win does not disrupt others with a new term (§9.6)."""
         self.role = Role.PRE_CANDIDATE
         self.leader = ""
         self._votes = {}
@@ -556,7 +564,7 @@ class Core:
         self._count_vote(self.name, granted=True)
 
     def _campaign(self, *, transfer: bool = False) -> None:
-        """Stand for election. The vote for oneself counts when it is durable: see `advance`."""
+        """Start an election. The member's own vote is counted in `advance`, once it is durable."""
         self._reset(self.term + 1)
         self.role = Role.CANDIDATE
         self.vote = self.name
@@ -569,9 +577,9 @@ class Core:
                 self.name, name, term, self.log.last_index, self.log.last_term, pre=pre, transfer=transfer
             )
             if pre:
-                self._now.append(request)
+                self._send_now.append(request)
             else:
-                self._after.append(request)
+                self._send_after_write.append(request)
 
     def _count_vote(self, voter: str, *, granted: bool) -> None:
         self._votes.setdefault(voter, granted)
@@ -598,16 +606,17 @@ class Core:
         self.role = Role.LEADER
         self.leader = self.name
         self._track_members()
-        self._heartbeat_elapsed = self.config.heartbeat_ticks  # be heard at the next tick at the latest
+        self._heartbeat_elapsed = self.config.heartbeat_ticks  # send a heartbeat at the next tick
         self.term_start = self.propose([b""], EntryKind.EMPTY)
 
     def _reset(self, term: int) -> None:
-        """Forget what belonged to the last role."""
+        """Clear the state of the previous role."""
         if term != self.term:
             assert term > self.term
             self.term = term
             self.vote = ""
-            self._after = [message for message in self._after if message.term >= term]  # promises nobody needs any more
+            # Messages of older terms are obsolete.
+            self._send_after_write = [message for message in self._send_after_write if message.term >= term]
         self.leader = ""
         self.transferee = ""
         self.progress = {}
@@ -623,17 +632,15 @@ class Core:
 
     @property
     def _timeout(self) -> int:
-        """Ticks of silence until an election, by the config as it is now: that may be stretched while one leader lasts."""
-        least = 2 * self.config.heartbeat_ticks if self._first_wait else self.config.election_ticks
-        return least + int(self._jitter * self.config.election_ticks)
+        """The election timeout in ticks. It is computed on each use, because the config can change within a term."""
+        minimum = 2 * self.config.heartbeat_ticks if self._first_wait else self.config.election_ticks
+        return minimum + int(self._jitter * self.config.election_ticks)
 
-    # --- leading ------------------------------------------------------------------------------------------------------
+    # --- replication ---
 
     @property
     def _committed_in_term(self) -> bool:
-        """Whether this leader's commit index is known to be the newest: it has committed an entry of its term
-        (§6.4).
-        """
+        """Whether this leader has committed an entry of its term. Only then is its commit index current (§6.4)."""
         return self.log.commit >= self.term_start
 
     def _append(self, entries: list[Entry]) -> None:
@@ -645,7 +652,7 @@ class Core:
                 self._track_members()
 
     def _track_members(self) -> None:
-        """Leader: follow exactly the members of the membership in force."""
+        """Make the leader's `progress` match the effective membership."""
         for name in self.membership.names:
             if name not in self.progress:
                 self.progress[name] = Progress(self.log.last_index + 1, self.config.max_inflight_bytes)
@@ -661,21 +668,24 @@ class Core:
         return peer.match if peer else 0
 
     def _maybe_commit(self) -> None:
-        """Commit what a majority holds, if it is of this term: older entries commit only with it (§5.4.2)."""
-        before = self.log.commit
+        """Commit the entries that a majority has stored.
+
+        Only an entry of the current term is committed by counting copies. Older entries are committed with it (§5.4.2).
+        """
+        old_commit = self.log.commit
         index = committed_index(self.membership.voters, self._match)
-        if index <= before or self.log.term(index) != self.term:
+        if index <= old_commit or self.log.term(index) != self.term:
             return
-        for entry in self.log.slice(before, index, self.config.max_uncommitted_bytes * 2):
+        for entry in self.log.slice(old_commit, index, self.config.max_uncommitted_bytes * 2):
             self._uncommitted_bytes -= size(entry)
         self._uncommitted_bytes = max(0, self._uncommitted_bytes)
         self.log.commit_to(index)
         if not self.is_voter and self.history.index <= index:
             logger.info("removed from the cluster: stepping down %s", fields(term=self.term))
-            self._replicate()  # a last message, so that the others need not time out to learn that it is committed
+            self._replicate()  # tell the others about the commit now, so that they need not wait for a timeout
             self._become_follower(self.term, "")
 
-    def _has_news(self, item: tuple[str, Progress]) -> bool:
+    def _needs_append(self, item: tuple[str, Progress]) -> bool:
         name, peer = item
         if name == self.name or peer.state is ProgressState.SNAPSHOT or peer.paused:
             return False
@@ -686,11 +696,9 @@ class Core:
         return (peer.next <= self.log.last_index and not peer.full) or peer.commit_sent < self.log.commit
 
     def _replicate(self) -> None:
-        """Send every peer what it may be sent: composed here and not in `propose`, so that many proposals share a
-        message.
-        """
+        """Send pending entries to each peer. This happens here, not in `propose`, so proposals share messages."""
         for item in self.progress.items():
-            while self._has_news(item):
+            while self._needs_append(item):
                 self._send_append(*item)
 
     def _send_append(self, name: str, peer: Progress) -> None:
@@ -706,25 +714,25 @@ class Core:
         peer.commit_sent = self.log.commit
         if entries or peer.state is ProgressState.PROBE:
             peer.sent(entries[-1].index if entries else previous, sum(map(size, entries)))
-        self._now.append(Append(self.name, name, self.term, previous, previous_term, entries, self.log.commit))
+        self._send_now.append(Append(self.name, name, self.term, previous, previous_term, entries, self.log.commit))
 
     def _send_snapshot(self, name: str, peer: Progress) -> None:
         if not peer.active:
-            peer.paused = True  # it would not arrive: wait for a sign of life
+            peer.paused = True  # the peer is unreachable, so wait until it responds
             return
         logger.info("sending a snapshot %s", fields(to=name, index=self.snapshot.index, next=peer.next))
         peer.install(self.snapshot.index)
-        self._now.append(InstallSnapshot(self.name, name, self.term, self.snapshot))
+        self._send_now.append(InstallSnapshot(self.name, name, self.term, self.snapshot))
 
     def _broadcast_heartbeat(self) -> None:
         self._heartbeat_elapsed = 0
         for name, peer in self.progress.items():
             if name != self.name:
                 commit = min(peer.match, self.log.commit)
-                self._now.append(Heartbeat(self.name, name, self.term, commit, self._reads.round))
+                self._send_now.append(Heartbeat(self.name, name, self.term, commit, self._reads.round))
 
     def _check_quorum(self) -> None:
-        """Stop leading when a majority was silent for an election time-out: another leader may exist (§6.2)."""
+        """Step down if a majority was silent for an election timeout, because another leader may exist (§6.2)."""
         self.transferee = ""
         if not has_majority(self.membership.voters, lambda name: name == self.name or self.progress[name].active):
             logger.warning("stepping down: lost contact with a majority of the members %s", fields(term=self.term))
@@ -733,9 +741,9 @@ class Core:
         for name, peer in self.progress.items():
             peer.active = name == self.name
 
-    def _maybe_hand_over(self) -> None:
+    def _maybe_finish_transfer(self) -> None:
         if self.transferee and self._match(self.transferee) == self.log.last_index:
-            self._now.append(TimeoutNow(self.name, self.transferee, self.term))
+            self._send_now.append(TimeoutNow(self.name, self.transferee, self.term))
 
     # --- reads --------------------------------------------------------------------------------------------------------
 
@@ -744,7 +752,7 @@ class Core:
         return bool(self._reads.waiting) and not self._reads.confirming and self._committed_in_term
 
     def _begin_read_round(self) -> None:
-        """Let all waiting reads share one confirmation of leadership (§6.4, with coalescing)."""
+        """Confirm leadership with one round of heartbeats for all waiting reads (§6.4)."""
         if self._may_begin_read_round:
             self._reads.begin(self.log.commit)
             self._broadcast_heartbeat()
@@ -760,13 +768,13 @@ class Core:
             if name == self.name:
                 self._reads_ready.append(ReadState(context, index))
             else:
-                self._now.append(ReadIndexResponse(self.name, name, self.term, context, index))
+                self._send_now.append(ReadIndexResponse(self.name, name, self.term, context, index))
 
     # --- durability ---------------------------------------------------------------------------------------------------
 
     @property
     def _dirty(self) -> bool:
-        """Whether something must be written. A newer commit index alone is not worth an fsync."""
+        """Whether the disk must be written. A newer commit index alone is not worth an fsync."""
         return (
             (self.term, self.vote) != (self._durable.term, self._durable.vote)
             or self.log.stable < self.log.last_index
@@ -775,18 +783,19 @@ class Core:
 
     def _take_batch(self) -> Batch:
         batch = Batch(
-            HardState(self.term, self.vote, self.log.commit), self.log.unstable(), self._restoring, tuple(self._after)
+            HardState(self.term, self.vote, self.log.commit),
+            self.log.unstable(),
+            self._restoring,
+            tuple(self._send_after_write),
         )
-        self._after = []
+        self._send_after_write = []
         self._restoring = None
         self._in_flight = True
         return batch
 
     def _send(self, message: Message) -> None:
-        """Send an answer: at once if the term and vote it speaks for are durable, else with the batch that makes
-        them so.
-        """
+        """Send a response now if the current term and vote are durable, or else after the next batch."""
         if (self.term, self.vote) == (self._durable.term, self._durable.vote):
-            self._now.append(message)
+            self._send_now.append(message)
         else:
-            self._after.append(message)
+            self._send_after_write.append(message)

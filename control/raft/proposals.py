@@ -1,8 +1,9 @@
-"""Proposals of this member: gathered until the next pump, then followed until they are applied.
+"""Queues this member's proposals for the Raft core, and tracks each one until its log index is applied.
 
-A proposal's fate is certain only when its index is applied: the entry there is the one proposed, or another (of another
-term), which means that it never will be. When leadership is lost before that, the proposer learns that the outcome is
-uncertain: waiting could take as long as the next leader takes to come.
+A proposal's outcome is certain only when its index is applied. If the entry at that index has the proposal's term, the
+proposal succeeded. Otherwise, a new leader has overwritten it, and it will never be applied. If this member loses
+leadership first, the proposer is told immediately that the outcome is uncertain, because electing the next leader can
+take arbitrarily long.
 """
 
 from __future__ import annotations
@@ -19,31 +20,33 @@ Outcome = asyncio.Future[object]
 
 
 class Proposals:
-    """What has been proposed here and not been answered."""
+    """The proposals of this member that have no outcome yet."""
 
     def __init__(self, clock: Clock, metrics: RaftMetrics) -> None:
-        self.term = 0  # in which those followed were proposed; 0: none are
+        self.term = 0  # the term of the tracked proposals, or 0 if there are none
         self._clock = clock
         self._metrics = metrics
-        self._count_applied = metrics.proposals.labels("applied").inc  # looked up once: every write is counted
+        # Cached, because it is called for every write.
+        self._count_applied = metrics.proposals.labels("applied").inc
         self._waiting: list[tuple[bytes, Outcome, float]] = []
-        self._followed: dict[int, tuple[int, Outcome, float]] = {}  # by index: term, outcome, when proposed
+        # Log index -> (term, outcome, time of the proposal).
+        self._tracked: dict[int, tuple[int, Outcome, float]] = {}
 
     def add(self, data: bytes, loop: asyncio.AbstractEventLoop) -> Outcome:
-        """Take a proposal for the next `offer`."""
+        """Queue a proposal for the next `offer`."""
         outcome: Outcome = loop.create_future()
         self._waiting.append((data, outcome, self._clock.monotonic()))
         return outcome
 
     def track(self, index: int, term: int, loop: asyncio.AbstractEventLoop) -> Outcome:
-        """Follow an entry that was proposed otherwise."""
+        """Track an entry that was proposed directly to the core."""
         outcome: Outcome = loop.create_future()
         self.term = term
-        self._followed[index] = (term, outcome, self._clock.monotonic())
+        self._tracked[index] = (term, outcome, self._clock.monotonic())
         return outcome
 
     def offer(self, core: Core) -> None:
-        """Hand everything that waits to the core, as one."""
+        """Propose all queued entries to the core in one call."""
         if not self._waiting:
             return
         waiting, self._waiting = self._waiting, []
@@ -57,14 +60,14 @@ class Proposals:
             return
         self.term = core.term
         for offset, (_, outcome, started) in enumerate(waiting):
-            self._followed[index + offset] = (core.term, outcome, started)
+            self._tracked[index + offset] = (core.term, outcome, started)
 
     def resolve(self, entry: Entry, result: object) -> None:
-        """An entry was applied: resolve the proposal at its index, if any."""
-        followed = self._followed.pop(entry.index, None)
-        if followed is None:
+        """Resolve the proposal, if any, at the index of an entry that was just applied."""
+        tracked = self._tracked.pop(entry.index, None)
+        if tracked is None:
             return
-        term, outcome, started = followed
+        term, outcome, started = tracked
         if outcome.done():
             return
         if term == entry.term:
@@ -76,16 +79,16 @@ class Proposals:
             outcome.set_exception(NotLeaderError("the proposal was overwritten by an entry from a new leader"))
 
     def fail(self, why: str, leader: str) -> None:
-        """Leadership is over: fail all proposals."""
+        """Fail all proposals, because this member is no longer the leader."""
         waiting, self._waiting = self._waiting, []
-        followed, self._followed = self._followed, {}
+        tracked, self._tracked = self._tracked, {}
         self.term = 0
         self._metrics.proposals.labels("refused").inc(len(waiting))
-        self._metrics.proposals.labels("uncertain").inc(len(followed))
+        self._metrics.proposals.labels("uncertain").inc(len(tracked))
         for _, outcome, _ in waiting:
             if not outcome.done():
                 outcome.set_exception(NotLeaderError(why, leader=leader))
-        for _, outcome, _ in followed.values():
+        for _, outcome, _ in tracked.values():
             if not outcome.done():
                 outcome.set_exception(
                     NotLeaderError(f"{why}: the proposal may still be committed", leader=leader, uncertain=True)

@@ -1,4 +1,4 @@
-"""Majorities: three pure functions over the voters."""
+"""Majority arithmetic for elections and commits, as pure functions of the voters."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from enum import Enum
 
 
 class VoteResult(Enum):
-    """Where an election stands."""
+    """The state of an election."""
 
     PENDING = "pending"
     WON = "won"
@@ -15,12 +15,12 @@ class VoteResult(Enum):
 
 
 def has_majority(voters: Collection[str], agrees: Callable[[str], bool]) -> bool:
-    """Whether more than half of the voters agree. Nobody voting is no majority."""
+    """Return whether more than half of the voters agree. An empty set of voters has no majority."""
     return 2 * sum(1 for name in voters if agrees(name)) > len(voters)
 
 
 def vote_result(voters: Collection[str], votes: Mapping[str, bool]) -> VoteResult:
-    """Count the answers of voters; a voter that has not answered may still go either way."""
+    """Count the votes. The election is pending while the missing votes could still decide it."""
     granted = sum(1 for name in voters if votes.get(name) is True)
     refused = sum(1 for name in voters if votes.get(name) is False)
     if 2 * granted > len(voters):
@@ -31,9 +31,9 @@ def vote_result(voters: Collection[str], votes: Mapping[str, bool]) -> VoteResul
 
 
 def committed_index(voters: Collection[str], match: Callable[[str], int]) -> int:
-    """Find the highest index that a majority of the voters holds durably (paper §5.3, §5.4).
+    """Return the highest index that a majority of the voters have stored durably (Raft paper §5.3, §5.4).
 
-    Sorted downwards, the entry at position n // 2 is held by n // 2 + 1 members.
+    With the voters' indexes in descending order, n // 2 + 1 voters have reached the index at position n // 2.
     """
     if not voters:
         return 0

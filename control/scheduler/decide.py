@@ -1,11 +1,12 @@
-"""Decide where pods go. Pure: the same nodes and pods give the same decisions.
+"""Chooses a node for each pod. The same nodes and pods always give the same decisions.
 
-Pods are taken in the order given; each is placed into the table before the next is looked at, so a batch of pods never
-overbooks a node. Filters run in order, each only about nodes that the ones before left; the reasons of all are kept.
-Of equally rated nodes the pod's uid picks one, so equal nodes fill evenly without randomness.
+Pods are scheduled in the order given. Each pod is added to the node table before the next is considered, so a batch
+never overcommits a node. Filters run in order, and a rejected node is attributed to the first filter that rejects it.
+Scores then rank the remaining nodes. A hash of the pod's UID breaks ties, so equal nodes fill evenly without
+randomness.
 
-Answers that depend on labels, taints and names of nodes alone are remembered per signature of pod until nodes change:
-the pods of one Deployment share them. Cost per pod is a few dozen NumPy operations over all nodes.
+Static filters depend only on the nodes' labels, taints and names. Their results are cached by pod signature until a
+node changes, so the pods of one Deployment share them. Each pod costs a few dozen NumPy operations over all nodes.
 """
 
 from __future__ import annotations
@@ -22,14 +23,14 @@ from control.scheduler.nodes import Marks, Mask, NodeTable, Scores
 from control.scheduler.plugin import Filter, Refusal, Score
 from control.scheduler.pod import PodInfo
 
-SIGNATURES_MAX = 512  # signatures remembered; each holds a byte per node and reason
+SIGNATURES_MAX = 512  # the size limit of the filter cache; each entry takes one byte per node and reason
 MIXER = np.uint32(2654435761)  # Knuth's multiplicative hash
-TIE = 1e-6  # ratings closer than this are equal: sums of floats
+TIE = 1e-6  # scores that differ by less than this count as equal, to absorb rounding errors
 
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """A scheduler by name: pods choose it with spec.schedulerName."""
+    """A named set of filters and scores. A pod selects a profile with spec.schedulerName."""
 
     name: str = "default-scheduler"
     filters: tuple[Filter, ...] = filters.DEFAULT
@@ -38,7 +39,7 @@ class Profile:
 
 @dataclass(frozen=True, slots=True)
 class RefusalCount:
-    """Why some nodes were refused: how many, by which filter, and the numbers behind it."""
+    """The number of nodes that one filter rejected for one reason, with details for the user."""
 
     plugin: str
     reason: str
@@ -50,7 +51,10 @@ class RefusalCount:
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """Where a pod goes: `node`, or "" with the refusals of all `nodes` there are."""
+    """The node chosen for a pod.
+
+    If no node fits, `node` is empty and `refused` gives the reasons. `nodes` is the number of nodes in the cluster.
+    """
 
     pod: PodInfo
     node: str = ""
@@ -59,13 +63,13 @@ class Decision:
 
     @property
     def plugins(self) -> frozenset[str]:
-        """The filters that must change their mind before the pod can go anywhere."""
-        return frozenset(one.plugin for one in self.refused)
+        """The names of the filters that rejected at least one node."""
+        return frozenset(refusal.plugin for refusal in self.refused)
 
 
 @dataclass(slots=True)
 class FilterCache:
-    """Remembered answers of static filters, by filter and signature; dropped when nodes change."""
+    """Caches the results of static filters by filter and pod signature, until a node changes."""
 
     generation: int = -1
     known: dict[tuple[str, bytes], Sequence[Refusal]] = field(default_factory=dict)
@@ -77,16 +81,16 @@ class FilterCache:
             self.known.clear()
             self.generation = nodes.generation
         key = (rule.name, pod.signature)
-        found = self.known.get(key)
-        if found is None:
-            found = self.known[key] = rule.refuse(pod, nodes)
-        return found
+        refusals = self.known.get(key)
+        if refusals is None:
+            refusals = self.known[key] = rule.refuse(pod, nodes)
+        return refusals
 
 
 def schedule(
     nodes: NodeTable, pods: Sequence[PodInfo], profile: Profile, filter_cache: FilterCache | None = None
 ) -> list[Decision]:
-    """Place pods one after the other; those that get a node are in `nodes` afterwards."""
+    """Schedule the pods in order, and add each pod that gets a node to the table `nodes`."""
     filter_cache = filter_cache or FilterCache()
     decisions = []
     for pod in pods:
@@ -98,21 +102,21 @@ def schedule(
 
 
 def place(nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache) -> Decision:
-    """Choose a node for one pod; changes nothing."""
-    left, found = passing(nodes, pod, profile, filter_cache)
-    candidates = np.flatnonzero(left)
+    """Choose a node for one pod, without changing the node table."""
+    feasible, rejections = passing(nodes, pod, profile, filter_cache)
+    candidates = np.flatnonzero(feasible)
     if candidates.size == 0:
-        return Decision(pod, nodes=nodes.count, refused=explained(found))
+        return Decision(pod, nodes=nodes.count, refused=explained(rejections))
     if candidates.size == 1:
         return Decision(pod, nodes.names[int(candidates[0])], nodes.count)
-    total = rate(nodes, pod, profile, left)[candidates]
+    total = rate(nodes, pod, profile, feasible)[candidates]
     best = float(total.max())
     tied = candidates[total >= best - TIE]
-    return Decision(pod, nodes.names[_chosen(nodes.marks, tied, pod)], nodes.count)
+    return Decision(pod, nodes.names[_break_tie(nodes.marks, tied, pod)], nodes.count)
 
 
-def _chosen(marks: Marks, tied: npt.NDArray[np.intp], pod: PodInfo) -> int:
-    """One of several rows that are equally good: another for each pod, and the same whatever order the nodes came in."""
+def _break_tie(marks: Marks, tied: npt.NDArray[np.intp], pod: PodInfo) -> int:
+    """Pick one of the tied rows. The choice varies by pod, and does not depend on the order of the nodes."""
     mixed = (marks[tied] ^ np.uint32(zlib.crc32(pod.uid.encode()))) * MIXER
     return int(tied[int(mixed.argmin())])
 
@@ -120,44 +124,46 @@ def _chosen(marks: Marks, tied: npt.NDArray[np.intp], pod: PodInfo) -> int:
 def passing(
     nodes: NodeTable, pod: PodInfo, profile: Profile, filter_cache: FilterCache, *, whole: bool = False
 ) -> tuple[Mask, list[tuple[Filter, Refusal, Mask]]]:
-    """The nodes that no filter refuses, and the refusals, each with what was left before it; `whole`: also those that
-    make no difference any more.
+    """Run the filters, and return the feasible nodes and the refusals.
+
+    Each refusal comes with the nodes that were still feasible before its filter ran. Filtering stops when no node is
+    left, unless `whole` is set.
     """
-    left = nodes.alive.copy()
-    found: list[tuple[Filter, Refusal, Mask]] = []
+    feasible = nodes.alive.copy()
+    rejections: list[tuple[Filter, Refusal, Mask]] = []
     for rule in profile.filters:
         refusals = filter_cache.ask(rule, pod, nodes)
         if not refusals:
             continue
-        before = left
-        left = before.copy()
+        feasible_before = feasible
+        feasible = feasible_before.copy()
         for refusal in refusals:
-            left &= ~refusal.nodes
-            found.append((rule, refusal, before))
-        if not whole and not left.any():
+            feasible &= ~refusal.nodes
+            rejections.append((rule, refusal, feasible_before))
+        if not whole and not feasible.any():
             break
-    return left, found
+    return feasible, rejections
 
 
 def rate(nodes: NodeTable, pod: PodInfo, profile: Profile, among: Mask) -> Scores:
-    """The weighted sum of all scores, per row."""
-    total, alike = np.zeros(nodes.size, np.float64), 0.0
+    """Return the weighted sum of all scores for each row of the node table."""
+    total, uniform_score = np.zeros(nodes.size, np.float64), 0.0
     for score in profile.scores:
-        rated = score.weight * score.rate(pod, nodes, among)
-        if isinstance(rated, float):
-            alike += rated
+        weighted = score.weight * score.rate(pod, nodes, among)
+        if isinstance(weighted, float):
+            uniform_score += weighted
         else:
-            total += rated
-    return total + alike
+            total += weighted
+    return total + uniform_score
 
 
-def explained(found: Sequence[tuple[Filter, Refusal, Mask]]) -> tuple[RefusalCount, ...]:
+def explained(rejections: Sequence[tuple[Filter, Refusal, Mask]]) -> tuple[RefusalCount, ...]:
     refused = []
-    for rule, refusal, before in found:
-        hit = refusal.nodes & before
-        count = int(hit.sum())
+    for rule, refusal, feasible_before in rejections:
+        rejected = refusal.nodes & feasible_before
+        count = int(rejected.sum())
         if count:
-            detail = refusal.detail(hit) if refusal.detail is not None else ""
+            detail = refusal.detail(rejected) if refusal.detail is not None else ""
             refused.append(
                 RefusalCount(rule.name, refusal.reason, count, detail, refusal.kind or refusal.reason, refusal.of_pod)
             )

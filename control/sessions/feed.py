@@ -1,21 +1,23 @@
-"""The objects that each node needs: caches shared by all sessions, and for each node the changes not yet sent to it.
+"""Decides which objects each node needs, and tracks the changes that each node has not received yet.
 
-One set of caches serves all sessions. What concerns every node (Namespaces, Nodes, Services, …) is encoded once for all
-of them (`shared`). Any other change marks, in the feeds of the nodes that it concerns, the object that changed: a pod
-in its node's, a ConfigMap or Secret in those of the nodes with pods that name it. When a session can send, its feed
-turns the marks into events by comparing the caches *then* with what was sent; so a slow node gets the newest state once
-instead of every step, and a needless mark costs nothing.
+All sessions share one set of caches. Objects that every node needs, such as Namespaces, Nodes and Services, are encoded
+once (see `shared`). Any other change *marks* the object in the feeds of the affected nodes. A pod is marked for its
+node, and a ConfigMap or Secret for the nodes whose pods refer to it.
 
-A volume claim goes to the nodes with pods that name it, and its PersistentVolume with it, and the Secrets that the
-volume's driver needs there. A VolumeAttachment goes to its node. A volume that is a directory which its node made is
-also sent to that node: it deletes the directory when the volume goes. NetworkPolicies go to the nodes of the pods that
-they select, and with them what those policies must know of other pods (`networkpolicies`).
+When a session is ready to send, its feed compares the current state of each marked object with the state that it last
+sent. A slow node therefore receives only the latest state, never a backlog, and a needless mark sends nothing.
 
-ConfigMaps and Secrets are not cached: there may be very many, of which few are named by pods. Their changes are
-followed in the member's own store, for their names only, and what is sent is read there then.
+Other kinds are routed as follows:
+- A claim goes to the nodes whose pods use it, with its PersistentVolume and the Secrets for the volume's driver.
+- A local PersistentVolume also goes to the node that hosts it, which removes the directory when the volume is deleted.
+- A VolumeAttachment goes to its node.
+- A NetworkPolicy goes to the nodes of the pods that it selects, with data about its peers (see `networkpolicies`).
 
-Within one message an agent takes in everything before it acts. Between messages, what pods need travels before the
-pods: what all nodes share first, then the node's own kind by kind, pods last.
+ConfigMaps and Secrets are not cached, because a cluster can have many that no pod uses. The feeds watch only their
+names, and read the contents from this member's store when sending.
+
+An agent processes a whole message before it acts. Across messages, a pod's dependencies arrive before the pod: first
+the shared objects, then the node's own objects kind by kind, and pods last.
 """
 
 from __future__ import annotations
@@ -58,7 +60,8 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-MESSAGE_BYTES = 1 << 20  # of documents in one message: large enough to be cheap, small enough to let heartbeats through
+# Document bytes per message; large enough to be efficient, small enough not to delay heartbeats.
+MESSAGE_BYTES = 1 << 20
 KINDS: tuple[type[Document], ...] = (  # in the order in which they are sent
     NamespaceDocument,
     NodeDocument,
@@ -70,7 +73,7 @@ KINDS: tuple[type[Document], ...] = (  # in the order in which they are sent
     SecretDocument,
     VolumeAttachmentDocument,
     ProxyHostDocument,
-    ProxyPortsDocument,  # names the hosts, which must be there then
+    ProxyPortsDocument,  # refers to the hosts, so it must come after them
     NetworkPolicyDocument,
     PodPeerDocument,
     VolumeDocument,
@@ -80,24 +83,25 @@ KINDS: tuple[type[Document], ...] = (  # in the order in which they are sent
 RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
 NAMED: Final[dict[str, type[Document]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
-REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # what a pod names, by kind
+REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # the objects that a pod refers to, by kind
     "ConfigMap": attrgetter("config_maps"),
     "Secret": attrgetter("secrets"),
     "PersistentVolumeClaim": attrgetter("claims"),
 }
-# What all nodes share costs one message to each. So in a large cluster there is a pause after each broadcast, in which
-# the next changes gather: a tenth of a second with 100 nodes. Nodes that join can wait for longer, because the
-# endpoints of their pods do not.
+# A change to a shared object costs one message per node. With more than FEW_NODES nodes, each broadcast is therefore
+# followed by a pause in which further changes accumulate. The pause is PAUSE_S per node, or 0.1 s for 100 nodes. Node
+# changes use the longer NODES_PAUSE_S, because they are less urgent than endpoints.
 FEW_NODES, PAUSE_S, NODES_PAUSE_S = 20, 0.001, 0.005
-WAKE_EVERY_S: Final = 0.004  # between every `FEW_NODES` sessions: heartbeats are answered in between
+# The delay between waking groups of FEW_NODES sessions, so that heartbeats get answered.
+WAKE_EVERY_S: Final = 0.004
 
 
 class Feeds:
-    """The caches, and the feeds of the nodes that have a session. Lives as long as this member leads."""
+    """The shared caches, and one feed per session. It exists only while this member is the leader."""
 
     def __init__(self, client: AsyncClient, store: Store, sleep: Sleep = asyncio.sleep) -> None:
         self._store = store
-        self._followers = [Follower(store, kind, self._named_changed, sleep) for kind in NAMED.values()]
+        self._followers = [Follower(store, kind, self._config_changed, sleep) for kind in NAMED.values()]
         self.pods: Cache[PodDocument] = Cache(
             client,
             PodDocument,
@@ -130,15 +134,15 @@ class Feeds:
         for kind in KINDS:
             if kind.KIND not in self._caches and kind.KIND not in (*NAMED, *PUBLISHED, PodPeerDocument.KIND):
                 self._caches[kind.KIND] = Cache(client, kind, by_pages=True)
-        self._followed = tuple(self._caches.values())
+        self._watched_caches = tuple(self._caches.values())
         self.published = {kind: Published() for kind in PUBLISHED}
-        self._caches.update(self.published)  # type: ignore[arg-type] # it reads alike
+        self._caches.update(self.published)  # type: ignore[arg-type] # Published reads like a Cache
         self._listeners: list[Changed] = []
-        self._for_all: frozenset[Mark] = frozenset()  # ConfigMaps and Secrets that every node's proxy needs
+        self._needed_everywhere: frozenset[Mark] = frozenset()  # ConfigMaps and Secrets that every node's proxy needs
         self._feeds: dict[str, set[Feed]] = {}
         self.shared = SharedState(RANK)
-        self._gathered: dict[Mark, None] = {}  # changes that all nodes are sent together
-        self._broadcast_at = 0.0  # by the event loop's clock
+        self._pending_broadcast: dict[Mark, None] = {}  # changes to shared objects that wait for the next broadcast
+        self._broadcast_at = 0.0  # the time of the last broadcast, by the event loop's clock
         self._broadcast_timer = EarliestTimer(self._broadcast)
         for name, cache in self._caches.items():
             if name not in OF_POLICIES:
@@ -148,17 +152,17 @@ class Feeds:
         )
 
     async def run(self) -> None:
-        """Follow until cancelled."""
+        """Keep the caches up to date until cancelled."""
         async with asyncio.TaskGroup() as group:
-            for cache in self._followed:
+            for cache in self._watched_caches:
                 group.create_task(cache.run())
             for follower in self._followers:
                 group.create_task(follower.run())
 
     async def synced(self) -> None:
-        """Wait until every cache shows a complete state."""
+        """Wait until every cache has loaded its initial state."""
         await asyncio.gather(
-            *(cache.synced() for cache in self._followed),
+            *(cache.synced() for cache in self._watched_caches),
             *(follower.following.wait() for follower in self._followers),
         )
 
@@ -172,7 +176,7 @@ class Feeds:
             try:
                 stored = self._store.peek(key_prefix(NAMED[kind]) + key)
             except DecryptionError:
-                return None  # what no key decrypts is as good as absent
+                return None  # treat an object that cannot be decrypted as missing
             return None if stored is None else NAMED[kind].decode(stored.value)
         if kind == PodPeerDocument.KIND:
             return self._policies.peer(key)
@@ -180,28 +184,31 @@ class Feeds:
         return self._caches[kind].get(namespace if slash else "", name)
 
     def is_newest(self, pod: PodDocument) -> bool:
-        """Whether the store has no newer state of a pod than the cache has."""
+        """Return whether the cached pod is the latest version in the store."""
         stored = self._store.peek(key_prefix(PodDocument) + pod.key)
         return stored is not None and stored.mod_revision == pod.metadata.revision
 
     def open(self, node: str, *, takes_packed: bool = False) -> Feed:
-        """A feed for a new session of a node, which has been sent nothing yet."""
+        """Create the feed for a new session, with every object that the node needs marked."""
         feed = Feed(self, node, takes_packed=takes_packed)
         self._feeds.setdefault(node, set()).add(feed)
         for pod in self.pods.by_index("node", node):
             feed.mark(self._with_references(pod))
         feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("node", node))
         feed.mark(("VolumeAttachment", attachment.name) for attachment in self.attachments.by_index("node", node))
-        feed.mark(self._for_all)
+        feed.mark(self._needed_everywhere)
         feed.mark(self._policies.marks(node))
         return feed
 
     def documents(self, kind: str) -> list[Document]:
-        """All of a kind that is cached."""
+        """Return all cached objects of a kind."""
         return self._caches[kind].list()
 
     def on_change(self, changed: Changed) -> None:
-        """Call `changed(kind, key)` when a Service, Namespace, ConfigMap or Secret changes; None: perhaps any of the kind."""
+        """Call `changed(kind, key)` when a Service, Namespace, ConfigMap or Secret changes.
+
+        A key of None means that any object of the kind may have changed.
+        """
         self._listeners.append(changed)
 
         def notify(old: Document | None, new: Document | None) -> None:
@@ -213,9 +220,9 @@ class Feeds:
             self._caches[kind].subscribe(notify)
 
     def need_everywhere(self, named: Iterable[Mark]) -> None:
-        """These ConfigMaps and Secrets, and no others, are needed by all nodes, whatever their pods name."""
-        before, self._for_all = self._for_all, frozenset(named)
-        if marks := before ^ self._for_all:
+        """Replace the set of ConfigMaps and Secrets that every node receives, regardless of its pods."""
+        previous, self._needed_everywhere = self._needed_everywhere, frozenset(named)
+        if marks := previous ^ self._needed_everywhere:
             self._mark_all(marks)
 
     def _mark_all(self, marks: Iterable[Mark]) -> None:
@@ -224,17 +231,15 @@ class Feeds:
                 feed.mark(marks)
 
     def close(self, feed: Feed) -> None:
-        held = self._feeds.get(feed.node)
-        if held is not None:
-            held.discard(feed)
-            if not held:
+        node_feeds = self._feeds.get(feed.node)
+        if node_feeds is not None:
+            node_feeds.discard(feed)
+            if not node_feeds:
                 del self._feeds[feed.node]
 
     def needed(self, kind: str, key: str, node: str) -> bool:
-        """Whether a pod of the node names this ConfigMap, Secret or claim, or the claim of this volume, or such a
-        volume this Secret, or all nodes need it.
-        """
-        if (kind, key) in self._for_all:
+        """Return whether a node needs an object, directly or through its pods, claims and volumes."""
+        if (kind, key) in self._needed_everywhere:
             return True
         if kind in OF_POLICIES:
             return self._policies.needed(kind, key, node)
@@ -265,7 +270,7 @@ class Feeds:
         def shared(old: Document | None, new: Document | None) -> None:
             if old is not None and new is not None and old.essence == new.essence:
                 return
-            self._gathered[kind, (new or old).key] = None  # type: ignore[union-attr]
+            self._pending_broadcast[kind, (new or old).key] = None  # type: ignore[union-attr]
             if len(self._feeds) <= FEW_NODES:
                 self._broadcast()
             else:
@@ -274,25 +279,23 @@ class Feeds:
         return shared
 
     def _broadcast_soon(self, pause_s: float) -> None:
-        """Broadcast the gathered changes after a pause since the last broadcast, which grows with the number of nodes;
-        at once after a quiet time.
-        """
+        """Schedule a broadcast once the pause after the previous one has passed. `pause_s` is the pause per node."""
         self._broadcast_timer.at(
             max(self._broadcast_at + len(self._feeds) * pause_s, asyncio.get_running_loop().time())
         )
 
     def _broadcast(self) -> None:
         self._broadcast_timer.cancel()
-        marks, self._gathered = self._gathered, {}
-        before = self.shared.end
+        marks, self._pending_broadcast = self._pending_broadcast, {}
+        previous_end = self.shared.end
         for mark in marks:
             try:
                 self.shared.note(mark, self.get(*mark))
             except Exception:
                 log.exception("cannot send %s %s to any node", *mark)
-        if self.shared.end == before:
+        if self.shared.end == previous_end:
             return
-        feeds = [feed for held in self._feeds.values() for feed in held]
+        feeds = [feed for node_feeds in self._feeds.values() for feed in node_feeds]
         if self.shared.remembers_many_deletions:
             self.shared.forget_deletions(min((feed.place for feed in feeds), default=self.shared.end))
         self._broadcast_at = asyncio.get_running_loop().time()
@@ -304,17 +307,17 @@ class Feeds:
         if len(feeds) > FEW_NODES:
             asyncio.get_running_loop().call_later(WAKE_EVERY_S, self._wake, feeds[FEW_NODES:])
 
-    def _named_changed(self, kind: str, key: str | None) -> None:
-        """A ConfigMap or Secret changed; None: perhaps any of them."""
+    def _config_changed(self, kind: str, key: str | None) -> None:
+        """Mark a changed ConfigMap or Secret. A key of None means that any object of the kind may have changed."""
         for changed in self._listeners:
             changed(kind, key)
-        if key is None or (kind, key) in self._for_all:
-            self._mark_all(self._for_all if key is None else ((kind, key),))
+        if key is None or (kind, key) in self._needed_everywhere:
+            self._mark_all(self._needed_everywhere if key is None else ((kind, key),))
         if key is not None:
             nodes = {pod.node_name for pod in self.pods.by_index(kind, key)}
             if kind == "Secret":
                 for volume in self.volumes.by_index("Secret", key):
-                    nodes |= self._users(volume)
+                    nodes |= self._nodes_using(volume)
             self._mark(nodes, [(kind, key)])
             return
         for node, feeds in self._feeds.items():
@@ -331,29 +334,29 @@ class Feeds:
                     feed.mark(self._with_references(pod))
 
     def _claim_changed(self, old: ClaimDocument | None, new: ClaimDocument | None) -> None:
-        present = [claim for claim in (old, new) if claim is not None]
-        marks = [("PersistentVolumeClaim", present[0].key)]
-        for claim in present:
+        versions = [claim for claim in (old, new) if claim is not None]
+        marks = [("PersistentVolumeClaim", versions[0].key)]
+        for claim in versions:
             marks += self._with_secrets(claim.volume_name)
-        self._mark({pod.node_name for pod in self.pods.by_index("PersistentVolumeClaim", present[0].key)}, marks)
+        self._mark({pod.node_name for pod in self.pods.by_index("PersistentVolumeClaim", versions[0].key)}, marks)
 
     def _volume_changed(self, old: VolumeDocument | None, new: VolumeDocument | None) -> None:
         nodes: set[str] = set()
         for volume in (old, new):
             if volume is not None:
-                nodes |= {volume.node_name, *self._users(volume)}
+                nodes |= {volume.node_name, *self._nodes_using(volume)}
         secrets = {key for volume in (old, new) if volume is not None for key in volume.secrets}
         marks = [("Secret", key) for key in secrets]
         self._mark(nodes, [*marks, ("PersistentVolume", (new or old).name)])  # type: ignore[union-attr]
 
-    def _users(self, volume: VolumeDocument) -> set[str]:
-        """The nodes with pods that name a volume's claim."""
+    def _nodes_using(self, volume: VolumeDocument) -> set[str]:
+        """Return the nodes whose pods use the volume's claim."""
         return {pod.node_name for pod in self.pods.by_index("PersistentVolumeClaim", volume.claim)}
 
     def _attachment_changed(self, old: VolumeAttachmentDocument | None, new: VolumeAttachmentDocument | None) -> None:
-        present = new or old
-        assert present is not None
-        self._mark({present.node_name}, [("VolumeAttachment", present.name)])
+        attachment = new or old
+        assert attachment is not None
+        self._mark({attachment.node_name}, [("VolumeAttachment", attachment.name)])
 
     def _mark(self, nodes: Iterable[str], marks: list[Mark]) -> None:
         for node in nodes:
@@ -371,17 +374,17 @@ class Feeds:
         return marks
 
     def _with_secrets(self, volume: str) -> list[Mark]:
-        """A volume, if there is a name, and the Secrets that it needs on its nodes."""
-        found = self.volumes.get("", volume) if volume else None
-        secrets = [("Secret", key) for key in found.secrets] if found is not None else []
+        """Return marks for a volume and the Secrets that its driver needs. An empty name gives no marks."""
+        document = self.volumes.get("", volume) if volume else None
+        secrets = [("Secret", key) for key in document.secrets] if document is not None else []
         return [*secrets, ("PersistentVolume", volume)] if volume else []
 
 
 class Feed:
-    """One session's view: what was sent, and what must be looked at again.
+    """Tracks the objects that one session has sent, and the marked objects that it must check again.
 
     Attributes:
-        place: its position in the changes that all nodes share.
+        place: The session's position in the sequence of shared changes.
     """
 
     def __init__(self, feeds: Feeds, node: str, *, takes_packed: bool) -> None:
@@ -390,20 +393,21 @@ class Feed:
         self.pending = asyncio.Event()
         self._feeds = feeds
         self._takes_packed = takes_packed
-        self._parts: deque[Part] = deque()  # of the state that all nodes share
+        self._parts: deque[Part] = deque()  # shared state that is waiting to be sent
         self._marks: dict[Mark, None] = {}
-        self._sent: dict[Mark, tuple[str, int]] = {}  # uid and essence
+        # The UID and essence (a digest of the relevant fields) last sent.
+        self._sent: dict[Mark, tuple[str, int]] = {}
         self._synced = False
 
     def mark(self, marks: Iterable[Mark]) -> None:
-        """These objects may have changed for this node."""
-        before = len(self._marks)
+        """Note that these objects may have changed for this node."""
+        previous_count = len(self._marks)
         self._marks.update(dict.fromkeys(marks))
-        if len(self._marks) != before:
+        if len(self._marks) != previous_count:
             self.pending.set()
 
     def take(self) -> node_pb2.GatewayMessage | None:
-        """The next message, or None when the node knows everything (and has been notified of that)."""
+        """Return the next message, or None if the node is up to date and has been told that it is synced."""
         self.pending.clear()
         if not self._parts:
             self._parts.extend(self._feeds.shared.after(self.place))
@@ -441,20 +445,20 @@ class Feed:
 
     def _event(self, mark: Mark) -> pb.WatchEvent | None:
         kind, key = mark
-        held = self._sent.get(mark)
+        last_sent = self._sent.get(mark)
         current = self._feeds.get(kind, key)
         if current is not None and not self._concerns(kind, key, current):
             current = None
         if current is None:
-            if held is None:
+            if last_sent is None:
                 return None
             del self._sent[mark]
-            return deleted(kind, key, held[0])
+            return deleted(kind, key, last_sent[0])
         state = (current.uid, current.essence)
-        if held == state:
+        if last_sent == state:
             return None
         self._sent[mark] = state
-        return watch_event(current, pb.WatchEvent.ADDED if held is None else pb.WatchEvent.MODIFIED)
+        return watch_event(current, pb.WatchEvent.ADDED if last_sent is None else pb.WatchEvent.MODIFIED)
 
     def _concerns(self, kind: str, key: str, current: Document) -> bool:
         if isinstance(current, PodDocument):

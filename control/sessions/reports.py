@@ -1,14 +1,13 @@
-"""Writes agents' status reports to the store. Reports from many sessions are batched into one log entry.
+"""Writes agents' status reports to the store, batching the reports of many sessions into one log entry.
 
-Reports that arrive within a few milliseconds of each other are written by one batch, and while a batch is in the log
-the next one gathers. Every write carries the uid and the revision that it builds on, taken from the caches: a pod's
-status is replaced whole except for the conditions that others write, and when somebody else wrote meanwhile it is built
-again on the newer object. A report about a pod that is gone, or about another one of the same name, is answered with an
-error and forgotten.
+Reports that arrive within a few milliseconds form one batch. The next batch accumulates while the previous one is
+committed. Each status write is based on the cached object, and carries its UID and revision as preconditions. After a
+conflict, the write is rebuilt from the newer object. A report replaces a pod's whole status, except for the conditions
+that other components own. A report about a pod that was deleted or replaced is dropped.
 
-What is written here has the authority of the control plane, so an agent chooses nothing but what is its own: the status
-of pods bound to its node, of its Node, its drivers of volumes, the size of claims that its pods use, and Events.
-Whatever else a report holds is refused, and no report can stop the writer.
+These writes have the control plane's permissions, so this module limits what an agent can change. An agent may write
+the status of its pods and its Node, its CSI drivers, the capacity of the claims that its pods use, and Events. Anything
+else is rejected, and a malformed report cannot stop the writer.
 """
 
 from __future__ import annotations
@@ -35,19 +34,19 @@ from steersman.v1 import objects_pb2 as pb
 log = logging.getLogger(__name__)
 
 WINDOW_S = 0.005  # how long the first report of a batch waits for others
-MAX_WRITES = 200  # in one batch: about 100 ms of the API's time, so that others get their turn in between
-RETRY_S = 0.1  # before writes that the log could not take are tried again
-TRANSIENT = ("ServiceUnavailable", "Timeout", "TooManyRequests")  # refusals that say nothing about the write itself
-# Attempts to build a status on an object that others changed: enough for the caches of a busy member to have the
-# change. What is given up is lost, because the agent does not send the same report twice.
-CONFLICTS = 100
-EVENT_ATTEMPTS = 5  # attempts at an event that was wrongly taken to exist, or not to
+MAX_WRITES = 200  # writes per batch; about 100 ms of API time, so that other requests run between batches
+RETRY_S = 0.1  # the delay before retrying failed writes
+TRANSIENT = ("ServiceUnavailable", "Timeout", "TooManyRequests")  # errors that are not caused by the write itself
+# The number of attempts after conflicts. It must be enough for a busy member's caches to catch up. A status that is
+# dropped is lost, because the agent does not send a report twice.
+CONFLICT_ATTEMPTS = 100
+EVENT_ATTEMPTS = 5  # attempts to write an Event, switching between create and update
 # The conditions that the agent writes.
 NODE_CONDITIONS = frozenset(
     {"Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "MeshReady", "PodNetworkProblem"}
 )
 
-# What reading a report that is malformed raises; nothing else of an agent's is run.
+# The exceptions that parsing a malformed report can raise.
 UNREADABLE = (msgspec.MsgspecError, ValueError, AttributeError, TypeError, LookupError, RecursionError)
 
 Write = pb.CreateRequest | pb.UpdateRequest | pb.DeleteRequest
@@ -55,25 +54,29 @@ Write = pb.CreateRequest | pb.UpdateRequest | pb.DeleteRequest
 
 @dataclass(slots=True, eq=False)
 class _Intent:
-    """One write of one report: `build` makes it from the newest state, or raises ApiError when it is pointless."""
+    """One write of a report.
+
+    `build` creates the request from the latest cached state. It returns None if nothing needs writing, and raises
+    ApiError if the write is obsolete or forbidden.
+    """
 
     build: Callable[[], Write | None]
-    report: _Pending
-    then: _Intent | None = None  # to be written after this one succeeded
+    report: _PendingReport
+    then: _Intent | None = None  # the write to make after this one succeeds
     attempts: int = 0
 
 
 @dataclass(slots=True)
-class _Pending:
+class _PendingReport:
     sequence: int
     acknowledge: Callable[[node_pb2.StatusAck], None]
-    left: int = 0
+    remaining: int = 0
     revision: int = 0
     errors: list[pb.Status] = field(default_factory=list)
 
 
 class StatusWriter:
-    """Writes reports. `submit` never waits; the acknowledgement comes when the writes are in the log."""
+    """Writes status reports. `submit` never blocks, and a report is acknowledged when all its writes have finished."""
 
     def __init__(
         self, client: AsyncClient, feeds: Feeds, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
@@ -82,7 +85,7 @@ class StatusWriter:
         self._feeds = feeds
         self._sleep = sleep
         self._waiting: list[_Intent] = []
-        self._written: set[str] = set()  # the pods, by uid, whose status is in the present batch
+        self._written: set[str] = set()  # UIDs of the pods whose status is in the current batch
         self._ready = asyncio.Event()
         self.drivers = NodeDrivers(client, feeds, sleep)
         self.local_volumes = LocalVolumeReports(client, feeds)
@@ -90,17 +93,19 @@ class StatusWriter:
     def submit(
         self, node: str, report: node_pb2.StatusReport, acknowledge: Callable[[node_pb2.StatusAck], None]
     ) -> None:
-        """Take in a report of a node's agent."""
-        pending = _Pending(report.sequence, acknowledge)
-        intents = [_Intent(self._pod(node, status), pending) for status in report.pods if not status.terminated]
-        intents += [self._terminated(node, status, pending) for status in report.pods if status.terminated]
+        """Queue the writes for a report from a node's agent."""
+        pending = _PendingReport(report.sequence, acknowledge)
+        intents = [
+            _Intent(self._pod_status_write(node, status), pending) for status in report.pods if not status.terminated
+        ]
+        intents += [self._pod_deletion(node, status, pending) for status in report.pods if status.terminated]
         if report.node_status_json:
-            intents.append(_Intent(self._node(node, report.node_status_json), pending))
-        intents += [_Intent(self._event(node, document), pending) for document in report.events_json]
-        intents += [_Intent(self._claim(node, claim), pending) for claim in report.grown_claims]
+            intents.append(_Intent(self._node_status_write(node, report.node_status_json), pending))
+        intents += [_Intent(self._event_write(node, document), pending) for document in report.events_json]
+        intents += [_Intent(self._claim_capacity_write(node, claim), pending) for claim in report.grown_claims]
         if report.HasField("csi_drivers"):
             self.drivers.submit(node, report.csi_drivers.drivers)
-        pending.left = len(intents)
+        pending.remaining = len(intents)
         if not intents:
             acknowledge(node_pb2.StatusAck(sequence=report.sequence))
             return
@@ -108,7 +113,7 @@ class StatusWriter:
         self._ready.set()
 
     async def run(self) -> None:
-        """Write until cancelled."""
+        """Write batches until cancelled."""
         while True:
             await self._ready.wait()
             await self._sleep(WINDOW_S)
@@ -123,18 +128,18 @@ class StatusWriter:
     async def _write(self, batch: list[_Intent]) -> None:
         writes: list[Write] = []
         written: list[_Intent] = []
-        turn = TimeSlice()
+        time_slice = TimeSlice()
         for intent in batch:
-            await turn.over()
+            await time_slice.over()
             try:
                 write = intent.build()
             except ApiError as error:
-                self._done(intent, error=error)
+                self._finish(intent, error=error)
             except UNREADABLE as error:
-                self._done(intent, error=ApiError("BadRequest", f"cannot parse the agent's report: {error}"))
+                self._finish(intent, error=ApiError("BadRequest", f"cannot parse the agent's report: {error}"))
             else:
                 if write is None:
-                    self._done(intent)
+                    self._finish(intent)
                 else:
                     writes.append(write)
                     written.append(intent)
@@ -144,37 +149,41 @@ class StatusWriter:
             results: list[WriteResult] = await self._client.batch(writes)
         except Exception as error:
             if not isinstance(error, ApiError) or error.reason not in TRANSIENT:
-                await self._write_each(written, error)
+                await self._write_halves(written, error)
                 return
-            # The log is slow or full, or another member leads by now: then this writer ends soon.
+            # The store is slow or full, or this member has lost leadership and will soon cancel this task.
             log.warning("%d status writes will be retried: %s", len(writes), error.message)
             self._waiting[:0] = written
             self._ready.set()
             await self._sleep(RETRY_S)
             return
-        again = [i for i, result in zip(written, results, strict=True) if _repeat(i, result.error)]
+        to_retry = [
+            candidate
+            for candidate, result in zip(written, results, strict=True)
+            if _should_retry(candidate, result.error)
+        ]
         for intent, result in zip(written, results, strict=True):
-            if intent not in again:
+            if intent not in to_retry:
                 revision = result.object.revision if result.object is not None else 0
-                self._done(intent, error=result.error, revision=revision)
-        if again:
-            self._waiting[:0] = again
+                self._finish(intent, error=result.error, revision=revision)
+        if to_retry:
+            self._waiting[:0] = to_retry
             self._ready.set()
-            if len(again) == len(written):
+            if len(to_retry) == len(written):
                 await self._sleep(RETRY_S)
 
-    async def _write_each(self, intents: list[_Intent], error: Exception) -> None:
-        """A batch was refused whole, because of some of its writes: the others must not fail with them."""
+    async def _write_halves(self, intents: list[_Intent], error: Exception) -> None:
+        """Retry a rejected batch in two halves, so that one bad write does not fail the others."""
         if len(intents) == 1:
             log.error("cannot write a status: %s", error, exc_info=error)
             refused = error if isinstance(error, ApiError) else ApiError("InternalError", repr(error))
-            self._done(intents[0], error=refused)
+            self._finish(intents[0], error=refused)
             return
         half = len(intents) // 2
         await self._write(intents[:half])
         await self._write(intents[half:])
 
-    def _done(self, intent: _Intent, *, error: ApiError | None = None, revision: int = 0) -> None:
+    def _finish(self, intent: _Intent, *, error: ApiError | None = None, revision: int = 0) -> None:
         report = intent.report
         report.revision = max(report.revision, revision)
         if error is not None and not (error.reason == "NotFound" and intent.then is None):
@@ -183,40 +192,58 @@ class StatusWriter:
             self._waiting.append(intent.then)
             self._ready.set()
             return
-        report.left -= 1
-        if report.left == 0:
+        report.remaining -= 1
+        if report.remaining == 0:
             report.acknowledge(
                 node_pb2.StatusAck(sequence=report.sequence, revision=report.revision, errors=report.errors)
             )
 
-    # --- what is written ---
+    # --- building the writes ---
 
-    def _held(self, node: str, status: node_pb2.PodStatus) -> PodDocument:
-        """The pod as the cache shows it. Raises ApiError when the report is about none, or about another."""
-        held = self._feeds.pods.get(status.namespace, status.name)
-        if held is None:
+    def _reported_pod(self, node: str, status: node_pb2.PodStatus) -> PodDocument:
+        """Return the cached pod. Raises ApiError if it is missing, has another UID, or is bound to another node."""
+        pod = self._feeds.pods.get(status.namespace, status.name)
+        if pod is None:
             raise not_found("pods", status.name)
-        if held.uid != status.uid:
-            raise conflict("pods", status.name, f"the report is for uid {status.uid}, but the pod has uid {held.uid}")
-        if held.node_name != node:
-            raise conflict("pods", status.name, f'the pod is bound to node "{held.node_name}", not to "{node}"')
-        return held
+        if pod.uid != status.uid:
+            raise conflict("pods", status.name, f"the report is for uid {status.uid}, but the pod has uid {pod.uid}")
+        if pod.node_name != node:
+            raise conflict("pods", status.name, f'the pod is bound to node "{pod.node_name}", not to "{node}"')
+        return pod
 
-    def _pod(self, node: str, status: node_pb2.PodStatus) -> Callable[[], Write | None]:
+    def _pod_status_write(self, node: str, status: node_pb2.PodStatus) -> Callable[[], Write | None]:
         def build() -> Write | None:
-            held = self._held(node, status)
-            body: dict[str, Any] = msgspec.json.decode(held.raw)
+            pod = self._reported_pod(node, status)
+            body: dict[str, Any] = msgspec.json.decode(pod.raw)
             reported: dict[str, Any] = msgspec.json.decode(status.status_json)
-            before = body.get("status") or {}
-            foreign = [c for c in before.get("conditions") or () if c.get("type") not in AGENT_CONDITIONS]
-            own = [c for c in reported.get("conditions") or () if c.get("type") in AGENT_CONDITIONS]
-            evicted = [c for c in reported.get("conditions") or () if c.get("reason") == "TerminationByKubelet"]
-            if evicted and evicted[0].get("type") == "DisruptionTarget":  # Jobs' pod failure policies match on it
-                foreign = [*(c for c in foreign if c.get("type") != "DisruptionTarget"), evicted[0]]
+            old_status = body.get("status") or {}
+            foreign = [
+                condition
+                for condition in old_status.get("conditions") or ()
+                if condition.get("type") not in AGENT_CONDITIONS
+            ]
+            own = [
+                condition for condition in reported.get("conditions") or () if condition.get("type") in AGENT_CONDITIONS
+            ]
+            evicted = [
+                condition
+                for condition in reported.get("conditions") or ()
+                if condition.get("reason") == "TerminationByKubelet"
+            ]
+            # Jobs' pod failure policies need this condition.
+            if evicted and evicted[0].get("type") == "DisruptionTarget":
+                foreign = [
+                    *(condition for condition in foreign if condition.get("type") != "DisruptionTarget"),
+                    evicted[0],
+                ]
             body["status"] = {**reported, "conditions": [*own, *foreign]}
-            if held.uid not in self._written and _same(body["status"], before) and self._feeds.is_newest(held):
-                return None  # agents report all pods again to a new leader
-            self._written.add(held.uid)
+            if (
+                pod.uid not in self._written
+                and _matches_stored(body["status"], old_status)
+                and self._feeds.is_newest(pod)
+            ):
+                return None  # unchanged; agents report all their pods again to each new leader
+            self._written.add(pod.uid)
             return pb.UpdateRequest(
                 object=pb.Object(json=msgspec.json.encode(body)),
                 subresource="status",
@@ -225,73 +252,73 @@ class StatusWriter:
 
         return build
 
-    def _terminated(self, node: str, status: node_pb2.PodStatus, pending: _Pending) -> _Intent:
-        """Nothing is left of a pod on its node: a deleted one may go, its last status first when finalizers hold it."""
+    def _pod_deletion(self, node: str, status: node_pb2.PodStatus, pending: _PendingReport) -> _Intent:
+        """Delete a pod that its node has cleaned up. If finalizers will keep the pod, write its final status first."""
 
         def remove() -> Write:
-            self._held(node, status)
+            self._reported_pod(node, status)
             request = self._client.delete_request(
                 Pod, status.name, status.namespace, grace=0, uid=status.uid, cause=status.observed_revision
             )
             request.options.CopyFrom(_options(node, status.observed_revision))
             return request
 
-        held = self._feeds.pods.get(status.namespace, status.name)
+        pod = self._feeds.pods.get(status.namespace, status.name)
         deletion = _Intent(remove, pending)
-        if held is not None and held.metadata.finalizers:
-            return _Intent(self._pod(node, status), pending, then=deletion)
+        if pod is not None and pod.metadata.finalizers:
+            return _Intent(self._pod_status_write(node, status), pending, then=deletion)
         return deletion
 
-    def _node(self, node: str, status_json: bytes) -> Callable[[], Write | None]:
+    def _node_status_write(self, node: str, status_json: bytes) -> Callable[[], Write | None]:
         def build() -> Write | None:
-            held = self._feeds.nodes.get("", node)
-            if held is None:
+            cached_node = self._feeds.nodes.get("", node)
+            if cached_node is None:
                 raise not_found("nodes", node)
-            return node_status_request(node, held, status_json)
+            return node_status_request(node, cached_node, status_json)
 
         return build
 
-    def _claim(self, node: str, claim: node_pb2.GrownClaim) -> Callable[[], Write | None]:
-        """The size of a claim whose volume grew on a node that has pods with it."""
+    def _claim_capacity_write(self, node: str, claim: node_pb2.GrownClaim) -> Callable[[], Write | None]:
+        """Build the update of a claim's capacity, after a node that uses the claim has expanded its volume."""
 
         def build() -> Write:
-            held = self._feeds.claims.get(claim.namespace, claim.name)
-            if held is None or held.uid != claim.uid:
+            cached_claim = self._feeds.claims.get(claim.namespace, claim.name)
+            if cached_claim is None or cached_claim.uid != claim.uid:
                 raise not_found("persistentvolumeclaims", claim.name)
-            if not self._feeds.needed("PersistentVolumeClaim", held.key, node):
+            if not self._feeds.needed("PersistentVolumeClaim", cached_claim.key, node):
                 raise forbidden("persistentvolumeclaims", claim.name, f'no pod on node "{node}" uses this claim')
-            body = msgspec.json.encode(expanded_claim(held, claim.capacity))
+            body = msgspec.json.encode(expanded_claim(cached_claim, claim.capacity))
             return pb.UpdateRequest(object=pb.Object(json=body), subresource="status", options=_options(node, 0))
 
         return build
 
-    def _event(self, node: str, document: bytes) -> _EventWrite:
+    def _event_write(self, node: str, document: bytes) -> _EventWrite:
         return _EventWrite(self._client, node, document)
 
 
-def _same(reported: Any, stored: Any) -> bool:
-    """Whether two values are the same, except for fields that are null or `{}` in the store because they were never set."""
+def _matches_stored(reported: Any, stored: Any) -> bool:
+    """Compare a reported value with a stored value, ignoring unreported fields that are stored as null or `{}`."""
     if reported == stored:
         return True
     if isinstance(reported, dict) and isinstance(stored, dict):
-        unsaid = (stored[name] for name in stored.keys() - reported.keys())
-        return all(value in (None, {}) for value in unsaid) and all(
-            _same(value, stored.get(name)) for name, value in reported.items()
+        unreported = (stored[name] for name in stored.keys() - reported.keys())
+        return all(value in (None, {}) for value in unreported) and all(
+            _matches_stored(value, stored.get(name)) for name, value in reported.items()
         )
     if isinstance(reported, list) and isinstance(stored, list):
-        return len(reported) == len(stored) and all(map(_same, reported, stored))
+        return len(reported) == len(stored) and all(map(_matches_stored, reported, stored))
     return False
 
 
-def _repeat(intent: _Intent, problem: ApiError | None) -> bool:
-    """Whether a refused write is to be built again on the newer state."""
+def _should_retry(intent: _Intent, problem: ApiError | None) -> bool:
+    """Return whether a failed write should be rebuilt and retried, and count the attempt."""
     if problem is None:
         return False
     if problem.reason in TRANSIENT:
-        return True  # the agent counts on an acknowledgement: it does not send the same report twice
+        return True  # keep trying, because the agent does not send a report twice
     intent.attempts += 1
     if problem.reason == "Conflict":
-        return intent.attempts <= CONFLICTS
+        return intent.attempts <= CONFLICT_ATTEMPTS
     if isinstance(intent.build, _EventWrite) and problem.reason in ("AlreadyExists", "NotFound"):
         intent.build.exists = problem.reason == "AlreadyExists"
         return intent.attempts <= EVENT_ATTEMPTS
@@ -307,7 +334,7 @@ _kind = msgspec.json.Decoder(_Kind)
 
 
 class _EventWrite:
-    """An Event: created when it is new, replaced (with its higher count) when it was reported before."""
+    """Builds the write for an Event: a create the first time, and an update with the higher count after that."""
 
     def __init__(self, client: AsyncClient, node: str, document: bytes) -> None:
         self._client = client
@@ -339,22 +366,22 @@ def _options(node: str, observed: int) -> pb.WriteOptions:
     )
 
 
-def node_status_request(node: str, held: NodeDocument, status_json: bytes) -> pb.UpdateRequest | None:
-    """The write that makes a node's status what its agent says; None when it is that already.
+def node_status_request(node: str, cached_node: NodeDocument, status_json: bytes) -> pb.UpdateRequest | None:
+    """Build the update of a Node's status from its agent's report, or return None if nothing has changed.
 
-    Conditions of others are kept, and resources that others advertise: those with a domain in their name.
+    Conditions that other components own are kept. So are extended resources, which have a domain in their name.
     """
     reported: dict[str, Any] = msgspec.json.decode(status_json)
-    body: dict[str, Any] = msgspec.json.decode(held.raw)
+    body: dict[str, Any] = msgspec.json.decode(cached_node.raw)
     old: dict[str, Any] = body.get("status") or {}
-    foreign = [c for c in old.get("conditions") or () if c.get("type") not in NODE_CONDITIONS]
-    own = [c for c in reported.get("conditions") or () if c.get("type") in NODE_CONDITIONS]
+    foreign = [condition for condition in old.get("conditions") or () if condition.get("type") not in NODE_CONDITIONS]
+    own = [condition for condition in reported.get("conditions") or () if condition.get("type") in NODE_CONDITIONS]
     for name in {"capacity", "allocatable"} & reported.keys():
         advertised = {resource: amount for resource, amount in (old.get(name) or {}).items() if "/" in resource}
         reported[name] = {**advertised, **reported[name]}
     body["status"] = {**old, **reported, "conditions": [*own, *foreign]}
     if not body["status"].get("volumesInUse"):
-        body["status"].pop("volumesInUse", None)  # as it is stored
+        body["status"].pop("volumesInUse", None)  # the store omits an empty list
     if _without_heartbeat_times(body["status"]) == _without_heartbeat_times(old):
         return None
     return pb.UpdateRequest(
@@ -363,6 +390,9 @@ def node_status_request(node: str, held: NodeDocument, status_json: bytes) -> pb
 
 
 def _without_heartbeat_times(status: dict[str, Any]) -> dict[str, Any]:
-    """A node status without the times at which it was observed."""
-    conditions = [{k: v for k, v in c.items() if k != "lastHeartbeatTime"} for c in status.get("conditions") or ()]
-    return {**status, "conditions": sorted(conditions, key=lambda c: str(c.get("type")))}
+    """Return a node status without its conditions' lastHeartbeatTime, for comparison."""
+    conditions = [
+        {key: value for key, value in condition.items() if key != "lastHeartbeatTime"}
+        for condition in status.get("conditions") or ()
+    ]
+    return {**status, "conditions": sorted(conditions, key=lambda condition: str(condition.get("type")))}

@@ -1,12 +1,12 @@
-"""Group commit: concurrent transactions share entries of the log.
+"""Group commit: concurrent transactions share one Raft log entry, and therefore one fsync.
 
-What is submitted in one turn of the event loop goes into one proposal. While a proposal is under way, later
-transactions are gathered. They are proposed when it ends, or earlier when they fill a group (then up to `MAX_IN_FLIGHT`
-proposals are under way). So a single client's write is proposed at once, and a thousand clients' writes cost a few
-proposals. Order is kept: proposals carry transactions in the order they were submitted.
+Transactions that are submitted in the same turn of the event loop form one proposal. While that proposal is in flight,
+later transactions wait. They are proposed when it finishes, or as soon as they fill a group, up to `MAX_IN_FLIGHT`
+proposals at a time. A single client's write is therefore proposed immediately, and a thousand concurrent writes need
+only a few proposals. Transactions are proposed in the order of their submission.
 
-Failure. A proposal that fails, fails every call in it with the same error. A call whose caller went away is proposed
-all the same when it was submitted: its outcome was uncertain to the caller anyway.
+If a proposal fails, every call in it fails with the same error. A submitted transaction is proposed even if its caller
+is cancelled, because a cancelled caller cannot rely on either outcome.
 """
 
 from __future__ import annotations
@@ -20,21 +20,22 @@ from typing import Any
 from control.store.commands import weight
 from control.store.interface import StoreError, Txn, TxnResult
 
-GROUP_BYTES = 1 << 20  # per proposal: one fsync of this size takes a few ms; larger ones delay everyone behind
-# What is worth a proposal while another is under way. A proposal costs the members about 1.5 ms of processor time
-# together, most of it for messages: with 64 clients, waiting for more writes saved a third of the time per write, and
-# small groups no latency.
+GROUP_BYTES = 1 << 20  # the limit per proposal; its fsync takes a few ms, and a larger one would delay later writes
+# A group of this size is proposed even while another proposal is in flight. Each proposal costs the members about 1.5
+# ms of CPU time in total, mostly for messages. With 64 clients, waiting for larger groups saved a third of the time per
+# write, and smaller groups did not reduce latency.
 FULL_GROUP_BYTES = 64 << 10
-# Turns of the event loop between the end of a proposal and the next: the answers go out and the next writes come in
-# meanwhile. An idle loop takes them in microseconds, a busy one has other work to do in them anyway.
+# Turns of the event loop between the end of one proposal and the start of the next. During these turns, responses go
+# out and new writes arrive. On an idle loop, they take only microseconds.
 GATHERING_TURNS = 5
-MAX_IN_FLIGHT = 4  # proposals under way: the log replicates and syncs them in a pipeline, more only shrink the groups
+MAX_IN_FLIGHT = 4  # Raft pipelines this many proposals; a higher limit would only make the groups smaller
 
-Propose = Callable[[tuple[Txn, ...]], asyncio.Future[Any]]  # of the list of their results; may raise, too
+# The future's result is a list with one result per transaction; the call itself may raise.
+Propose = Callable[[tuple[Txn, ...]], asyncio.Future[Any]]
 
 
 class _Part:
-    """Transactions of one call that stay together."""
+    """Transactions of one `submit` call that go into the same proposal."""
 
     __slots__ = ("future", "size", "txns")
 
@@ -45,18 +46,18 @@ class _Part:
 
 
 class GroupCommit:
-    """Gathers transactions and gives them to `propose` in groups."""
+    """Collects transactions and passes them to `propose` in groups."""
 
     def __init__(self, propose: Propose) -> None:
         self._propose = propose
         self._waiting: deque[_Part] = deque()
         self._waiting_bytes = 0
-        self._under_way = 0  # proposals under way
+        self._in_flight = 0  # the number of unfinished proposals
         self._scheduled = False
         self._closed: StoreError | None = None
 
     async def submit(self, txns: Sequence[Txn]) -> list[TxnResult]:
-        """Have the transactions proposed, in one entry when they fit; return their results in order."""
+        """Propose the transactions, in one log entry if they fit, and return their results in order."""
         if self._closed is not None:
             raise self._closed
         loop = asyncio.get_running_loop()
@@ -68,20 +69,20 @@ class GroupCommit:
             return await part.future
         parts: list[_Part] = []
         first = size = 0
-        for at, txn in enumerate(txns):
-            more = weight(txn)
-            if at > first and size + more > GROUP_BYTES:
-                parts.append(_Part(txns[first:at], size, loop.create_future()))
-                first, size = at, 0
-            size += more
-            self._waiting_bytes += more
+        for offset, txn in enumerate(txns):
+            txn_size = weight(txn)
+            if offset > first and size + txn_size > GROUP_BYTES:
+                parts.append(_Part(txns[first:offset], size, loop.create_future()))
+                first, size = offset, 0
+            size += txn_size
+            self._waiting_bytes += txn_size
         parts.append(_Part(txns[first:], size, loop.create_future()))
         self._waiting.extend(parts)
         self._schedule(0)
         return [result for part in await asyncio.gather(*(part.future for part in parts)) for result in part]
 
     def close(self, error: StoreError) -> None:
-        """Refuse what waits and what comes; what is under way ends by itself."""
+        """Fail all waiting and future transactions with `error`. Proposals in flight finish normally."""
         self._closed = error
         while self._waiting:
             part = self._waiting.popleft()
@@ -89,7 +90,7 @@ class GroupCommit:
                 part.future.set_exception(error)
 
     def _schedule(self, turns: int) -> None:
-        """Propose after this many turns of the loop, unless that is about to happen."""
+        """Propose after `turns` turns of the event loop, unless a proposal is already scheduled."""
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_soon(self._gather, turns)
@@ -116,7 +117,7 @@ class GroupCommit:
             self._propose_group(group)
 
     def _may_propose(self) -> bool:
-        return not self._under_way or (self._under_way < MAX_IN_FLIGHT and self._is_full)
+        return not self._in_flight or (self._in_flight < MAX_IN_FLIGHT and self._is_full)
 
     def _propose_group(self, group: list[_Part]) -> None:
         try:
@@ -124,11 +125,11 @@ class GroupCommit:
         except Exception as error:
             _fail(group, error)
         else:
-            self._under_way += 1
+            self._in_flight += 1
             proposal.add_done_callback(partial(self._finished, group))
 
     def _finished(self, group: list[_Part], proposal: asyncio.Future[Any]) -> None:
-        self._under_way -= 1
+        self._in_flight -= 1
         if self._waiting:
             self._schedule(GATHERING_TURNS)
         error = proposal.exception()
@@ -136,11 +137,11 @@ class GroupCommit:
             _fail(group, error)
             return
         results: list[TxnResult] = proposal.result()
-        at = 0
+        offset = 0
         for part in group:
             if not part.future.done():
-                part.future.set_result(results[at : at + len(part.txns)])
-            at += len(part.txns)
+                part.future.set_result(results[offset : offset + len(part.txns)])
+            offset += len(part.txns)
 
 
 def _fail(group: list[_Part], error: BaseException) -> None:

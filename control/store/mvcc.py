@@ -1,22 +1,24 @@
-"""The store's state machine: transactions in, revisions out; pure and synchronous.
+"""The store's state machine: a multi-version key-value map. It is deterministic and does no I/O.
 
-Mechanism. One counter, the revision, is raised by every transaction that changes something. A write makes a `Version`
-that points to the one it replaced, so that a key is a chain from its newest version back; a removal is a version too (a
-tombstone). `_changes[_head + i]` holds the versions of revision `compacted + 1 + i`, so the changes after any revision
-are found by an index into a list. (On etcd, revisions that changed nothing here have empty places.) Live keys and keys
-that only history knows are in two sorted sets, so a read of the present never meets the past.
+Every transaction that changes something increments one counter, the revision. A write creates a `Version` that points
+to the version that it replaces, so each key is a chain from its latest version backwards. A deletion is also a version,
+called a tombstone.
 
-History is kept to a budget of age, number and bytes. Forgetting a revision cuts what its versions replaced out of their
-chains and drops its tombstones, which costs O(1) a write. The newest revision is never forgotten.
+`_changes[_head + i]` holds the versions of revision `compacted + 1 + i`, so finding the changes after a revision takes
+one list index. (With an external etcd, revisions that changed none of our keys have empty slots.) Live keys and deleted
+keys are in separate sorted sets, so the history does not slow down reads of the current state.
+
+A `Budget` limits the history by age, number of revisions and bytes. Compacting a revision unlinks the versions that it
+replaced and drops its tombstones, at a cost of O(1) per write. The latest revision is never compacted.
 
 Invariants:
-- The state is a function of the commands applied: time comes from the commands, and never runs backwards.
-- Reads at any revision in (compacted, revision] give exactly what a read gave when that revision was the newest.
-- Readers share versions, so these never change, with two exceptions: the link to what a version replaced is cut when
-  that is forgotten, and a value that could not be decrypted gets its plaintext when the key comes.
+- The state depends only on the commands applied. Time comes from the commands, and never runs backwards.
+- A read at any revision in (compacted, revision] returns what a read returned when that revision was the latest.
+- Readers share versions, so versions are immutable, with two exceptions. Compaction clears the `previous` link, and a
+  value that could not be decrypted is replaced by its plaintext when the encryption key arrives.
 
-Failure. A snapshot is checked chunk by chunk and as a whole before the state is replaced: a damaged one leaves it as
-it was and raises `SnapshotDamagedError`.
+`restore` verifies each chunk of a snapshot, and the snapshot as a whole, before it replaces the state. A damaged
+snapshot raises `SnapshotDamagedError` and leaves the state unchanged.
 """
 
 from __future__ import annotations
@@ -46,65 +48,66 @@ from control.store.interface import (
 from control.store.keys import SortedKeys
 
 MIB = 1 << 20
-# What a version costs beside its key and value: structs, tuple, dictionary and list slots (measured).
+# The measured memory overhead of a version, in addition to its key and value.
 VERSION_BYTES = 400
-# forgotten slots at the head of the list of changes before they are cut off: amortises moving the rest
+# Compacted slots at the start of `_changes` are removed in bulk, above this count, to amortise moving the rest.
 TRIM_THRESHOLD = 4096
 
 
-Encrypt = Callable[[str, bytes], bytes]  # key, value -> what is written
-Decrypt = Callable[[str, bytes, int], bytes]  # key, what was written, revision of the write -> value
+Encrypt = Callable[[str, bytes], bytes]  # (key, plaintext) -> stored value
+Decrypt = Callable[[str, bytes, int], bytes]  # (key, stored value, revision of the write) -> plaintext
 
 
 class Version(msgspec.Struct, gc=False):
-    """A key's state from one revision on, and how it came about."""
+    """The state of a key from one revision on, with the cause of the change."""
 
-    kv: KeyValue  # of a tombstone: value is what watchers are sent, b"" for nothing
+    kv: KeyValue  # in a tombstone, the value is the final state for watchers, or b""
     deleted: bool
     cause: Cause
-    time: int  # milliseconds since the epoch, as the proposing member's clock said
-    previous: Version | None  # what it replaced; None also when that is forgotten
+    time: int  # milliseconds since the epoch, by the clock of the proposing member
+    previous: Version | None  # the replaced version; None for a new key, or after compaction
 
 
 class Budget(msgspec.Struct, frozen=True):
-    """How much history is kept; whichever is exceeded first counts. Members should agree, or they remember
-    differently far back.
+    """Limits on the history. Revisions are compacted as soon as any limit is exceeded.
+
+    All members should use the same budget. Otherwise, their histories have different lengths.
     """
 
-    age_s: float = 3600.0  # an hour of `--at` and `why`; watchers come back after seconds
-    changes: int = 200_000  # bounds the time that a watcher may take to catch up
-    bytes: int = 64 * MIB  # of replaced values: half of a member's memory goal
+    age_s: float = 3600.0  # how far back `--at` and `steer why` can look; watchers need only seconds
+    changes: int = 200_000  # bounds the time that a watcher needs to catch up
+    bytes: int = 64 * MIB  # the size of replaced values; half of a member's memory target
 
 
 class Mvcc:
-    """Keys, their revisions, and nothing else. Not thread-safe, except for what `snapshot` returns."""
+    """Keys and their history. Not thread-safe, except for the iterator that `snapshot` returns."""
 
     def __init__(self, budget: Budget | None = None) -> None:
         self.budget = budget or Budget()
-        self.revision = 0  # the newest
-        self.compacted = 0  # revisions up to and including this one are forgotten
-        self.time = 0  # newest time of a command, ms
-        self.live_bytes = 0  # keys and values of live keys
-        self.history_bytes = 0  # what would be free if history were forgotten
-        self.conflicts = 0  # transactions refused since this process started
-        self._latest: dict[str, Version] = {}  # newest version by key, tombstones that history still needs included
+        self.revision = 0  # the latest revision
+        self.compacted = 0  # revisions up to and including this one are compacted
+        self.time = 0  # the latest time of any command, in ms
+        self.live_bytes = 0  # the size of all live keys and their values
+        self.history_bytes = 0  # the memory that compacting all history would free
+        self.conflicts = 0  # transactions with a failed precondition since this process started
+        self._latest: dict[str, Version] = {}  # the latest version of each key, including uncompacted tombstones
         self._live = SortedKeys()
-        self._dead = SortedKeys()  # keys whose newest version is a tombstone
-        self._cause = Cause()  # of the last write
+        self._dead = SortedKeys()  # keys whose latest version is a tombstone
+        self._cause = Cause()  # the cause of the last write
         self._changes: list[tuple[Version, ...]] = []
-        self._head = 0  # slots at the start of _changes that are forgotten
+        self._head = 0  # the number of compacted slots at the start of _changes
 
     def __len__(self) -> int:
         return len(self._live)
 
     def keys(self, prefix: str = "") -> Iterator[str]:
-        """The live keys under a prefix, in order."""
+        """Iterate over the live keys under a prefix, in order."""
         return self._live.under(prefix)
 
     # Writing
 
     def apply(self, txn: Txn, time: int) -> TxnResult:
-        """Apply a transaction that `validate` accepts, at `time` (ms since the epoch), whole or not at all."""
+        """Apply a transaction atomically at `time` (ms since the epoch). It must have passed `validate`."""
         latest = self._latest
         for op in txn.ops:
             if op.expect is None:
@@ -136,7 +139,7 @@ class Mvcc:
             return Committed(self.revision, ())
         self.revision = revision
         self._changes.append(tuple(changed))
-        self._forget()
+        self._compact_to_budget()
         return Committed(revision, tuple(values))
 
     def _put(self, op: Put, revision: int, digits: bytes, cause: Cause) -> Version:
@@ -148,7 +151,7 @@ class Mvcc:
             self._live.add(key)
             if old is not None:
                 self._dead.discard(key)
-                key = old.kv.key  # one string per key, however often it is written
+                key = old.kv.key  # all versions of a key share one string
         else:
             created = old.kv.create_revision
             key = old.kv.key
@@ -174,10 +177,10 @@ class Mvcc:
         self.history_bytes += _size(old.kv) + _size(version.kv) + 2 * VERSION_BYTES
         return version
 
-    # Forgetting
+    # Compaction
 
-    def _forget(self) -> None:
-        """Forget the oldest revisions until the budget holds; the newest stays."""
+    def _compact_to_budget(self) -> None:
+        """Compact the oldest revisions until the history fits the budget. The latest revision is kept."""
         budget = self.budget
         horizon = self.time - int(budget.age_s * 1000)
         while self.revision - self.compacted > 1 and (
@@ -185,18 +188,18 @@ class Mvcc:
             or self.history_bytes > budget.bytes
             or self._expired(horizon)
         ):
-            self._forget_oldest()
+            self._compact_oldest()
 
     def _expired(self, horizon: int) -> bool:
-        """Whether the oldest revision kept is from before `horizon` (ms since the epoch)."""
+        """Return whether the oldest revision is older than `horizon` (ms since the epoch)."""
         return self._changes[self._head][0].time < horizon
 
     def compact(self, revision: int) -> None:
-        """Forget revisions up to and including `revision`, but never the newest."""
+        """Compact all revisions up to and including `revision`, except the latest revision."""
         while self.compacted < min(revision, self.revision - 1):
-            self._forget_oldest()
+            self._compact_oldest()
 
-    def _forget_oldest(self) -> None:
+    def _compact_oldest(self) -> None:
         for version in self._changes[self._head]:
             old = version.previous
             if old is not None and not old.deleted:
@@ -218,42 +221,43 @@ class Mvcc:
     # Reading
 
     def get(self, key: str, revision: int = 0) -> KeyValue | None:
-        """Read a key as of a revision (0: the newest). Raises CompactedError, FutureRevisionError."""
+        """Read a key at a revision, where 0 means the latest. Raises CompactedError or FutureRevisionError."""
         version = self.version(key, revision) if revision else self._latest.get(key)
         return None if version is None or version.deleted else version.kv
 
     def version(self, key: str, revision: int = 0) -> Version | None:
-        """Read a key's version as of a revision, which may be a tombstone. Raises as `get`."""
-        revision = self._readable(revision)
+        """Return a key's version at a revision, which may be a tombstone. Raises the same errors as `get`."""
+        revision = self._resolve_revision(revision)
         version = self._latest.get(key)
         while version is not None and version.kv.mod_revision > revision:
             version = version.previous
         return version
 
     def range(self, prefix: str, *, revision: int = 0, limit: int = 0, after: str = "") -> Range:
-        """Read keys under a prefix as of a revision, in key order. Raises as `get`.
+        """Read the keys under a prefix at a revision, in key order. Raises the same errors as `get`.
 
-        Costs the keys returned; `count` costs the changes since `revision` or the keys under the prefix, the fewer.
+        The cost is proportional to the number of keys returned. For a past revision, computing `count` also scans
+        either the changes since `revision` or the keys under the prefix, whichever are fewer.
         """
-        revision = self._readable(revision)
+        revision = self._resolve_revision(revision)
         latest = self._latest
         if revision == self.revision:
             keys = self._live.under(prefix, after)
             kvs = [latest[key].kv for key in (islice(keys, limit + 1) if limit else keys)]
             count = self._live.count(prefix) if limit or after else len(kvs)
         else:
-            found = self._past(prefix, after, revision)
-            kvs = list(islice(found, limit + 1) if limit else found)
+            past_values = self._range_at(prefix, after, revision)
+            kvs = list(islice(past_values, limit + 1) if limit else past_values)
             if not limit and not after:
                 count = len(kvs)
             elif self.revision - revision < self._live.count(prefix) + self._dead.count(prefix):
                 count = self._live.count(prefix) - self._growth(prefix, revision)
             else:
-                count = sum(1 for _ in self._past(prefix, "", revision))
+                count = sum(1 for _ in self._range_at(prefix, "", revision))
         more = bool(limit) and len(kvs) > limit
         return Range(tuple(kvs[:limit] if more else kvs), revision, more, count)
 
-    def _past(self, prefix: str, after: str, revision: int) -> Iterator[KeyValue]:
+    def _range_at(self, prefix: str, after: str, revision: int) -> Iterator[KeyValue]:
         latest = self._latest
         for key in merge(self._live.under(prefix, after), self._dead.under(prefix, after)):
             version: Version | None = latest[key]
@@ -263,7 +267,7 @@ class Mvcc:
                 yield version.kv
 
     def _growth(self, prefix: str, revision: int) -> int:
-        """How many more keys there are under the prefix now than at `revision`."""
+        """Return the net number of keys added under the prefix since `revision`."""
         growth = 0
         for changed in self.changes(revision):
             for version in changed:
@@ -275,38 +279,41 @@ class Mvcc:
         return growth
 
     def changes(self, after: int, limit: int = 0) -> Sequence[tuple[Version, ...]]:
-        """The versions of each revision after `after`, at most `limit` revisions (0: all). Raises CompactedError."""
+        """Return the versions of each revision later than `after`. Raises CompactedError.
+
+        `limit` is the maximum number of revisions, or 0 for no limit.
+        """
         if after < self.compacted:
             raise self.forgotten(after)
         start = self._head + after - self.compacted
         return self._changes[start : start + limit] if limit else self._changes[start:]
 
     def holds(self, version: Version) -> bool:
-        """Whether a version can still be read at some revision."""
-        found = self._latest.get(version.kv.key)
-        while found is not None and found is not version:
-            found = found.previous
-        return found is not None
+        """Return whether a version is still readable at some revision."""
+        ancestor = self._latest.get(version.kv.key)
+        while ancestor is not None and ancestor is not version:
+            ancestor = ancestor.previous
+        return ancestor is not None
 
     def reveal(self, version: Version, value: bytes) -> None:
-        """Put the plaintext in the place of a value of this state that was kept encrypted."""
+        """Replace the encrypted value of a version in this store with its plaintext."""
         kv = version.kv
-        grown = len(value) - len(kv.value)
+        size_change = len(value) - len(kv.value)
         if self._latest.get(kv.key) is version and not version.deleted:
-            self.live_bytes += grown
+            self.live_bytes += size_change
         else:
-            self.history_bytes += grown
+            self.history_bytes += size_change
         version.kv = msgspec.structs.replace(kv, value=value)
 
     def versions(self) -> Iterator[Version]:
-        """Everything that can be read at some revision, in no order."""
+        """Iterate over all versions that are readable at some revision, in no particular order."""
         for version in self._latest.values():
-            found: Version | None = version
-            while found is not None:
-                yield found
-                found = found.previous
+            ancestor: Version | None = version
+            while ancestor is not None:
+                yield ancestor
+                ancestor = ancestor.previous
 
-    def _readable(self, revision: int) -> int:
+    def _resolve_revision(self, revision: int) -> int:
         if revision == 0:
             return self.revision
         if revision > self.revision:
@@ -318,18 +325,17 @@ class Mvcc:
         return revision
 
     def forgotten(self, revision: int) -> CompactedError:
-        """The refusal of a read at a revision that was compacted."""
-        kept = islice(self._changes, self._head, None)
-        oldest = next((versions[0].time for versions in kept if versions), self.time)
+        """Build the error for a read at a compacted revision."""
+        retained = islice(self._changes, self._head, None)
+        oldest = next((versions[0].time for versions in retained if versions), self.time)
         return CompactedError(revision, self.compacted + 1, to_datetime(oldest))
 
     # Snapshots
 
     def snapshot(self, encrypt: Encrypt | None = None, after: int = 0) -> Iterator[bytes]:
-        """Begin a snapshot of the state as of now, history included; the chunks may be taken later, by another thread.
-        With `after` history begins only after that revision.
+        """Capture the current state and its history. Another thread may consume the chunks later.
 
-        `encrypt` turns each value into what is written; `restore` is given its inverse.
+        The history starts after revision `after`. `encrypt` is applied to each value, and `restore` needs its inverse.
         """
         compacted = max(self.compacted, after)
         changes = self.changes(compacted)
@@ -358,7 +364,7 @@ class Mvcc:
         return snapshot.write(header, encrypted)
 
     def restore(self, chunks: Iterable[bytes], decrypt: Decrypt | None = None) -> None:
-        """Replace the state by a snapshot. Raises SnapshotDamagedError, and then the state is as before."""
+        """Replace the state with a snapshot. On SnapshotDamagedError, the state is unchanged."""
         header, records = snapshot.read(chunks)
         fresh = Mvcc(self.budget)
         fresh.compacted = header.compacted
@@ -397,9 +403,7 @@ class Mvcc:
 
 
 def validate(txn: Txn) -> None:
-    """Raise ValueError for a transaction whose meaning would be unclear; call it before the transaction enters the
-    log.
-    """
+    """Raise ValueError if a transaction is ambiguous or malformed. Call this before proposing it."""
     written: set[str] = set()
     for op in txn.ops:
         if isinstance(op, Check):
@@ -416,7 +420,7 @@ def _spliced(value: bytes, splice: int, digits: bytes) -> bytes:
 
 
 def to_datetime(milliseconds: int) -> dt.datetime:
-    """A version's time as a datetime."""
+    """Convert a version's time to a datetime."""
     return dt.datetime.fromtimestamp(milliseconds / 1000, dt.UTC)
 
 

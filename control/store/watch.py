@@ -1,18 +1,19 @@
-"""Watches: delivers each change to the watchers whose prefix matches.
+"""Watches: delivers each change to the watchers whose prefix matches its key.
 
-Mechanism. A watcher is a cursor on the history. While it is behind, it reads the history itself, some revisions at a
-step. When it has caught up it goes *live*: it is entered in a dictionary under the folder of its prefix, and each
-change is handed to the watchers found under the folders of the changed key (`/core/pods/default/web` has `/`,
-`/core/`, `/core/pods/`, `/core/pods/default/`). Watchers of other folders cost nothing, a thousand as little as one.
-Events are made once per change and shared. A reader that has taken everything need not even be woken for the next: see
-`Watcher.forward`.
+A watcher is a cursor on the store's history. While it is behind, it reads the history in steps of limited size. Once it
+has caught up, it becomes *live*, and the hub registers it under the directory of its prefix. The hub offers each change
+only to the watchers that are registered under a directory of the changed key. For `/core/pods/default/web`, the
+directories are `/`, `/core/`, `/core/pods/` and `/core/pods/default/`. Watchers of other directories cost nothing. Each
+event is built once and shared by all watchers. `Watcher.forward` can deliver it without waking the reader's task.
 
-Invariants: a watcher gets each event under its prefix after its start once, in order, revisions never split between
-batches; when it is given a batch of revision N it has got everything up to N.
+Invariants:
+- A watcher receives every event under its prefix after its start revision, exactly once and in order.
+- The events of one revision are never split between batches.
+- After a batch with revision N, the watcher has received every event up to N.
 
-Failure. A live watcher's buffer is bounded; when it overflows, the watcher drops it and reads history again, so a slow
-reader costs no memory. Only when that history is forgotten does it end, with TooSlowError. A restored snapshot
-(`reset`) sends every watcher back to history in the same way.
+A live watcher's buffer is bounded. If it overflows, the watcher discards it and reads from the history again, so a slow
+reader uses no extra memory. The watch ends with TooSlowError only if that part of the history has been compacted.
+Restoring a snapshot (`WatchHub.reset`) sends every watcher back to the history in the same way.
 """
 
 from __future__ import annotations
@@ -25,23 +26,23 @@ from functools import lru_cache
 from control.store.interface import CompactedError, Event, EventBatch, StoreError, TooSlowError
 from control.store.mvcc import Mvcc, Version
 
-BUFFER_EVENTS = 4096  # per live watcher; a reader that lags more reads history instead, which holds the same values
-STEP_REVISIONS = 2000  # of history examined at a step while catching up: about 2 ms of the event loop
-FORWARDED_AT_ONCE = 100  # watchers in one turn of the event loop: each may cost a write to a socket
+BUFFER_EVENTS = 4096  # the limit per live watcher; a reader that lags further reads from the history
+STEP_REVISIONS = 2000  # revisions read per step while catching up; a step takes about 2 ms
+FORWARDED_AT_ONCE = 100  # watchers flushed per turn of the event loop; each may write to a socket
 
 
 class Watcher:
-    """One watch: iterate it. Made by `WatchHub.watch`."""
+    """An asynchronous iterator over batches of events. `WatchHub.watch` creates it."""
 
     def __init__(self, hub: WatchHub, prefix: str, after: int) -> None:
         self._hub = hub
         self._prefix = prefix
-        self._folder = prefix[: prefix.rfind("/") + 1]
-        self._exact = self._folder == prefix  # every key of the folder matches
+        self._directory = prefix[: prefix.rfind("/") + 1]
+        self._matches_whole_directory = self._directory == prefix  # every key in the directory matches the prefix
         self._started = False
         self._live = False
-        self._position = after  # where reading history goes on; while live: where it stopped
-        self._delivered = after  # the newest revision that the reader was sent
+        self._position = after  # the last revision that was read from the history
+        self._delivered = after  # the latest revision that the reader has received
         self._buffer: list[Event] = []
         self._waiter: asyncio.Future[None] | None = None
         self._forward: Callable[[Sequence[Event]], bool] | None = None
@@ -72,16 +73,19 @@ class Watcher:
                 finally:
                     self._waiter = None
             else:
-                await asyncio.sleep(0)  # more history without a match: let others run between the steps
+                await asyncio.sleep(0)  # this step of the history had no match; let other tasks run
 
     def drain(self) -> tuple[Event, ...] | None:
-        """What came since the last call, without waiting; None: it fell behind, begin again from the present state."""
+        """Return the events since the last call, without waiting.
+
+        Returns None if the watcher has fallen behind. The caller must then start again from the current state.
+        """
         if self._error is not None:
             raise self._error
         if not self._live:
             if self._started or self._closed or self._position < self._hub.state.revision:
                 return None
-            self._catch_up()  # nothing to read: it goes live
+            self._catch_up()  # there is no history to read, so this only makes the watcher live
             self._started = True
         if not self._buffer:
             return ()
@@ -92,27 +96,27 @@ class Watcher:
         return events
 
     def forward(self, take: Callable[[Sequence[Event]], bool]) -> None:
-        """Give events that come while the reader waits to `take` instead. What that declines (False) the reader gets."""
+        """Pass events to `take` while the reader is waiting. If `take` returns False, the reader gets them."""
         self._forward = take
 
     def flush(self) -> None:
-        """Forward what was offered, or else wake the reader for it."""
+        """Forward the buffered events, or wake the reader if they are declined."""
         events = self._buffer
         if self._forward is None or not events or self._waiter is None or self._waiter.done():
-            return  # the reader looks before it waits again
+            return  # a busy reader checks the buffer before it waits again
         try:
             if self._hub.check is not None:
                 self._hub.check(events)
             taken = self._forward(events)
         except Exception:
-            taken = False  # the reader meets the same error, and no other watcher does
+            taken = False  # the reader will get the same error, and other watchers are not affected
         if taken:
             self._buffer = []  # the reader learns the revision through `progress`
         else:
             self.wake()
 
     async def aclose(self) -> None:
-        """End the watch; a reader that waits for its next batch sees the end."""
+        """End the watch. A reader that is waiting for a batch stops iterating."""
         self._end(None)
 
     def _take(self) -> EventBatch | None:
@@ -127,7 +131,7 @@ class Watcher:
         return EventBatch(events, max(revision, self._delivered))
 
     def _catch_up(self) -> EventBatch | None:
-        """Read a step of history; go live when there is no more."""
+        """Read one step of the history, and become live if that was the last step."""
         state = self._hub.state
         events: list[Event] = []
         if self._position < state.revision or self._position < state.compacted:
@@ -148,22 +152,24 @@ class Watcher:
             self._live = True
         return EventBatch(tuple(events), self._position) if events else None
 
-    def offer(self, found: Event) -> None:
-        """Take an event of the folder, if it matches."""
-        if found.revision <= self._position or not (self._exact or found.key.startswith(self._prefix)):
+    def offer(self, change: Event) -> None:
+        """Buffer an event from the watcher's directory if it is new and matches the prefix."""
+        if change.revision <= self._position or not (
+            self._matches_whole_directory or change.key.startswith(self._prefix)
+        ):
             return
-        self._buffer.append(found)
+        self._buffer.append(change)
         if len(self._buffer) > BUFFER_EVENTS:
             self._hub.overflowing[self] = None
         elif len(self._buffer) > 1:
-            pass  # the first one made sure that they are taken
+            pass  # the first buffered event has already scheduled the delivery
         elif self._forward is None:
             self.wake()
         else:
             self._hub.flush_soon(self)
 
     def retreat(self) -> None:
-        """Drop what was not delivered and read it from history when the reader comes."""
+        """Stop being live and discard the buffer. The reader will get those events from the history."""
         if self._live:
             self._hub.leave(self)
             self._live = False
@@ -175,12 +181,12 @@ class Watcher:
             self.wake()
 
     def progress(self) -> None:
-        """Send the reader the newest revision, if it is waiting and has not seen it."""
+        """Send the reader an empty batch with the latest revision, unless it already knows that revision."""
         self._wants_progress = True
         self.wake()
 
     def wake(self) -> None:
-        """Let the reader look again."""
+        """Wake the reader if it is waiting."""
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
@@ -196,56 +202,58 @@ class Watcher:
     fail = _end
 
     @property
-    def folder(self) -> str:
-        """The folder under which it is registered while live."""
-        return self._folder
+    def directory(self) -> str:
+        """The directory under which the hub registers this watcher while it is live."""
+        return self._directory
 
 
 class WatchHub:
-    """The watchers of one state."""
+    """Tracks the live watchers of one store, and offers each change to those that match."""
 
     def __init__(self, state: Mvcc) -> None:
         self.state = state
-        self.published = state.revision  # live watchers were offered everything up to it
-        self._folders: dict[str, dict[Watcher, None]] = {}  # live watchers, in the order they came
+        self.published = state.revision  # live watchers have been offered all events up to this revision
+        self._directories: dict[str, dict[Watcher, None]] = {}  # live watchers by directory, in order of arrival
         self._count = 0
-        self.overflowing: dict[Watcher, None] = {}  # they go back to history when whole revisions were offered
+        # These retreat when `publish` ends, so that no revision is split.
+        self.overflowing: dict[Watcher, None] = {}
         self._unflushed: deque[Watcher] = deque()
         self._closed: StoreError | None = None
-        self.check: Callable[[Sequence[Event]], None] | None = None  # may refuse what is to be delivered, by StoreError
+        # Called before each delivery; it can raise StoreError to stop the delivery.
+        self.check: Callable[[Sequence[Event]], None] | None = None
 
     def __len__(self) -> int:
-        """How many watchers are live."""
+        """Return the number of live watchers."""
         return self._count
 
     def watch(self, prefix: str, after: int) -> Watcher:
-        """Follow `prefix` from the revision after `after`; see `Store.watch`."""
+        """Watch `prefix` for revisions later than `after`. See `Store.watch`."""
         watcher = Watcher(self, prefix, after)
         if self._closed is not None:
             watcher.fail(self._closed)
         return watcher
 
     def publish(self, after: int) -> None:
-        """Send the live watchers what changed since revision `after`; call it after every apply."""
+        """Offer the changes since revision `after` to the live watchers. Call this after every apply."""
         self.published = self.state.revision
         if not self._count:
             return
-        folders = self._folders
+        directories = self._directories
         for changed in self.state.changes(after):
             for version in changed:
-                made: Event | None = None
+                shared_event: Event | None = None
                 key = version.kv.key
-                for folder in _folders(key[: key.rfind("/") + 1]):
-                    watchers = folders.get(folder)
+                for directory in _directories(key[: key.rfind("/") + 1]):
+                    watchers = directories.get(directory)
                     if watchers:
-                        made = made or event(version)
+                        shared_event = shared_event or event(version)
                         for watcher in watchers:
-                            watcher.offer(made)
+                            watcher.offer(shared_event)
         while self.overflowing:
             self.overflowing.popitem()[0].retreat()
 
     def flush_soon(self, watcher: Watcher) -> None:
-        """Flush a watcher when all was offered that is applied in this turn of the event loop."""
+        """Flush a watcher in the next turn of the event loop, so that this turn's events go out together."""
         if not self._unflushed:
             asyncio.get_running_loop().call_soon(self._flush)
         self._unflushed.append(watcher)
@@ -257,41 +265,41 @@ class WatchHub:
             asyncio.get_running_loop().call_soon(self._flush)
 
     def progress(self) -> None:
-        """Send progress to every live watcher that waits: an empty batch, if the revision is news to it."""
+        """Request a progress notification for every live watcher. See `Watcher.progress`."""
         for watcher in self._live():
             watcher.progress()
 
     def reset(self) -> None:
-        """The state was replaced: everyone reads history again."""
+        """Send all watchers back to the history, because a snapshot has replaced the state."""
         for watcher in self._live():
             watcher.retreat()
         self.published = self.state.revision
 
     def close(self, error: StoreError) -> None:
-        """End every live watch, and every later one, with `error`."""
+        """End all live and future watches with `error`."""
         self._closed = error
         for watcher in self._live():
             watcher.fail(error)
 
     def _live(self) -> list[Watcher]:
-        return [watcher for watchers in self._folders.values() for watcher in watchers]
+        return [watcher for watchers in self._directories.values() for watcher in watchers]
 
     def enter(self, watcher: Watcher) -> None:
-        """Hand changes to `watcher` from now on."""
-        self._folders.setdefault(watcher.folder, {})[watcher] = None
+        """Register `watcher` as live."""
+        self._directories.setdefault(watcher.directory, {})[watcher] = None
         self._count += 1
 
     def leave(self, watcher: Watcher) -> None:
-        """Stop handing changes to `watcher`."""
-        watchers = self._folders[watcher.folder]
+        """Unregister a live watcher."""
+        watchers = self._directories[watcher.directory]
         del watchers[watcher]
         self._count -= 1
         if not watchers:
-            del self._folders[watcher.folder]
+            del self._directories[watcher.directory]
 
 
 def event(version: Version) -> Event:
-    """A version as a watch event."""
+    """Convert a stored version to a watch event."""
     kv, old = version.kv, version.previous
     return Event(
         kv.key,
@@ -305,11 +313,11 @@ def event(version: Version) -> Event:
 
 
 @lru_cache(maxsize=1024)
-def _folders(folder: str) -> tuple[str, ...]:
-    """A folder and those that hold it: "" for watchers of everything, then one per slash."""
-    found = [""]
-    at = folder.find("/")
-    while at >= 0:
-        found.append(folder[: at + 1])
-        at = folder.find("/", at + 1)
-    return tuple(found)
+def _directories(directory: str) -> tuple[str, ...]:
+    """Return `directory` and all its ancestors, starting with "" for watchers of the whole store."""
+    ancestors = [""]
+    slash = directory.find("/")
+    while slash >= 0:
+        ancestors.append(directory[: slash + 1])
+        slash = directory.find("/", slash + 1)
+    return tuple(ancestors)

@@ -1,8 +1,8 @@
 """Keeps one worker for each pod that is assigned to the node.
 
-Whatever goes wrong with one pod is reported in its events and tried again, and affects no other pod. A worker that
-fails unexpectedly is replaced by another, which adopts the pod as after a restart of the agent: its containers run on
-meanwhile.
+An error with one pod is recorded in that pod's events and retried. It does not affect other pods. A worker that fails
+unexpectedly is replaced. The new worker adopts the pod as it would after an agent restart, so the containers keep
+running.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ log = logging.getLogger(__name__)
 
 
 class PodWorkers(Mapping[str, PodWorker]):
-    """The workers by their pods' uids."""
+    """The node's pod workers, by pod UID."""
 
     def __init__(self, host: PodHost, reporter: Reporter) -> None:
         self._host = host
         self._reporter = reporter
         self._workers: dict[str, PodWorker] = {}
-        self._gone: dict[str, Observation] = {}  # pods that are to be deleted and of which nothing is here
-        self._waiting: set[str] = set()  # the uids of pods whose name another one still has
+        self._gone: dict[str, Observation] = {}  # terminating pods that have no worker or resources on this node
+        self._waiting: set[str] = set()  # UIDs of pods that wait for an older pod with the same name
         self._tasks: set[asyncio.Task[None]] = set()
 
     def __getitem__(self, uid: str) -> PodWorker:
@@ -51,25 +51,25 @@ class PodWorkers(Mapping[str, PodWorker]):
         return len(self._workers)
 
     def snapshot(self) -> list[PodWorker]:
-        """All of them at this moment; other threads may ask, too."""
+        """Return a copy of the list of workers. Other threads may call this."""
         return list(self._workers.values())
 
     async def close(self) -> None:
-        """End the workers. Their pods go on."""
+        """Cancel the workers, and leave their pods running."""
         for worker in self._workers.values():
             worker.abandon()
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    # --- what to do ---
+    # --- acting on assignments ---
 
     def adopt(self, records: Mapping[str, PodRecord]) -> None:
-        """Adopt what the previous agent left."""
+        """Start workers for the pods that the previous agent process checkpointed."""
         for uid, record in records.items():
             document = bytes(record.document)
             try:
-                self._begin(PodWorker(self._host, self._host.assignments.seed(document), document, record.local))
+                self._start_worker(PodWorker(self._host, self._host.assignments.seed(document), document, record.local))
             except Exception:
                 log.exception(
                     "cannot adopt pod %s from its checkpoint, waiting for the control plane to send it again", uid
@@ -78,27 +78,27 @@ class PodWorkers(Mapping[str, PodWorker]):
     def follow(self) -> None:
         """Start, update and stop workers to match the assignments."""
         assignments = self._host.assignments
-        again = False
+        needs_retry = False
         for action in plan(assignments.pods, self._workers, synced=assignments.synced):
             try:
-                self._carry_out(action)
+                self._execute(action)
             except Exception as error:
-                again = True
-                self._failed(self._workers[action.uid].pod if isinstance(action, Kill) else action.pod, error)
+                needs_retry = True
+                self._record_failure(self._workers[action.uid].pod if isinstance(action, Kill) else action.pod, error)
         assigned = {pod.uid for pod in assignments.pods.values()}
         self._waiting &= assigned
         for uid in [uid for uid in self._gone if uid not in assigned]:
             del self._gone[uid]
             self._reporter.forget(uid)
-        if again:
-            self._later(self.follow)
+        if needs_retry:
+            self._retry_later(self.follow)
 
-    def _carry_out(self, action: Action) -> None:
+    def _execute(self, action: Action) -> None:
         documents = self._host.assignments.documents
         match action:
             case Start(pod=pod):
                 if not self._waits_for_same_name(pod):
-                    self._begin(PodWorker(self._host, pod, documents[pod.key]))
+                    self._start_worker(PodWorker(self._host, pod, documents[pod.key]))
             case Update(pod=pod):
                 worker = self._workers[pod.uid]
                 if worker.desired is not pod:
@@ -116,7 +116,10 @@ class PodWorkers(Mapping[str, PodWorker]):
                 self._reporter.changed(pod.uid, True)
 
     def _waits_for_same_name(self, pod: Pod) -> bool:
-        """Whether a pod of the same name still stops here, as one that was deleted by force: the two must never run together."""
+        """Return whether an older pod with the same name is still stopping, as after a forced deletion.
+
+        The two pods must never run at the same time.
+        """
         waits = any(worker.pod.key == pod.key and not worker.torn_down for worker in self._workers.values())
         if waits and pod.uid not in self._waiting:
             log.info("pod %s is waiting for the previous pod with the same name to stop", pod.key)
@@ -124,19 +127,19 @@ class PodWorkers(Mapping[str, PodWorker]):
         return waits
 
     def surroundings_changed(self, difference: Difference) -> None:
-        """Notify the pods that refer to what changed."""
+        """Notify the workers whose pods refer to a changed object."""
         for pod in self._host.assignments.naming(difference):
             worker = self._workers.get(pod.uid)
             if worker is not None:
                 worker.surroundings_changed()
 
     def refresh_volumes(self, uid: str) -> None:
-        """Bring one pod's volumes up to date, if the pod is still here."""
+        """Refresh a pod's volumes, if the pod is still on this node."""
         if uid in self._workers:
             self._workers[uid].surroundings_changed()
 
     def restart_users(self, volume: PersistentVolume) -> None:
-        """Restart the containers that mount a volume, whatever their pods' restart policy."""
+        """Restart the containers that mount a volume, regardless of their pods' restart policy."""
         claim = volume.spec.get("claimRef") or {}
         for worker in self._workers.values():
             pod = worker.pod
@@ -148,8 +151,12 @@ class PodWorkers(Mapping[str, PodWorker]):
                     worker.renew(container.name, f"Volume {volume.name} became read-only and is being repaired")
 
     def fence(self, terms: fencing.Terms) -> float:
-        """Stop the pods whose fence is due; return when the next one will be."""
-        live = {uid: w.pod for uid, w in self._workers.items() if not w.torn_down and w.local.ended is None}
+        """Stop the pods whose fencing deadline has passed, and return the next deadline."""
+        live = {
+            uid: worker.pod
+            for uid, worker in self._workers.items()
+            if not worker.torn_down and worker.local.ended is None
+        }
         for due in fencing.fence(live, terms, self._host.clock.monotonic()):
             log.warning("pod %s is fenced: %s", live.pop(due.uid).key, due.reason)
             self._host.metrics.fenced.inc()
@@ -158,7 +165,7 @@ class PodWorkers(Mapping[str, PodWorker]):
 
     # --- one worker ---
 
-    def _begin(self, worker: PodWorker) -> None:
+    def _start_worker(self, worker: PodWorker) -> None:
         self._workers[worker.pod.uid] = worker
         if worker.pod.deleting:
             worker.update(worker.desired, worker.document)
@@ -175,20 +182,20 @@ class PodWorkers(Mapping[str, PodWorker]):
             except Exception as error:
                 failures += 1
                 worker.abandon()
-                self._failed(worker.pod, error)
+                self._record_failure(worker.pod, error)
             else:
                 self._forget_if_gone(worker)
                 if self._waiting:
                     self.follow()
                 return
             await self._host.sleep(backoff.setup_delay(failures))
-            before, worker = worker, PodWorker(self._host, worker.desired, worker.document, worker.local)
+            failed_worker, worker = worker, PodWorker(self._host, worker.desired, worker.document, worker.local)
             self._workers[worker.pod.uid] = worker
-            if before.stopping:
-                worker.stop(before.grace)
+            if failed_worker.stopping:
+                worker.stop(failed_worker.grace)
 
     def _forget_if_gone(self, worker: PodWorker) -> None:
-        """Forget a pod that nothing is left of, here or in the API."""
+        """Remove a pod's worker, checkpoint and logs, once the pod is torn down and has left the API."""
         uid, assignments = worker.pod.uid, self._host.assignments
         assigned = assignments.pods.get(worker.pod.key)
         if not worker.torn_down or not assignments.synced or (assigned is not None and assigned.uid == uid):
@@ -204,11 +211,11 @@ class PodWorkers(Mapping[str, PodWorker]):
                     "cannot remove the directory of pod %s, the next cleanup will retry: %s", worker.pod.key, error
                 )
 
-    def _failed(self, pod: Pod, error: Exception) -> None:
+    def _record_failure(self, pod: Pod, error: Exception) -> None:
         log.error("error syncing pod %s, will retry", pod.key, exc_info=error)
         self._host.events.pod(pod, "FailedSync", f"Error syncing pod, will retry: {error!r}", warning=True)
 
-    def _later(self, work: Callable[[], None]) -> None:
+    def _retry_later(self, work: Callable[[], None]) -> None:
         async def wait() -> None:
             await self._host.sleep(FIRST_PAUSE_S)
             work()
@@ -220,13 +227,13 @@ class PodWorkers(Mapping[str, PodWorker]):
     # --- queries ---
 
     def find(self, namespace: str, name: str) -> tuple[Pod, PodLocal] | None:
-        """An assigned pod that has a worker, and what is known of it."""
+        """Return an assigned pod and its local state, or None if it has no worker."""
         pod = self._host.assignments.pods.get(f"{namespace}/{name}")
         worker = self._workers.get(pod.uid) if pod is not None else None
         return (worker.pod, worker.local) if worker is not None else None
 
     def observe(self, uid: str) -> Observation | None:
-        """A pod's status as it is to be reported now; None: there is nothing to report."""
+        """Return the status to report for a pod, or None if there is nothing to report."""
         worker = self._workers.get(uid)
         if worker is None:
             return self._gone.get(uid)
@@ -234,11 +241,11 @@ class PodWorkers(Mapping[str, PodWorker]):
         try:
             status = msgspec.json.encode(worker.status())
         except Exception as error:
-            self._failed(pod, error)
-            self._later(lambda: self._reporter.changed(uid, False))
+            self._record_failure(pod, error)
+            self._retry_later(lambda: self._reporter.changed(uid, False))
             return None
         return Observation(pod.namespace, pod.name, pod.uid, status, worker.terminated, pod.metadata.revision)
 
     def report_all(self) -> None:
-        """A session begins: report everything again."""
+        """Report the status of every pod again, at the start of a session."""
         self._reporter.begin([*self._workers, *self._gone])

@@ -1,6 +1,6 @@
-"""Sets up and tears down what a pod has besides its containers: namespaces, address, network, volumes and /etc files.
+"""Sets up and tears down a pod's sandbox: its namespaces, IP address, network, volumes and /etc files.
 
-Both directions are idempotent. Each call is one attempt; the pod's worker reports a failure and calls again.
+Both operations are idempotent. Each call makes one attempt. After a failure, the pod's worker reports it and retries.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from steersman.clock import rfc3339
 
 
 class SandboxedPod(PodContext, Protocol):
-    """What setting up needs of the pod's worker."""
+    """The parts of the pod's worker that `set_up` uses."""
 
     document: bytes
 
@@ -30,7 +30,7 @@ class SandboxedPod(PodContext, Protocol):
 
 
 async def set_up(context: SandboxedPod) -> None:
-    """One attempt at namespaces, address, network, volumes and files. Raises Stopping, or the error of the step that failed."""
+    """Make one attempt to set up the sandbox. Raises Stopping, or the error of the step that failed."""
     host, pod, local = context.host, context.pod, context.local
     clock, phase = host.clock.monotonic, host.metrics.phase
     hostname = etcfiles.kernel_name(pod, host.cluster.cluster_domain, host.node.hostname)
@@ -43,13 +43,14 @@ async def set_up(context: SandboxedPod) -> None:
     own_network = not pod.spec.host_network
     if own_network and not local.ip:
         local.ip = host.addresses.allocate(pod.uid)
-        host.checkpoint.save(context.document, local)  # an address is on disk before it is used
+        # Record the address before using it, so that a crash cannot leak it.
+        host.checkpoint.save(context.document, local)
     if host.tokens is not None:
         await context.unless_stopping(host.tokens.obtain(pod))
     async with host.set_ups, host.starts:
         if context.stopping:
             raise Stopping
-        began = clock()
+        started_at = clock()
         context.sandbox = await host.runtime.create_sandbox(
             rt.SandboxSpec(
                 pod_uid=pod.uid,
@@ -66,31 +67,29 @@ async def set_up(context: SandboxedPod) -> None:
         )
         local.netns = context.sandbox.netns
         sandbox_ready_at = clock()
-        phase.labels("sandbox").observe(sandbox_ready_at - began)
+        phase.labels("sandbox").observe(sandbox_ready_at - started_at)
         if own_network:
             ports = [
                 port for container in (*pod.spec.init_containers, *pod.spec.containers) for port in container.ports
             ]
             await host.network.attach(pod.uid, context.sandbox.netns, local.ip, ports)
             phase.labels("network").observe(clock() - sandbox_ready_at)
-    attached = clock()
+    attached_at = clock()
     await set_up_volumes(context, resumed=local.sandbox_ready)
     _write_etc_files(context)
-    phase.labels("volumes").observe(clock() - attached)
+    phase.labels("volumes").observe(clock() - attached_at)
     local.sandbox_ready = True
 
 
 async def set_up_volumes(context: PodContext, *, resumed: bool = False) -> None:
-    """Make the volumes that containers mount. Others are left alone, as by the kubelet, whatever is wrong with
-    them. Raises VolumeError.
-    """
+    """Set up the volumes that containers mount. Like the kubelet, ignore unused volumes. Raises VolumeError."""
     host, pod = context.host, context.pod
-    around = dataclasses.replace(host.surroundings(context.local.ip, pod.uid), resumed=resumed)
-    await context.unless_stopping(host.in_thread(host.volumes.set_up, pod, around, mounted(pod)))
+    surroundings = dataclasses.replace(host.surroundings(context.local.ip, pod.uid), resumed=resumed)
+    await context.unless_stopping(host.in_thread(host.volumes.set_up, pod, surroundings, mounted(pod)))
 
 
 def _runtime_handler(context: PodContext) -> str:
-    """The handler of the pod's RuntimeClass."""
+    """Return the handler of the pod's RuntimeClass, or "" for the default runtime."""
     name = context.pod.spec.runtime_class_name
     runtime_class = context.host.assignments.objects["RuntimeClass"].get(name)
     if name and runtime_class is None:
@@ -99,19 +98,19 @@ def _runtime_handler(context: PodContext) -> str:
 
 
 def _write_etc_files(context: SandboxedPod) -> None:
-    """/etc/hostname, /etc/hosts, /etc/resolv.conf for the containers to mount."""
-    pod, facts = context.pod, context.host.cluster
+    """Write the files that containers mount as /etc/hostname, /etc/hosts and /etc/resolv.conf."""
+    pod, cluster = context.pod, context.host.cluster
     directory = context.directory()
     contents = {
         "resolv.conf": etcfiles.resolv_conf(
-            pod, facts.dns_ip, facts.cluster_domain, context.host.node.resolv_conf.read()
+            pod, cluster.dns_ip, cluster.cluster_domain, context.host.node.resolv_conf.read()
         )
     }
     if pod.spec.host_network:
         contents["hosts"] = etcfiles.host_network_hosts(pod, Path("/etc/hosts").read_text("utf-8", "replace"))
     else:
-        contents["hosts"] = etcfiles.hosts(pod, context.local.ip, facts.cluster_domain)
-    contents["hostname"] = etcfiles.kernel_name(pod, facts.cluster_domain, context.host.node.hostname) + "\n"
+        contents["hosts"] = etcfiles.hosts(pod, context.local.ip, cluster.cluster_domain)
+    contents["hostname"] = etcfiles.kernel_name(pod, cluster.cluster_domain, context.host.node.hostname) + "\n"
     for name, text in contents.items():
         path = directory / name
         if not path.exists():
@@ -121,12 +120,16 @@ def _write_etc_files(context: SandboxedPod) -> None:
 async def tear_down(context: PodContext) -> None:
     """Remove the pod's containers, network, namespaces and volumes, and release its address and resources."""
     host, uid = context.host, context.pod.uid
-    left = [container for container in await host.runtime.containers() if container.key.pod_uid == uid]
-    # No worker looks after these: the agent was restarted while the pod was stopping. They still get their grace.
-    if any(container.running for container in left):
+    leftovers = [container for container in await host.runtime.containers() if container.key.pod_uid == uid]
+    # Containers are still running here if the agent restarted while the pod was stopping. They have no worker, but
+    # still get their grace period.
+    if any(container.running for container in leftovers):
         await host.network.wait_until_synced()
-    await asyncio.gather(*(host.runtime.stop(c.id, context.grace) for c in left if c.running), return_exceptions=True)
-    for container in left:
+    await asyncio.gather(
+        *(host.runtime.stop(leftover.id, context.grace) for leftover in leftovers if leftover.running),
+        return_exceptions=True,
+    )
+    for container in leftovers:
         await host.runtime.remove(container.id)
         host.exits.forget(container.id)
     if context.local.netns or context.local.ip:
@@ -141,7 +144,7 @@ async def tear_down(context: PodContext) -> None:
     host.addresses.release(uid)
     host.allocations.release(uid)
     for state in context.local.every():
-        if isinstance(state.state, Running):  # the agent was restarted before the container's worker recorded the exit
+        if isinstance(state.state, Running):  # the agent restarted before it recorded the container's exit
             now = rfc3339(host.clock.now())
             state.state = Terminated(
                 137,

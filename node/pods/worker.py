@@ -1,17 +1,20 @@
-"""The lifecycle of one pod on its node: one task, driven by events.
+"""The lifecycle of one pod on its node, as one event-driven task.
 
     sandbox ─► network ─► volumes ─► init containers, one by one ─► all containers ─► … ─► stop ─► clean up
 
-A pod ends in one of three ways: its containers end for good (Succeeded, Failed), the API wants it gone (deletion with a
-grace, or absence at once), or the agent must end it (deadline, a volume over its limit, fence). All take the same steps:
-stop what runs, wait for its exits, give back network, volumes and namespaces. The record stays until the API has forgotten
-the pod, so that a pod that ended is not started again.
+A pod ends in one of three ways:
+- Its containers exit and are not restarted. Its phase becomes Succeeded or Failed.
+- It is deleted through the API, with or without a grace period.
+- The agent ends it, for example because of its deadline, a storage limit or fencing.
 
-Everything on the way is idempotent, and every step that leaves something behind (an address, a namespace, an instance)
-is in the record first: after a crash of the agent at any point the steps are repeated and find what is there.
+In every case, the worker stops the containers, waits for them to exit, and releases the network, volumes and
+namespaces. The pod's checkpoint stays on disk until the pod has left the API, so a finished pod is not started again.
 
-This module has the order of the steps and their retries. `admission` decides whether the pod may start, `sandbox` sets up and
-tears down, `container` runs one container, and `monitors` has the tasks that run beside the containers.
+Every step is idempotent, and is recorded in the checkpoint before it takes a resource such as an address. After a
+crash, the agent repeats the steps and adopts the resources that already exist.
+
+This module defines the order of the steps and their retries. `admission` decides whether the pod may start, `sandbox`
+sets it up and tears it down, `container` runs one container, and `monitors` has the pod's background tasks.
 """
 
 from __future__ import annotations
@@ -44,32 +47,33 @@ from steersman.types.core import Pod
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-VOLUME_WAIT_S = 20.0  # until an event reports that a pod is still waiting for its volume
-TEARDOWN_RETRY_S = 1.0  # between tries to give back what a runtime or kernel that is away still holds
+VOLUME_WAIT_S = 20.0  # how long a pod waits for a volume before a FailedMount event is recorded
+TEARDOWN_RETRY_S = 1.0  # the delay between attempts to stop or clean up a pod, for example while containerd is down
 
 
 class PodWorker:
-    """One pod. `run` is its task; the other methods notify it of changes."""
+    """Manages one pod. `run` is its main task, and the other public methods notify it of changes."""
 
     def __init__(self, host: PodHost, pod: Pod, document: bytes, local: PodLocal | None = None) -> None:
         self.host = host
-        self.desired = pod  # as its document says
+        self.desired = pod  # the pod as the API has it
         self.document = document
-        self.local = local or _first_local(pod, rfc3339(host.clock.now()))
+        self.local = local or _initial_local_state(pod, rfc3339(host.clock.now()))
         self.local.allocated = self.local.allocated or amounts(pod)
-        self.pod = with_amounts(pod, self.local.allocated)  # as it runs here
+        # The pod with the resources that this node has allocated.
+        self.pod = with_amounts(pod, self.local.allocated)
         host.allocations.give(self.pod)
         self.sandbox: rt.Sandbox | None = None
-        self.torn_down = False  # nothing of the pod is left but its record and its logs
+        self.torn_down = False  # true once only the pod's checkpoint and logs remain
         self._assigned_at = host.clock.monotonic()
         self._adopted = local is not None
         self._workers: dict[str, ContainerWorker] = {}
         self._stop = asyncio.Event()
-        self._kick = asyncio.Event()
-        self._stop_until = 0.0  # monotonic; when the grace of a stopping pod is over
+        self._retry_now = asyncio.Event()
+        self._grace_deadline = 0.0  # the end of the grace period, by the monotonic clock
         self._stopping_task: asyncio.Task[None] | None = None
-        self._running: list[asyncio.Task[None]] = []  # the containers' workers
-        self._begun = False  # all containers are being started: ephemeral ones may join them
+        self._running: list[asyncio.Task[None]] = []  # the tasks of the container workers
+        self._containers_started = False  # ephemeral containers may start once this is true
         self._failures = 0
         self._tasks: set[asyncio.Task[None]] = set()
         self._refresh = Refresh(self, self._spawn)
@@ -84,10 +88,10 @@ class PodWorker:
 
     @property
     def grace(self) -> float:
-        return max(0.0, self._stop_until - self.host.clock.monotonic())
+        return max(0.0, self._grace_deadline - self.host.clock.monotonic())
 
     def update(self, pod: Pod, document: bytes) -> None:
-        """The pod's document changed (perhaps only in what others, or this agent, wrote into its status)."""
+        """Handle a new version of the pod. Often, only its status has changed."""
         old, self.desired, self.document = self.desired, pod, document
         self.pod = with_amounts(pod, self.local.allocated)
         if pod.deleting:
@@ -95,12 +99,12 @@ class PodWorker:
             if self.torn_down:
                 self.host.report(pod.uid, True)
             return
-        same = (old.spec, old.metadata.labels, old.metadata.annotations) == (
+        unchanged = (old.spec, old.metadata.labels, old.metadata.annotations) == (
             pod.spec,
             pod.metadata.labels,
             pod.metadata.annotations,
         )
-        if same:
+        if unchanged:
             if old.status.conditions != pod.status.conditions and pod.spec.readiness_gates:
                 self.host.report(pod.uid, True)
             return
@@ -114,7 +118,7 @@ class PodWorker:
         self.surroundings_changed()
 
     def follow_document(self) -> None:
-        """Act on the pod's document, with what the node has given it of the amounts that it asks for."""
+        """Apply the desired spec with the allocated resources, and restart containers whose definition changed."""
         self.pod = with_amounts(self.desired, self.local.allocated)
         for spec in (*self.pod.spec.init_containers, *self.pod.spec.containers):
             worker = self._workers.get(spec.name)
@@ -122,32 +126,32 @@ class PodWorker:
                 worker.renew(f"Container {spec.name} definition changed, will be restarted")
 
     def surroundings_changed(self) -> None:
-        """Something that the pod names changed: bring its files up to date, and try again what failed."""
+        """Handle a change in an object that the pod refers to: refresh its volumes, and retry failed steps now."""
         if self.sandbox is not None and not self.stopping:
             self._refresh.ask()
-        self._kick.set()
+        self._retry_now.set()
 
     def stop(self, grace: float) -> None:
-        """Stop the pod within `grace` seconds; another call can only shorten the grace."""
-        until = self.host.clock.monotonic() + grace
-        if self.stopping and until >= self._stop_until:
+        """Stop the pod within `grace` seconds. A later call can only shorten the grace period."""
+        deadline = self.host.clock.monotonic() + grace
+        if self.stopping and deadline >= self._grace_deadline:
             return
-        self._stop_until = until
+        self._grace_deadline = deadline
         self._stop.set()
         self.host.ports.release(self.pod.uid)
         if not self.torn_down:
             self._stopping_task = self._spawn(self._stop_with_retries())
 
     def end(self, reason: str, message: str, grace: float) -> None:
-        """Stop the pod for a reason of the node's own: its phase becomes Failed."""
+        """Stop the pod on the node's initiative. Its phase becomes Failed."""
         if self.local.ended is None and not self.torn_down:
             self.local.ended = (reason, message)
             self.changed(urgent=True)
         self.stop(grace)
 
     def _reject(self, reason: str, why: str) -> None:
-        """Never begin the pod: this node cannot run it."""
-        self._failed(reason, why)
+        """Fail a pod that this node cannot run, without starting it."""
+        self._record_warning(reason, why)
         self.end(reason, f"Pod was rejected: {why}", 0.0)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -155,18 +159,18 @@ class PodWorker:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         _tasks.add(task)
-        task.add_done_callback(_finished)
+        task.add_done_callback(_on_task_done)
         return task
 
     def abandon(self) -> None:
-        """Leave the pod as it is to another worker, which adopts it as after a restart of the agent."""
+        """Cancel this worker's tasks but leave the pod running, so that another worker can adopt it."""
         for task in self._tasks:
             task.cancel()
 
-    # --- what container workers ask ---
+    # --- services for the container workers ---
 
     def renew(self, container: str, reason: str) -> None:
-        """Replace the running instance of a container by another."""
+        """Restart a running container."""
         if container in self._workers:
             self._workers[container].renew(reason)
 
@@ -174,10 +178,10 @@ class PodWorker:
         return self.host.checkpoint.directory(self.pod.uid)
 
     def changed(self, *, urgent: bool = False) -> None:
-        """Keep the local state, and report it. A full disk stops no container: the record follows when there is room."""
+        """Save the checkpoint and report the status. If saving fails, containers keep running and it is retried."""
         self._resize.follow()
         if problem := self.host.checkpoint.keep(self.document, self.local):
-            self._failed("FailedSync", f"Failed to save the pod's checkpoint, will retry: {problem}")
+            self._record_warning("FailedSync", f"Failed to save the pod's checkpoint, will retry: {problem}")
         self.host.report(self.pod.uid, urgent)
 
     async def unless_stopping(self, work: Awaitable[T]) -> T:
@@ -201,9 +205,9 @@ class PodWorker:
     async def pause(self, seconds: float) -> None:
         if seconds <= 0:
             return
-        self._kick.clear()
+        self._retry_now.clear()
         timer = asyncio.ensure_future(self.host.sleep(seconds))
-        waiters = {timer, asyncio.ensure_future(self._stop.wait()), asyncio.ensure_future(self._kick.wait())}
+        waiters = {timer, asyncio.ensure_future(self._stop.wait()), asyncio.ensure_future(self._retry_now.wait())}
         try:
             await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
         finally:
@@ -215,10 +219,10 @@ class PodWorker:
     # --- starting and running ---
 
     async def run(self) -> None:
-        """Take the pod through its whole life. Returns when nothing of the pod is left on the node but its record and logs."""
-        watches: list[asyncio.Task[None]] = []
+        """Set up, run and tear down the pod. Returns when only its checkpoint and logs remain on the node."""
+        monitor_tasks: list[asyncio.Task[None]] = []
         try:
-            if not self._over():
+            if not self._has_ended():
                 self._resize.decide()
                 self.changed()
                 if rejection := admission.rejection(self.host, self.pod, adopted=self._adopted):
@@ -227,34 +231,34 @@ class PodWorker:
                     self.host.ports.take(self.pod)
                 self._follow_deadline()
                 if storage.limited(self.pod):
-                    watches.append(self._spawn(monitors.enforce_storage_limits(self)))
+                    monitor_tasks.append(self._spawn(monitors.enforce_storage_limits(self)))
                 with suppress(Stopping):
                     await self._set_up()
                     if self.host.tokens is not None and projected_tokens(self.pod):
-                        watches.append(self._spawn(monitors.renew_tokens(self, self.host.tokens)))
-                    await self._init_containers()
-                    await self._containers()
+                        monitor_tasks.append(self._spawn(monitors.renew_tokens(self, self.host.tokens)))
+                    await self._run_init_containers()
+                    await self._run_containers()
         finally:
-            for watch in (*watches, *([self._deadline] if self._deadline is not None else ())):
-                watch.cancel()
+            for monitor in (*monitor_tasks, *([self._deadline] if self._deadline is not None else ())):
+                monitor.cancel()
         await self._tear_down()
 
-    def _over(self) -> bool:
-        """Whether a restarted agent finds the pod at its end."""
+    def _has_ended(self) -> bool:
+        """Return whether the pod has already ended, which can be the case after the agent restarts."""
         states = self.local.containers
         ended = all(spec.name in states and states[spec.name].done for spec in self.pod.spec.containers)
         return self.local.ended is not None or ended or self._init_failed()
 
     def _init_failed(self) -> bool:
-        plain = [
-            self.local.init[c.name]
-            for c in self.pod.spec.init_containers
-            if not is_sidecar(c) and c.name in self.local.init
+        init_states = [
+            self.local.init[spec.name]
+            for spec in self.pod.spec.init_containers
+            if not is_sidecar(spec) and spec.name in self.local.init
         ]
-        return any(state.done and not state.succeeded for state in plain)
+        return any(state.done and not state.succeeded for state in init_states)
 
     def _follow_deadline(self) -> None:
-        """End the pod when it was active for as long as it may be; again whenever its document sets another time."""
+        """Start or reset the timer for activeDeadlineSeconds."""
         if self._deadline is not None:
             self._deadline.cancel()
             self._deadline = None
@@ -262,7 +266,7 @@ class PodWorker:
             self._deadline = self._spawn(monitors.enforce_deadline(self, seconds))
 
     async def _set_up(self) -> None:
-        """Namespaces, address, network, files and volumes; tried again until they are there or the pod stops."""
+        """Set up the sandbox, and retry with back-off until that succeeds or the pod is stopped."""
         while True:
             try:
                 await sandbox.set_up(self)
@@ -270,29 +274,29 @@ class PodWorker:
             except Stopping:
                 raise
             except NoAddressError as error:
-                self._failed("FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
+                self._record_warning("FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
             except VolumeWaits as error:
                 if self.host.clock.monotonic() - self._assigned_at > VOLUME_WAIT_S:
-                    self._failed("FailedMount", f"Unable to attach or mount volumes: {error}")
+                    self._record_warning("FailedMount", f"Unable to attach or mount volumes: {error}")
             except VolumeError as error:
-                self._failed("FailedMount", str(error))
+                self._record_warning("FailedMount", str(error))
             except TokenError as error:
                 volume = next(iter(projected_tokens(self.pod).values())).partition("/")[0]
                 message = f'MountVolume.SetUp failed for volume "{volume}" : failed to fetch token: {error}'
-                self._failed("FailedMount", message)
+                self._record_warning("FailedMount", message)
             except rt.RuntimeFailure as error:
-                self._failed("FailedCreatePodSandBox", f"Failed to create pod sandbox: {error.message}")
+                self._record_warning("FailedCreatePodSandBox", f"Failed to create pod sandbox: {error.message}")
             except Exception as error:
                 log.exception("pod %s could not be set up", self.pod.key)
-                self._failed("FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
+                self._record_warning("FailedCreatePodSandBox", f"Failed to create pod sandbox: {error}")
             self._failures += 1
             await self.pause(backoff.setup_delay(self._failures))
 
-    def _failed(self, reason: str, message: str) -> None:
+    def _record_warning(self, reason: str, message: str) -> None:
         self.host.events.pod(self.pod, reason, message, warning=True)
 
-    async def _init_containers(self) -> None:
-        """One after the other; a sidecar is only waited for until it has started."""
+    async def _run_init_containers(self) -> None:
+        """Run the init containers in order. For a sidecar, wait only until it has started."""
         for spec in self.pod.spec.init_containers:
             local = self.local.init.setdefault(
                 spec.name, ContainerLocal(spec.name, image=spec.image, state=Waiting("PodInitializing"))
@@ -309,11 +313,11 @@ class PodWorker:
                 continue
             await task
             if self.stopping or not local.succeeded:
-                self._stop_until = self.host.clock.monotonic() + self.pod.spec.termination_grace_period_seconds
+                self._grace_deadline = self.host.clock.monotonic() + self.pod.spec.termination_grace_period_seconds
                 raise Stopping
 
-    async def _containers(self) -> None:
-        """All at once, until every one ended for good."""
+    async def _run_containers(self) -> None:
+        """Run the regular containers concurrently, until all have exited and will not be restarted."""
         tasks = []
         for spec in self.pod.spec.containers:
             local = self.local.containers.setdefault(
@@ -326,13 +330,13 @@ class PodWorker:
         if not self._adopted:
             self._spawn(self._observe_start())
         self._running += tasks
-        self._begun = True
+        self._containers_started = True
         self._start_ephemeral()
         await asyncio.gather(*tasks)
 
     def _start_ephemeral(self) -> None:
-        """Start the containers that were added for debugging: once each, as soon as the pod's own have been begun."""
-        if not self._begun or self.stopping:
+        """Start each new ephemeral container once, but not before the regular containers."""
+        if not self._containers_started or self.stopping:
             return
         for spec in self.pod.spec.ephemeral_containers:
             local = self.local.ephemeral.setdefault(spec.name, ContainerLocal(spec.name, image=spec.image))
@@ -342,13 +346,13 @@ class PodWorker:
 
     async def _run_ephemeral(self, worker: ContainerWorker) -> None:
         with suppress(Stopping):
-            while worker.spec.volume_mounts:  # perhaps some that no container had before
+            while worker.spec.volume_mounts:  # it may mount volumes that no other container uses
                 try:
                     await sandbox.set_up_volumes(self)
                     break
                 except VolumeError as error:
                     self._failures += 1
-                    self._failed("FailedMount", str(error))
+                    self._record_warning("FailedMount", str(error))
                     await self.pause(backoff.setup_delay(self._failures))
             await worker.run()
 
@@ -362,39 +366,41 @@ class PodWorker:
     # --- stopping ---
 
     async def _stop_with_retries(self) -> None:
-        """Stop the containers; tried again until it is done, because `run` waits for their ends."""
+        """Stop the containers, and retry until that succeeds, because `run` waits for them to exit."""
         while True:
             try:
                 await self._stop_containers(self.grace)
                 return
             except Exception as error:
                 log.warning("cannot stop pod %s, will retry: %s", self.pod.key, error)
-                self._failed("FailedKillPod", f"error killing pod: {error}")
+                self._record_warning("FailedKillPod", f"error killing pod: {error}")
                 await self.host.sleep(TEARDOWN_RETRY_S)
 
     async def _stop_containers(self, grace: float) -> None:
-        """The containers first, then the sidecars in the reverse of their order.
+        """Stop the regular containers, and then the sidecars in reverse order.
 
-        Clients are redirected first: a node that was cut off learns at the same time that a pod is to end and which pod
-        replaced it long ago.
+        The Service rules are updated first. After a network partition, a node learns of a pod's deletion and of its
+        replacement at the same time, and must route clients to the replacement before it stops the pod.
         """
         await self.host.network.wait_until_synced()
-        init = {spec.name for spec in self.pod.spec.init_containers}
-        plain = [worker for name, worker in self._workers.items() if name not in init or not is_sidecar(worker.spec)]
-        beside = [
+        init_names = {spec.name for spec in self.pod.spec.init_containers}
+        regular = [
+            worker for name, worker in self._workers.items() if name not in init_names or not is_sidecar(worker.spec)
+        ]
+        sidecars = [
             self._workers[spec.name]
             for spec in reversed(self.pod.spec.init_containers)
             if is_sidecar(spec) and spec.name in self._workers
         ]
-        until = self.host.clock.monotonic() + grace
-        for group in (plain, *([worker] for worker in beside)):
-            left = min(until, self._stop_until) - self.host.clock.monotonic()
-            await asyncio.gather(*(worker.stop(max(0.0, left)) for worker in group))
+        deadline = self.host.clock.monotonic() + grace
+        for group in (regular, *([worker] for worker in sidecars)):
+            remaining_s = min(deadline, self._grace_deadline) - self.host.clock.monotonic()
+            await asyncio.gather(*(worker.stop(max(0.0, remaining_s)) for worker in group))
 
     async def _tear_down(self) -> None:
-        """Stop what still runs, then give everything back; tried again until it is done."""
+        """Stop the remaining containers and release the pod's resources, retrying until that succeeds."""
         if not self.stopping:
-            self._stop_until = self.host.clock.monotonic() + self.pod.spec.termination_grace_period_seconds
+            self._grace_deadline = self.host.clock.monotonic() + self.pod.spec.termination_grace_period_seconds
             self._stop.set()
         failures = 0
         while True:
@@ -404,9 +410,9 @@ class PodWorker:
                 await asyncio.gather(*self._running, return_exceptions=True)
                 await sandbox.tear_down(self)
                 break
-            except ConfigError as error:  # a volume's
+            except ConfigError as error:  # a volume could not be unmounted
                 failures += 1
-                self._failed("FailedUnMount", f"UnmountVolume.TearDown failed: {error}")
+                self._record_warning("FailedUnMount", f"UnmountVolume.TearDown failed: {error}")
                 await self.host.sleep(backoff.setup_delay(failures))
             except Exception:
                 log.exception("cannot clean up pod %s, will retry", self.pod.key)
@@ -415,39 +421,39 @@ class PodWorker:
         self.changed(urgent=True)
 
     def remove_logs(self) -> None:
-        """Delete the pod's log files: the API has forgotten the pod."""
+        """Delete the pod's log files, after the pod has left the API."""
         key = rt.ContainerKey(self.pod.uid, self.pod.namespace, self.pod.name, "any")
         shutil.rmtree(rt.log_directory(self.host.node.logs_root, key).parent, ignore_errors=True)
 
-    # --- what is reported ---
+    # --- status ---
 
     @property
     def terminated(self) -> bool:
-        """Whether a deleted pod may leave the store."""
+        """Whether the pod is deleted and cleaned up, so that the leader may remove it from the store."""
         return self.torn_down and self.pod.deleting
 
     def status(self) -> dict[str, Any]:
-        """The present PodStatus document."""
+        """Return the current PodStatus document."""
         return pod_status(self.pod, self.local, host_ip=self.host.node.ip, now=rfc3339(self.host.clock.now()))
 
 
-_tasks: set[asyncio.Task[None]] = set()  # asyncio holds tasks weakly; these must live until they are done
+_tasks: set[asyncio.Task[None]] = set()  # asyncio references tasks weakly, so keep them alive until they finish
 
 
-def _finished(task: asyncio.Task[None]) -> None:
+def _on_task_done(task: asyncio.Task[None]) -> None:
     _tasks.discard(task)
     if not task.cancelled() and (error := task.exception()) is not None:
         log.error("task %s failed", task.get_name(), exc_info=error)
 
 
 def _grace_of(pod: Pod) -> float:
-    """The grace that a deletion gave."""
-    given = pod.metadata.deletion_grace_period_seconds
-    return float(pod.spec.termination_grace_period_seconds if given is None else given)
+    """Return the grace period of a pod's deletion, in seconds."""
+    requested = pod.metadata.deletion_grace_period_seconds
+    return float(pod.spec.termination_grace_period_seconds if requested is None else requested)
 
 
-def _first_local(pod: Pod, now: str) -> PodLocal:
-    """The state of a pod that is new here. A pod that ran before (its record was lost) goes on counting its restarts."""
+def _initial_local_state(pod: Pod, now: str) -> PodLocal:
+    """Build the initial local state. If the pod ran before and its checkpoint was lost, keep its restart counts."""
     local = PodLocal(uid=pod.uid, namespace=pod.namespace, name=pod.name, start_time=pod.status.start_time or now)
     for statuses, target in (
         (pod.status.init_container_statuses, local.init),

@@ -1,7 +1,7 @@
-"""pods/binding: what a scheduler posts to put a pod on a node.
+"""The pods/binding subresource, through which a scheduler assigns a pod to a node.
 
-It changes one field of the pod, once: the registry refuses to bind what is bound. Neither admission nor webhooks are
-asked about it, since only schedulers may post it, and the pod was admitted when it was created.
+A binding sets the pod's `spec.nodeName`. The registry rejects a binding for a pod that is already bound. Bindings skip
+admission plug-ins and webhooks, because only schedulers may create them and the pod was admitted at its creation.
 """
 
 from __future__ import annotations
@@ -24,8 +24,10 @@ Document = dict[str, Any]
 
 
 class Binding(Change):
-    """Bind a pod to a node: the pods/binding subresource, or a Binding posted by itself, which needs the right to
-    create Bindings.
+    """Binds a pod to a node.
+
+    The request goes either to the pods/binding subresource or to the top-level `bindings` resource. In the second case,
+    `bindings_resource` is set, and the caller needs permission to create Bindings.
     """
 
     def __init__(
@@ -34,18 +36,21 @@ class Binding(Change):
         allocator: Allocator,
         request: pb.CreateRequest,
         caller: Caller,
-        alone: Resource | None = None,
+        bindings_resource: Resource | None = None,
     ) -> None:
         super().__init__(context, allocator, request.options, caller)
-        self._alone = alone
+        self._bindings_resource = bindings_resource
         self._request = request
         self._resource = context.registry.find(kind="Pod")
         self._binding: Document | None = None
 
     def _target(self) -> tuple[str, str]:
         if self._binding is None:
-            if self._alone is not None:  # a caller that may not bind there must not learn what is wrong with the body
-                self._context.require(self._caller, "create", self._alone, self._request.namespace or DEFAULT_NAMESPACE)
+            # Authorize before parsing, so that an unauthorized caller learns nothing about the body.
+            if self._bindings_resource is not None:
+                self._context.require(
+                    self._caller, "create", self._bindings_resource, self._request.namespace or DEFAULT_NAMESPACE
+                )
             self._binding, _ = registry.parse(self._request.object.json, self._mode)
         metadata = self._binding.get("metadata")
         metadata = metadata if isinstance(metadata, dict) else {}
@@ -61,8 +66,8 @@ class Binding(Change):
     async def plan(self) -> Plan:
         namespace, name = self._target()
         assert self._binding is not None
-        if self._alone is not None:
-            self._context.require(self._caller, "create", self._alone, namespace)
+        if self._bindings_resource is not None:
+            self._context.require(self._caller, "create", self._bindings_resource, namespace)
         else:
             self._context.require(self._caller, "create", self._resource, namespace, name, "binding")
         current = await self._present(self._resource, namespace, name)

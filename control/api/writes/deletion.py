@@ -49,7 +49,7 @@ class Deletion(Write):
         self._request = request
         self._caller = caller
         self._verb = verb
-        self._answers: dict[bytes, Any] = {}  # of webhooks, kept for when this deletion is planned again
+        self._webhook_responses: dict[bytes, Any] = {}  # reused if the deletion is planned again
         self._authorized = authorized
         self._resource = context.resource(request.type)
 
@@ -72,8 +72,8 @@ class Deletion(Write):
         webhooks = context.webhooks_for(resource)
         if webhooks is not None:
             request.old = await conversion.document_of(resource, current)
-            await webhooks.mutate(request, view, self._answers)
-            await webhooks.validate(request, view, self._answers)
+            await webhooks.mutate(request, view, self._webhook_responses)
+            await webhooks.validate(request, view, self._webhook_responses)
         return request.warnings
 
     def touch(self, document: dict[str, Any]) -> None:

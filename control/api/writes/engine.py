@@ -1,16 +1,18 @@
 """The write path: plan against the latest state, commit with preconditions, and plan again after a conflict.
 
-A `Write` plans: it reads the present state and returns a `Plan`, the operations to commit and how to respond
-afterwards. Every operation expects the revision that the plan saw, so a plan made on an old state is never applied; it
-is made again, unless the conflict is the caller's to solve (a stale resourceVersion). Many writes share one trip
-through the log; those that touch the same keys take turns, in order. So do single writes that lost a race for a key:
-however many want to change one object at once, each gets through.
+A `Write` reads the current state and returns a `Plan`. The plan contains the store operations to commit, and a function
+that builds the response. Every operation names the revision that it expects its key to have, so the store rejects a
+plan that is based on an outdated state. The engine then plans the write again. The exception is a request with a stale
+resourceVersion, where the caller must resolve the conflict.
+
+The writes of a batch are committed together. Writes that touch the same key take turns, in the order of the batch.
+Separate requests that conflict on a key also take turns, so that many concurrent writers of one object all succeed.
 
 Invariants:
-- Refusals and "nothing to change" are as linearizable as writes: they are only returned when a barrier confirmed that
-  the state they were planned on was the newest, or after planning again on one that is.
-- Without leadership nothing is planned. When leadership is lost while a commit is under way, the outcome is found out
-  from the new leader's log where that is possible; otherwise, the caller gets Timeout, never a false answer.
+- Errors that depend on the state, and "unchanged" responses, are linearizable like writes. The engine returns them only
+  after a read barrier has confirmed that they were planned on the latest state.
+- Only the leader plans writes. If it loses leadership during a commit, the engine tries to determine the outcome from
+  the state under the new leader. If that is impossible, the caller gets a Timeout error, never a wrong answer.
 """
 
 from __future__ import annotations
@@ -45,11 +47,12 @@ from steersman.v1 import objects_pb2 as pb
 
 log = logging.getLogger(__name__)
 
-MAX_PLANS = 16  # of one write; so many lost races in a row mean that something writes the object in a tight loop
-# Keys that all writes in a namespace with a quota change. One write succeeds at each conflict, so none waits for
-# ever.
+# Attempts per write; this many conflicts in a row mean that a client writes the object in a tight loop.
+MAX_PLANS = 16
+# Every write in a namespace with a quota changes a key under this prefix. Conflicts on these keys are exempt from
+# MAX_PLANS: one write wins each conflict, so the writes as a whole make progress.
 CONTENDED_PREFIX = "/allocations/quotas/"
-# Refusals that depend on the request alone: no newer state would change them.
+# Errors that depend only on the request. A newer state would not change them, so they need no read barrier.
 FINAL_REASONS = frozenset(
     ("BadRequest", "Forbidden", "Unauthorized", "RequestEntityTooLarge", "MethodNotAllowed", "InternalError")
 )
@@ -58,57 +61,58 @@ Op = Put | Delete | Check
 Outcome = pb.WriteResponse | ApiError
 
 
-def _nothing() -> None:
-    """Nothing was reserved."""
+def _release_nothing() -> None:
+    """The default for `Plan.release`: the plan reserved nothing."""
 
 
 class Plan(msgspec.Struct, frozen=True):
     """The store operations of a write, and its response.
 
     Attributes:
-    ops: what to commit, the object's own operation first; empty: nothing needs to be written.
-    answer: makes the response; its argument is None when nothing was committed.
-    release: gives back what planning reserved in memory, whatever became of the commit.
+        ops: The operations to commit, starting with the one on the object itself. Empty if nothing needs writing.
+        answer: Builds the response. Its argument is None if nothing was committed.
+        cause: The author of the write, and the revision that the author had seen.
+        release: Frees the in-memory reservations of the plan. It is called whether or not the commit succeeds.
     """
 
     ops: tuple[Op, ...]
     answer: Callable[[Committed | None], pb.WriteResponse]
     cause: Cause = Cause()
-    release: Callable[[], None] = _nothing
+    release: Callable[[], None] = _release_nothing
 
 
 class Keys(NamedTuple):
-    """Store keys of one write: what it writes, and what it only looks at (its namespace)."""
+    """The store keys that a write changes, and the keys that it only reads, such as its namespace."""
 
     writes: tuple[str, ...]
     reads: tuple[str, ...] = ()
 
 
 class Write(ABC):
-    """One write on its way."""
+    """A write request that can be planned, and planned again after a conflict."""
 
     @abstractmethod
     def keys(self) -> Keys:
-        """What planning depends on, as far as it is known before: asked of writes that go together. Raises ApiError."""
+        """Return the keys that are known before planning, to order the writes of a batch. Raises ApiError."""
 
     @abstractmethod
     async def plan(self) -> Plan:
-        """Decide on the newest state. Raises ApiError."""
+        """Compute the change against the latest state. Raises ApiError."""
 
     def stale(self) -> ApiError | None:
-        """The error for the caller if the state changed before the commit; None: plan again."""
+        """Return the error to report if the commit conflicts, or None to plan the write again."""
         return None
 
 
 class Engine:
-    """Carries writes to the store."""
+    """Plans writes and commits them to the store."""
 
     def __init__(self, context: ApiContext) -> None:
         self._context = context
-        self._turns = WeakValueDictionary[str, asyncio.Lock]()  # by the key that writes lost a race for
+        self._key_locks = WeakValueDictionary[str, asyncio.Lock]()  # one lock for each key with a conflict
 
     async def execute(self, write: Write) -> pb.WriteResponse:
-        """Carry out one write. Raises ApiError."""
+        """Execute one write. Raises ApiError."""
         run = _Run(self._context, (write,))
         await run.round()
         while run.waiting:
@@ -116,174 +120,177 @@ class Engine:
             if not key:
                 await run.round()
                 continue
-            async with self._turns.setdefault(key, asyncio.Lock()):
+            async with self._key_locks.setdefault(key, asyncio.Lock()):
                 while run.waiting and run.contested == key:
                     await run.round()
-        outcome = run.found[0]
+        outcome = run.outcomes[0]
         if isinstance(outcome, ApiError):
             raise outcome
         return outcome
 
     async def execute_all(self, writes: Sequence[Write]) -> list[Outcome]:
-        """Carry out independent writes, in as few trips through the log as their keys allow; outcomes in their
-        order.
-        """
+        """Execute independent writes in as few commits as possible, and return their outcomes in the same order."""
         run = _Run(self._context, writes)
         while run.waiting:
             await run.round()
-        return [run.found[number] for number in range(len(writes))]
+        return [run.outcomes[position] for position in range(len(writes))]
 
 
 class _Run:
-    """The rounds that some writes take, most often one write and one round.
+    """The progress of a batch of writes through rounds of planning and committing. Most need one round.
 
     Attributes:
-        found: outcomes, by the writes' numbers.
-        waiting: the numbers of those that have none yet.
-        contested: the key for which the last race was lost; empty: none was.
+        outcomes: The outcome of each finished write, by its position in the batch.
+        waiting: The positions of the writes that have no outcome yet.
+        contested: The key of the most recent conflict. Empty if there was no conflict.
     """
 
     def __init__(self, context: ApiContext, writes: Sequence[Write]) -> None:
         self._context = context
         self._writes = writes
-        self.found: dict[int, Outcome] = {}
-        self._plans = [0] * len(writes)
-        self._confirmed: set[int] = set()  # planned, or to be planned, on a state that a barrier confirmed
+        self.outcomes: dict[int, Outcome] = {}
+        self._attempts = [0] * len(writes)
+        self._confirmed: set[int] = set()  # writes that have already waited for a read barrier
         self.waiting = list(range(len(writes)))
         self.contested = ""
 
     async def round(self) -> None:
-        """Plan every waiting write that no earlier one stands in the way of, and commit the plans together."""
+        """Plan each waiting write that shares no key with an earlier write, and commit the plans together."""
         leadership = self._context.leadership
         if not leadership.is_self:
-            for number in self.waiting:
-                self.found[number] = no_leader(leadership.leader)
+            for position in self.waiting:
+                self.outcomes[position] = no_leader(leadership.leader)
             self.waiting = []
             return
-        alone = len(self.waiting) == 1  # then there is no other whose keys it might touch
+        alone = len(self.waiting) == 1  # a single write cannot overlap with another
         touched: set[str] = set()
-        later: list[int] = []
+        next_round: list[int] = []
         plans: list[tuple[int, Plan]] = []
-        doubtful: list[tuple[int, Outcome]] = []
-        seen = self._context.store.revision
-        turn = TimeSlice(self._context.clock)
+        unconfirmed: list[tuple[int, Outcome]] = []
+        planned_revision = self._context.store.revision
+        time_slice = TimeSlice(self._context.clock)
         try:
-            for number in self.waiting:
-                await turn.over()  # a plan that gets old meanwhile is refused by what it expects, and made again
-                write = self._writes[number]
+            for position in self.waiting:
+                # Yield to other tasks; if earlier plans become outdated, their preconditions fail.
+                await time_slice.over()
+                write = self._writes[position]
                 try:
                     if not alone:
                         keys = write.keys()
-                        waits = not touched.isdisjoint(keys.writes) or not touched.isdisjoint(keys.reads)
+                        overlaps = not touched.isdisjoint(keys.writes) or not touched.isdisjoint(keys.reads)
                         touched.update(keys.writes)
-                        if waits:
-                            later.append(number)
+                        if overlaps:
+                            next_round.append(position)
                             continue
-                    self._plans[number] += 1
+                    self._attempts[position] += 1
                     plan = await WATCHDOG.run(None, write.plan())
                 except StalledError as error:
-                    self.found[number] = too_large(f"the request is too expensive: {error}")
+                    self.outcomes[position] = too_large(f"the request is too expensive: {error}")
                     continue
                 except ApiError as error:
-                    if error.reason in FINAL_REASONS or number in self._confirmed:
-                        self.found[number] = error
+                    if error.reason in FINAL_REASONS or position in self._confirmed:
+                        self.outcomes[position] = error
                     else:
-                        doubtful.append((number, error))
+                        unconfirmed.append((position, error))
                     continue
                 except StoreError as error:
-                    self.found[number] = from_store(error)
+                    self.outcomes[position] = from_store(error)
                     continue
-                except Exception as error:  # an internal error: the other writes in the round are still carried out
+                except Exception as error:  # a bug must not fail the other writes of the round
                     log.exception("failed to prepare a write")
-                    self.found[number] = ApiError("InternalError", f"failed to prepare the write: {error!r}")
+                    self.outcomes[position] = ApiError("InternalError", f"failed to prepare the write: {error!r}")
                     continue
                 if plan.ops:
-                    plans.append((number, plan))
+                    plans.append((position, plan))
                     if not alone:
                         touched.update(op.key for op in plan.ops if not isinstance(op, Check))
-                elif number in self._confirmed:
-                    self.found[number] = plan.answer(None)
+                elif position in self._confirmed:
+                    self.outcomes[position] = plan.answer(None)
                 else:
-                    doubtful.append((number, plan.answer(None)))
-            if doubtful:
-                later += await self._confirm(doubtful, seen)
+                    unconfirmed.append((position, plan.answer(None)))
+            if unconfirmed:
+                next_round += await self._confirm(unconfirmed, planned_revision)
             if plans:
-                later += await self._commit(plans)
+                next_round += await self._commit(plans)
         finally:
             for _, plan in plans:
                 plan.release()
-        later.sort()
-        self.waiting = later
+        next_round.sort()
+        self.waiting = next_round
 
-    async def _confirm(self, doubtful: list[tuple[int, Outcome]], seen: int) -> list[int]:
-        """Settle the outcomes that wrote nothing if the state at `seen` was the newest; otherwise return the writes to
-        plan again.
+    async def _confirm(self, unconfirmed: list[tuple[int, Outcome]], planned_revision: int) -> list[int]:
+        """Accept outcomes that wrote nothing if `planned_revision` is still the latest revision.
+
+        Returns the writes that must be planned again.
         """
         try:
-            newest = await self._context.barrier.wait()
+            latest_revision = await self._context.barrier.wait()
         except StoreError as error:
-            for number, _ in doubtful:
-                self.found[number] = from_store(error)
+            for position, _ in unconfirmed:
+                self.outcomes[position] = from_store(error)
             return []
-        self._confirmed.update(number for number, _ in doubtful)
-        if newest > seen:
-            return [number for number, _ in doubtful]
-        self.found.update(doubtful)
+        self._confirmed.update(position for position, _ in unconfirmed)
+        if latest_revision > planned_revision:
+            return [position for position, _ in unconfirmed]
+        self.outcomes.update(unconfirmed)
         return []
 
     async def _commit(self, plans: list[tuple[int, Plan]]) -> list[int]:
-        """Commit the plans; return the writes to plan again."""
+        """Commit the plans, and return the writes that must be planned again."""
         results: Sequence[TxnResult | ApiError]
         try:
             results = await self._context.store.commit([Txn(plan.ops, plan.cause) for _, plan in plans])
         except NoLeaderError as error:
             if error.uncertain:
-                results = await self._find_out([plan for _, plan in plans], error)
+                results = await self._resolve_outcomes([plan for _, plan in plans], error)
             else:
                 results = [from_store(error)] * len(plans)
         except StoreFullError as error:
             results = await self._commit_each([plan for _, plan in plans], error)
         except StoreError as error:
             results = [from_store(error)] * len(plans)
-        again: list[int] = []
-        for (number, plan), result in zip(plans, results, strict=True):
+        to_replan: list[int] = []
+        for (position, plan), result in zip(plans, results, strict=True):
             if isinstance(result, Committed):
-                self.found[number] = plan.answer(result)
+                self.outcomes[position] = plan.answer(result)
             elif isinstance(result, ApiError):
-                self.found[number] = result
-            elif (problem := self._writes[number].stale()) is not None:
-                self.found[number] = problem
-            elif self._plans[number] >= MAX_PLANS and not result.key.startswith(CONTENDED_PREFIX):
-                self.found[number] = ApiError(
+                self.outcomes[position] = result
+            elif (problem := self._writes[position].stale()) is not None:
+                self.outcomes[position] = problem
+            elif self._attempts[position] >= MAX_PLANS and not result.key.startswith(CONTENDED_PREFIX):
+                self.outcomes[position] = ApiError(
                     "Conflict",
                     f"{result.key} was modified concurrently during all {MAX_PLANS} attempts of this write: try again "
                     "later",
                     retry_after=1,
                 )
             else:
-                again.append(number)
+                to_replan.append(position)
                 self.contested = result.key
-        return again
+        return to_replan
 
     async def _commit_each(self, plans: list[Plan], error: StoreFullError) -> list[TxnResult | ApiError]:
-        """Commit the plans one by one when there is no room for all, so that those that free space do not fail with the
-        others.
-        """
+        """Commit the plans one by one because the store is full, so that the plans that free space can succeed."""
         results: list[TxnResult | ApiError] = []
         for plan in plans:
             try:
                 if len(plans) == 1:
                     raise error
                 results += await self._context.store.commit([Txn(plan.ops, plan.cause)])
-            except NoLeaderError as lost:
-                results += await self._find_out([plan], lost) if lost.uncertain else [from_store(lost)]
-            except StoreError as refused:
-                results.append(from_store(refused))
+            except NoLeaderError as leader_error:
+                results += (
+                    await self._resolve_outcomes([plan], leader_error)
+                    if leader_error.uncertain
+                    else [from_store(leader_error)]
+                )
+            except StoreError as store_error:
+                results.append(from_store(store_error))
         return results
 
-    async def _find_out(self, plans: list[Plan], error: NoLeaderError) -> list[TxnResult | ApiError]:
-        """Learn from the next leader's log whether plans were applied: after its barrier, nothing of this term can
-        follow.
+    async def _resolve_outcomes(self, plans: list[Plan], error: NoLeaderError) -> list[TxnResult | ApiError]:
+        """Determine whether the plans were applied, after leadership was lost during their commit.
+
+        Once a read barrier has passed under the new leader, no further entry of the old term can be applied.
         """
         try:
             await self._context.barrier.wait()
@@ -295,23 +302,23 @@ class _Run:
         store = self._context.store
         first = plan.ops[0]
         current = await store.get(first.key)
-        at = current.mod_revision if current is not None else 0
-        if at == first.expect:
-            return no_leader(self._context.leadership.leader)  # it was not applied and never will be
-        if isinstance(first, Put) and current is not None and current.value == _applied(first, at):
+        current_revision = current.mod_revision if current is not None else 0
+        if current_revision == first.expect:
+            return no_leader(self._context.leadership.leader)  # the plan was not applied, and never will be
+        if isinstance(first, Put) and current is not None and current.value == _stored_value(first, current_revision):
             values = []
             for op in plan.ops:
                 if isinstance(op, Put):
                     kv = await store.get(op.key)
                     values.append(kv.value if kv is not None else op.value)
-            return Committed(at, tuple(values))
+            return Committed(current_revision, tuple(values))
         if isinstance(first, Delete) and current is None:
             return Committed(store.revision, ())
         return from_store(error)
 
 
-def _applied(op: Put, revision: int) -> bytes:
-    """The stored bytes of a put that was applied at `revision`."""
+def _stored_value(op: Put, revision: int) -> bytes:
+    """Return the bytes that the store holds after applying `op` at `revision`."""
     if op.splice < 0:
         return op.value
     return b"%b%d%b" % (op.value[: op.splice], revision, op.value[op.splice :])

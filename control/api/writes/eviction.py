@@ -94,8 +94,8 @@ class Eviction(Deletion):
         admission.admit(request, view)
         webhooks = context.webhooks_for(pods)
         if webhooks is not None:
-            await webhooks.mutate(request, view, self._answers)
-            await webhooks.validate(request, view, self._answers)
+            await webhooks.mutate(request, view, self._webhook_responses)
+            await webhooks.validate(request, view, self._webhook_responses)
         return request.warnings
 
     def touch(self, pod: Document) -> None:

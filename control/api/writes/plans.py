@@ -1,12 +1,14 @@
-"""Create, update, apply and patch, as plans (see `engine`).
+"""Plans for create, update, apply and patch requests. The module `engine` executes the plans.
 
-All of them end in one of two ways: `Change.created` for an object that is not there, `Change.changed` for one that is.
-The steps are the same for both: admission, the registry's preparation (system fields, validation), allocation,
-encoding. A change that changes nothing is not written and returns UNCHANGED; a change that takes the last finalizer
-from an object that is being deleted removes it.
+Every request ends in `Change.created` if the object is new, or in `Change.changed` if it exists. Both run the same
+steps: mutating admission, system fields and validation, validating admission, address allocation, quota and encoding.
+An update that changes nothing is not written, and returns UNCHANGED. An update that removes the last finalizer from a
+terminating object deletes the object.
 
-Conflicts: a request that names a resourceVersion is refused when that is not the current one; any other request is
-planned again on the newer state, so that concurrent patches of different fields all succeed.
+A request with a resourceVersion fails with a conflict if the object has changed since that version. Any other request
+is planned again on the newer state, so concurrent patches of different fields all succeed.
+
+The module is long because the steps for new and existing objects are best read side by side with their callers.
 """
 
 from __future__ import annotations
@@ -50,11 +52,11 @@ CREATED, CHANGED, UNCHANGED, DELETED = (
 
 
 class Change(Write):
-    """What creating and changing have in common.
+    """The base class of writes that create or update an object.
 
     Attributes:
-        bare: the answer may hold the document alone, without the message fields that repeat parts of it, which the
-            caller will not read.
+        bare: If true, the response may contain only the JSON document. The caller does not read the protobuf fields
+            that repeat parts of the document.
     """
 
     bare = False
@@ -69,25 +71,27 @@ class Change(Write):
         self._managed_fields = ManagedFields(context, options, caller)
         self._dry_run = options.dry_run
         self._quota = QuotaAccounting(context)
-        self._answers: dict[bytes, Any] = {}  # of webhooks, kept for when this write is planned again
+        self._webhook_responses: dict[bytes, Any] = {}  # webhook responses, reused if the write is planned again
 
-    # --- the two outcomes ---
+    # --- creating and updating ---
 
     async def created(
         self, resource: Resource, document: Document, warnings: list[str], entries: list[Entry] | None = None
     ) -> Plan:
-        """Plan the creation of an object that was decoded and placed; `entries`: its managedFields, where they are
-        not a plain creation's.
+        """Plan the creation of a decoded object whose namespace is set.
+
+        `entries` are the object's managedFields. By default, they are computed as for a plain create request.
         """
         context = self._context
         is_pod = resource.qualified == "pods"
-        named = bool(document["metadata"].get("name")) and not is_pod  # a pod's volume gets a name, too
-        facts = context.now(self._caller.request_id, named=named)
+        # A pod's token volume also needs a random suffix.
+        has_final_name = bool(document["metadata"].get("name")) and not is_pod
+        facts = context.now(self._caller.request_id, named=has_final_name)
         if entries is None:
             entries = self._managed_fields.created(resource, document, facts.timestamp)
         namespace = document["metadata"].get("namespace", "") if resource.namespaced else ""
-        place, checks = self._namespace(resource, namespace)
-        view = context.admission_view(place, await self._account(document) if is_pod else None)
+        namespace_object, checks = self._namespace(resource, namespace)
+        view = context.admission_view(namespace_object, await self._service_account(document) if is_pod else None)
         request = admission.Request(
             admission.CREATE,
             resource,
@@ -102,13 +106,13 @@ class Change(Write):
         if webhooks is not None:
             document, entries = await self._mutate(webhooks, request, view, entries)
         context.require_grant(self._caller, resource, document, None)
-        holds = resource.qualified in ALLOCATING_RESOURCES
-        if holds:
+        allocates = resource.qualified in ALLOCATING_RESOURCES
+        if allocates:
             self._allocator.check_requested(resource, document)
         warnings += registry.prepare_create(resource, document, facts)
         _validate(request, view)
         if webhooks is not None:
-            await webhooks.validate(request, view, self._answers)
+            await webhooks.validate(request, view, self._webhook_responses)
         if not self._dry_run:
             warnings += unsupported.without_controller(resource)
         if entries:
@@ -118,12 +122,14 @@ class Change(Write):
         existing = await context.store.get(key)
         if existing is not None:
             if self._caller.request_id and uid_of(existing.value) == self._caller.request_id:
-                shown = await self._shown(resource, existing)
-                return self._plan(resource, (), CREATED, warnings, shown)  # this very request, repeated
-            raise _taken(resource, name, existing)
-        allocation = await self._allocator.on_create(resource, document, dry_run=self._dry_run) if holds else NOTHING
+                converted = await self._in_requested_version(resource, existing)
+                return self._plan(resource, (), CREATED, warnings, converted)  # a retry of a request that succeeded
+            raise _already_exists_error(resource, name, existing)
+        allocation = (
+            await self._allocator.on_create(resource, document, dry_run=self._dry_run) if allocates else NOTHING
+        )
         try:
-            charges = self._quota.ops(resource, None, document, dry_run=self._dry_run)
+            quota_ops = self._quota.ops(resource, None, document, dry_run=self._dry_run)
             encoded = await conversion.to_stored(resource, document)
         except ApiError:
             self._allocator.release(allocation)
@@ -131,7 +137,7 @@ class Change(Write):
         put = Put(key, encoded.value, encoded.splice, expect=0)
         return self._plan(
             resource,
-            (put, *checks, *allocation.ops, *charges),
+            (put, *checks, *allocation.ops, *quota_ops),
             CREATED,
             warnings,
             allocation=allocation,
@@ -148,8 +154,10 @@ class Change(Write):
         subresource: str = "",
         entries: list[Entry] | None = None,
     ) -> Plan:
-        """Plan the change of the object `current` (decoded: `old`) to `document`; `entries`: its managedFields, where
-        they are not a plain update's.
+        """Plan the update of the stored object `current` to `document`.
+
+        `old` is `current` in decoded form. `entries` are the new managedFields. By default, they are computed as for a
+        plain update request.
         """
         context = self._context
         facts = context.time()
@@ -168,48 +176,53 @@ class Change(Write):
             self._dry_run,
             warnings=warnings,
         )
-        scaled = subresource == "scale"
-        if scaled:  # admission sees Scales; what is stored is the whole object, with another number in it
+        is_scale = subresource == "scale"
+        if is_scale:  # admission sees Scale objects, but the store gets the whole object with the new replica count
             subresource = ""
             request.document, request.old = registry.to_scale(resource, document), registry.to_scale(resource, old)
         admission.admit(request, view)
         webhooks = context.webhooks_for(resource)
-        if webhooks is not None and scaled:
-            await webhooks.mutate(request, view, self._answers)
+        if webhooks is not None and is_scale:
+            await webhooks.mutate(request, view, self._webhook_responses)
             document = registry.from_scale(resource, document, request.subject)
         elif webhooks is not None:
             document, entries = await self._mutate(webhooks, request, view, entries)
         context.require_grant(self._caller, resource, document, old, subresource)
         warnings += registry.prepare_update(resource, document, old, facts, subresource=subresource)
-        if scaled:
+        if is_scale:
             request.document = registry.to_scale(resource, document)
         _validate(request, view)
         if webhooks is not None:
-            await webhooks.validate(request, view, self._answers)
-        holds = not subresource and resource.qualified in ALLOCATING_RESOURCES
-        allocation = await self._allocator.on_update(resource, old, document) if holds else NOTHING
+            await webhooks.validate(request, view, self._webhook_responses)
+        allocates = not subresource and resource.qualified in ALLOCATING_RESOURCES
+        allocation = await self._allocator.on_update(resource, old, document) if allocates else NOTHING
         try:
-            if _same(document, old, entries) and await conversion.is_stored(resource, document, current):
+            if _is_unchanged(document, old, entries) and await conversion.is_stored(resource, document, current):
                 return self._plan(
-                    resource, (), UNCHANGED, warnings, await self._shown(resource, current), allocation=allocation
+                    resource,
+                    (),
+                    UNCHANGED,
+                    warnings,
+                    await self._in_requested_version(resource, current),
+                    allocation=allocation,
                 )
             if entries:
                 document["metadata"]["managedFields"] = entries
             else:
                 document["metadata"].pop("managedFields", None)
-            finished = registry.should_delete_during_update(resource, document)
-            charges = self._quota.ops(resource, old, None if finished else document, dry_run=self._dry_run)
+            finalized = registry.should_delete_during_update(resource, document)
+            quota_ops = self._quota.ops(resource, old, None if finalized else document, dry_run=self._dry_run)
             encoded = await conversion.to_stored(resource, document)
         except ApiError:
             self._allocator.release(allocation)
             raise
-        if finished:
+        if finalized:
             remove = Delete(current.key, expect=current.mod_revision, value=encoded.value, splice=encoded.splice)
-            ops: tuple[Op, ...] = (remove, *self._allocator.on_delete(resource, old), *charges)
+            ops: tuple[Op, ...] = (remove, *self._allocator.on_delete(resource, old), *quota_ops)
             return self._plan(resource, ops, DELETED, warnings, allocation=allocation, shown=encoded.shown)
         put = Put(current.key, encoded.value, encoded.splice, expect=current.mod_revision)
         return self._plan(
-            resource, (put, *allocation.ops, *charges), CHANGED, warnings, allocation=allocation, shown=encoded.shown
+            resource, (put, *allocation.ops, *quota_ops), CHANGED, warnings, allocation=allocation, shown=encoded.shown
         )
 
     def _plan(
@@ -223,7 +236,11 @@ class Change(Write):
         allocation: Allocation = NOTHING,
         shown: conversion.Spliced | None = None,
     ) -> Plan:
-        """`shown`: the document to return, if it differs from the stored one."""
+        """Build the plan and its response.
+
+        `present` is the stored object to return if nothing is written. `shown` is the document to return if it differs
+        from the document that is stored, because the request is for another API version.
+        """
         first = ops[0] if ops else None
 
         def answer(committed: Committed | None) -> pb.WriteResponse:
@@ -251,26 +268,27 @@ class Change(Write):
             return Plan(ops, answer, self._cause)
         return Plan(ops, answer, self._cause, partial(self._allocator.release, allocation))
 
-    # --- the steps ---
+    # --- individual steps ---
 
     async def _mutate(
         self, webhooks: DynamicAdmission, request: admission.Request, view: admission.View, entries: list[Entry]
     ) -> tuple[Document, list[Entry]]:
-        """The document as webhooks and policies leave it, and its managedFields: the fields belong to whoever made the
-        request, unless a webhook changed managedFields itself. Source: Kubernetes'
-        managedFieldsValidatingAdmissionController.
+        """Run mutating webhooks and policies, and return the resulting document and its managedFields.
+
+        The requester owns the mutated fields, unless a webhook changed managedFields itself. Kubernetes does the same
+        in managedFieldsValidatingAdmissionController.
         """
         metadata = request.subject["metadata"]
         if entries:
             metadata["managedFields"] = entries
-        await webhooks.mutate(request, view, self._answers)
-        changed = request.subject
-        if request.resource.namespaced and changed["metadata"].get("namespace") != metadata.get("namespace"):
+        await webhooks.mutate(request, view, self._webhook_responses)
+        mutated = request.subject
+        if request.resource.namespaced and mutated["metadata"].get("namespace") != metadata.get("namespace"):
             raise bad_request("the namespace of the provided object does not match the namespace sent on the request")
-        return changed, managedfields.initial_entries(entries, changed["metadata"].get("managedFields", []))
+        return mutated, managedfields.initial_entries(entries, mutated["metadata"].get("managedFields", []))
 
-    async def _account(self, document: Document) -> Document | None:
-        """The ServiceAccount that a new pod runs as, where pods need one."""
+    async def _service_account(self, document: Document) -> Document | None:
+        """Return a new pod's ServiceAccount, or None if it is missing or service accounts are disabled."""
         if not self._context.admission.service_accounts:
             return None
         metadata = document["metadata"]
@@ -278,15 +296,15 @@ class Change(Write):
         return registry.decode_stored(kv.value) if kv is not None else None
 
     def _namespace(self, resource: Resource, name: str) -> tuple[Mapping[str, Any] | None, tuple[Op, ...]]:
-        """The namespace, and the condition that it is still as admission saw it when the object is written."""
-        found = self._context.namespace(name) if resource.namespaced else None
-        if found is None:
-            return None, ()  # admission refuses what needs one
-        kv, document = found
+        """Return the namespace, and a precondition that it does not change between admission and the commit."""
+        stored = self._context.namespace(name) if resource.namespaced else None
+        if stored is None:
+            return None, ()  # admission rejects a namespaced object without a namespace
+        kv, document = stored
         return document, (Check(kv.key, kv.mod_revision),)
 
-    async def _shown(self, resource: Resource, kv: KeyValue) -> KeyValue:
-        """A key's state in the resource's version."""
+    async def _in_requested_version(self, resource: Resource, kv: KeyValue) -> KeyValue:
+        """Convert a stored object to the API version of `resource`."""
         return (await conversion.states(resource, (kv,)))[0]
 
     async def _present(self, resource: Resource, namespace: str, name: str) -> KeyValue:
@@ -305,7 +323,7 @@ class Change(Write):
 
 
 def _validate(request: admission.Request, view: admission.View) -> None:
-    """Validate the object as it will be stored, and add the audit annotations. Raises ApiError."""
+    """Run the validating admission plug-ins, and record their audit annotations. Raises ApiError."""
     try:
         admission.validate(request, view)
     finally:
@@ -314,10 +332,7 @@ def _validate(request: admission.Request, view: admission.View) -> None:
 
 
 def require_stored(resource: Resource) -> None:
-    """Reject virtual resources.
-
-    Raises ApiError MethodNotAllowed for a virtual resource: its requests are answered elsewhere, one at a time.
-    """
+    """Raise MethodNotAllowed for a virtual resource. Other code serves those, one request at a time."""
     if resource.virtual:
         raise ApiError(
             "MethodNotAllowed",
@@ -325,8 +340,8 @@ def require_stored(resource: Resource) -> None:
         )
 
 
-def _taken(resource: Resource, name: str, existing: KeyValue) -> ApiError:
-    """The error for a name that is taken, perhaps by an object that is being deleted."""
+def _already_exists_error(resource: Resource, name: str, existing: KeyValue) -> ApiError:
+    """Build the AlreadyExists error, which also says whether the existing object is being deleted."""
     error = already_exists(resource.plural, name, group=resource.group)
     if "deletionTimestamp" not in registry.decode_stored(existing.value)["metadata"]:
         return error
@@ -334,23 +349,24 @@ def _taken(resource: Resource, name: str, existing: KeyValue) -> ApiError:
     return ApiError(error.reason, message, group=error.group, kind=error.kind, name=error.name)
 
 
-def _same(document: Document, old: Document, entries: list[Entry]) -> bool:
-    """Whether a write would store what is stored, except for the times in managedFields."""
+def _is_unchanged(document: Document, old: Document, entries: list[Entry]) -> bool:
+    """Return whether an update would change nothing but the timestamps in managedFields."""
     if document.keys() != old.keys() or any(document[key] != old[key] for key in old if key != "metadata"):
         return False
     new_metadata, old_metadata = document["metadata"], old["metadata"]
     ignored = {"resourceVersion": "", "managedFields": None}
     if {**new_metadata, **ignored} != {**old_metadata, **ignored}:
         return False
-    present = old_metadata.get("managedFields", [])
-    return entries is present or same_but_time(entries, present)
+    old_entries = old_metadata.get("managedFields", [])
+    return entries is old_entries or same_but_time(entries, old_entries)
 
 
 def _preview(resource: Resource, op: Op | None, revision: int) -> pb.Object:
-    """The object that a removal leaves behind, or that a dry run would have written."""
+    """Return the final state of a deleted object, or the object that a dry run would have written."""
     assert isinstance(op, Put | Delete)
     assert op.value is not None
-    # A dry-run update shows the revision it was planned on, a creation none, a removal its own.
+    # A deletion shows its own revision. A dry-run update shows the revision that it was planned on, and a dry-run
+    # create shows no revision.
     revision = revision or op.expect or 0
     digits = b"%d" % revision if revision else b""
     value = b"".join((op.value[: op.splice], digits, op.value[op.splice :]))
@@ -358,7 +374,7 @@ def _preview(resource: Resource, op: Op | None, revision: int) -> pb.Object:
 
 
 class Create(Change):
-    """Create the object of a request's document."""
+    """Creates the object in the request's body."""
 
     def __init__(
         self,
@@ -370,34 +386,34 @@ class Create(Change):
         caller: Caller,
         resource: Resource | None,
     ) -> None:
-        """`data`: the document; `resource`: the resource that the request names; None: take it from the document."""
+        """`data` is the request's body. If `resource` is None, the body's apiVersion and kind select it."""
         super().__init__(context, allocator, options, caller)
         self._data = data
-        self._wanted = namespace
+        self._requested_namespace = namespace
         self._resource = resource
         self._decoded: tuple[Resource, Document, list[str]] | None = None
-        self._placed = ""
-        self._allowed_in: str | None = None  # the namespace for which the request was already authorized
-        self._generated = False
+        self._target_namespace = ""
+        self._authorized_namespace: str | None = None  # the namespace for which the request was already authorized
+        self._generates_name = False
 
     def _decode(self) -> tuple[Resource, Document, list[str]]:
-        data, resource, namespace = self._data, self._resource, self._wanted
+        data, resource, namespace = self._data, self._resource, self._requested_namespace
         if resource is not None:
-            # A caller that may not create there must not learn what is wrong with the body.
+            # Authorize before decoding, so that an unauthorized caller learns nothing about the body.
             if namespace or not resource.namespaced:
                 self._context.require(self._caller, "create", resource, namespace)
-                self._allowed_in = namespace if resource.namespaced else ""
+                self._authorized_namespace = namespace if resource.namespaced else ""
             document, warnings = resource.decode(data, self._mode)
             resource.set_namespace(document, namespace)
         else:
             resource, document, warnings = self._context.registry.decode(data, self._mode)
-            named = document["metadata"].get("namespace") or namespace or "default"
-            resource.set_namespace(document, named if resource.namespaced else "")
+            effective_namespace = document["metadata"].get("namespace") or namespace or "default"
+            resource.set_namespace(document, effective_namespace if resource.namespaced else "")
         metadata = document["metadata"]
         if metadata.get("resourceVersion"):
             raise bad_request("resourceVersion should not be set on objects to be created")
-        self._placed = metadata.get("namespace", "")
-        self._generated = not metadata.get("name")
+        self._target_namespace = metadata.get("namespace", "")
+        self._generates_name = not metadata.get("name")
         require_stored(resource)
         return resource, document, warnings
 
@@ -405,44 +421,44 @@ class Create(Change):
         if self._decoded is None:
             self._decoded = self._decode()
         resource, document, _ = self._decoded
-        if self._generated:
-            return Keys((), self._read_keys(resource, self._placed))
-        return self._keys(resource, self._placed, document["metadata"]["name"])
+        if self._generates_name:
+            return Keys((), self._read_keys(resource, self._target_namespace))
+        return self._keys(resource, self._target_namespace, document["metadata"]["name"])
 
     async def plan(self) -> Plan:
         decoded, self._decoded = self._decoded, None
         resource, document, warnings = decoded or self._decode()
-        if self._allowed_in != self._placed:
-            self._context.require(self._caller, "create", resource, self._placed)
-        if self._generated and self._caller.request_id:
-            done = await self._done_before(resource)
-            if done is not None:
-                return self._plan(resource, (), CREATED, warnings, await self._shown(resource, done))
+        if self._authorized_namespace != self._target_namespace:
+            self._context.require(self._caller, "create", resource, self._target_namespace)
+        if self._generates_name and self._caller.request_id:
+            existing = await self._created_by_earlier_attempt(resource)
+            if existing is not None:
+                return self._plan(resource, (), CREATED, warnings, await self._in_requested_version(resource, existing))
         try:
             return await self.created(resource, document, warnings)
         except ApiError as error:
             if error.reason != "AlreadyExists":
                 raise
-            if not self._generated:
-                return await self._in_place_of(resource, document["metadata"]["name"], error)
-        # The random suffix was taken: another one. Twice in a row happens once in 10^14 names of one prefix.
+            if not self._generates_name:
+                return await self._replace_builtin(resource, document["metadata"]["name"], error)
+        # The generated name exists, so try another suffix. Two collisions in a row are about one in 10^14.
         resource, document, warnings = self._decode()
         return await self.created(resource, document, warnings)
 
-    async def _in_place_of(self, resource: Resource, name: str, taken: ApiError) -> Plan:
-        """Replace the object that has the name, if it is one that gives way. Raises ApiError."""
-        current = await self._context.store.get(resource.key(self._placed, name))
+    async def _replace_builtin(self, resource: Resource, name: str, exists_error: ApiError) -> Plan:
+        """Replace an existing built-in definition that users may replace. For any other object, raise `exists_error`."""
+        current = await self._context.store.get(resource.key(self._target_namespace, name))
         if current is None:
-            raise taken
+            raise exists_error
         old = registry.decode_stored(current.value)
         if not await builtin_definitions.is_replaceable(self._context.store, resource, old):
-            raise taken
+            raise exists_error
         _, document, warnings = self._decode()
         document["metadata"]["resourceVersion"] = old["metadata"]["resourceVersion"]
         return await self.changed(resource, current, old, document, warnings)
 
-    async def _done_before(self, resource: Resource) -> KeyValue | None:
-        """The object that an earlier try of this very request created under a generated name."""
+    async def _created_by_earlier_attempt(self, resource: Resource) -> KeyValue | None:
+        """Return the object that an earlier attempt of this request created under a generated name."""
         index = await self._context.indexed(resource)
         for key in index.lookup(resource.prefix, "uid", self._caller.request_id) if index is not None else ():
             return await self._context.store.get(key)
@@ -455,37 +471,38 @@ class Update(Change):
     def __init__(self, context: ApiContext, allocator: Allocator, request: pb.UpdateRequest, caller: Caller) -> None:
         super().__init__(context, allocator, request.options, caller)
         self._request = request
-        self._versioned = False
-        self._named: tuple[Resource, str, str] | None = None
+        self._has_resource_version = False
+        self._resolved_target: tuple[Resource, str, str] | None = None
 
     def _target(self) -> tuple[Resource, str, str]:
-        """The resource, namespace and name that the request or the document names; for a Scale, the typed fields name
-        the parent's kind.
+        """Return the resource, namespace and name of the object to update.
+
+        They come from the request's fields or else from its body. For a Scale, the resource is the scaled object's.
         """
-        if self._named is None and self._request.HasField("type"):
+        if self._resolved_target is None and self._request.HasField("type"):
             resource = self._context.resource(self._request.type)
             if self._request.subresource not in ("", *resource.subresources):
                 raise unknown_subresource(resource, self._request.name, self._request.subresource)
-            self._named = resource, self._request.namespace, self._request.name
-        if self._named is None:
+            self._resolved_target = resource, self._request.namespace, self._request.name
+        if self._resolved_target is None:
             document = codec.identity(self._request.object.json)
             metadata = document.get("metadata")
             metadata = metadata if isinstance(metadata, dict) else {}
             if self._request.subresource == "scale":
-                named = self._request.object
-                resource = self._context.registry.find(api_version=named.api_version, kind=named.kind)
+                scaled_object = self._request.object
+                resource = self._context.registry.find(api_version=scaled_object.api_version, kind=scaled_object.kind)
             else:
                 kind, api_version = document.get("kind"), document.get("apiVersion")
                 if not isinstance(kind, str) or not isinstance(api_version, str) or not kind or not api_version:
                     raise bad_request("the manifest must set apiVersion and kind")
                 resource = self._context.registry.find(api_version=api_version, kind=kind)
-            place = self._request.object.namespace
-            namespace, name = named_in(resource, metadata, place, "an update requires metadata.name")
+            request_namespace = self._request.object.namespace
+            namespace, name = named_in(resource, metadata, request_namespace, "an update requires metadata.name")
             if self._request.subresource not in ("", *resource.subresources):
                 raise unknown_subresource(resource, name, self._request.subresource)
-            self._named = resource, namespace, name
-        require_stored(self._named[0])
-        return self._named
+            self._resolved_target = resource, namespace, name
+        require_stored(self._resolved_target[0])
+        return self._resolved_target
 
     def keys(self) -> Keys:
         resource, namespace, name = self._target()
@@ -502,46 +519,43 @@ class Update(Change):
             self._context.require(self._caller, "create", resource, namespace)
             document, warnings = resource.decode(self._request.object.json, self._mode)
             resource.set_namespace(document, namespace)
-            _name(document, name)
+            _check_name(document, name)
             return await self.created(resource, document, warnings)
         old = await conversion.document_of(resource, current)
         if subresource == "scale":
             return await self._scale(resource, current, old)
         document, warnings = resource.decode(self._request.object.json, self._mode)
         resource.set_namespace(document, namespace)
-        _name(document, name)
-        self._versioned = bool(document["metadata"].get("resourceVersion"))
+        _check_name(document, name)
+        self._has_resource_version = bool(document["metadata"].get("resourceVersion"))
         return await self.changed(resource, current, old, document, warnings, subresource)
 
     async def _scale(self, resource: Resource, current: KeyValue, old: Document) -> Plan:
         scale, _ = registry.parse(self._request.object.json, self._mode)
         document = registry.from_scale(resource, old, scale)
-        self._versioned = bool((scale.get("metadata") or {}).get("resourceVersion"))
+        self._has_resource_version = bool((scale.get("metadata") or {}).get("resourceVersion"))
         plan = await self.changed(resource, current, old, document, [], "scale")
         return answering_scale(resource, plan)
 
     def stale(self) -> ApiError | None:
-        if not self._versioned:
+        if not self._has_resource_version:
             return None
         resource, _, name = self._target()
         return conflict(resource.plural, name, STALE, group=resource.group)
 
 
-def _name(document: Document, name: str) -> None:
-    """Check the document's name.
-
-    Raises ApiError 400 when the document has a different name from the object that is updated.
-    """
+def _check_name(document: Document, name: str) -> None:
+    """Raise a 400 error if the document's name is missing or differs from the name of the object to update."""
     metadata = document["metadata"]
-    found = metadata.get("name")
-    if not found:
+    document_name = metadata.get("name")
+    if not document_name:
         raise bad_request(f"the name of the object ({name} based on URL) was undeterminable: name must be provided")
-    if found != name:
-        raise bad_request(f"the name of the object ({found}) does not match the name on the URL ({name})")
+    if document_name != name:
+        raise bad_request(f"the name of the object ({document_name}) does not match the name on the URL ({name})")
 
 
 class Apply(Change):
-    """Merge a manifest into an object, creating it when absent: a three-way merge with what was applied before."""
+    """Client-side apply: creates the object, or does a three-way merge with the last applied manifest."""
 
     def __init__(self, context: ApiContext, allocator: Allocator, request: pb.ApplyRequest, caller: Caller) -> None:
         super().__init__(context, allocator, request.options, caller)
@@ -588,7 +602,7 @@ class Apply(Change):
 
 
 def answering_scale(resource: Resource, plan: Plan) -> Plan:
-    """The same plan, returning the Scale instead of the whole object."""
+    """Return the same plan, with a response that contains the Scale instead of the whole object."""
     inner: Callable[[Committed | None], pb.WriteResponse] = plan.answer
 
     def answer(committed: Committed | None) -> pb.WriteResponse:

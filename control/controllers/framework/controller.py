@@ -1,14 +1,14 @@
 """The controller interface. To add a controller, write its module and list it in `manager.CONTROLLERS`.
 
     class WidgetController(Controller[NamespacedName, View]):
-        '''Looks at a Widget when it or one of its pods changes.'''
+        '''Reconciles a Widget when it or one of its pods changes.'''
 
         name = "widget-controller"
         subject = "Widget"
         reconcile = staticmethod(reconcile)
 
         def __init__(self, context: ControllerContext) -> None:
-            self._widgets = context.cache(Widget)  # which is also what makes the manager watch Widgets
+            self._widgets = context.cache(Widget)  # this also makes the manager watch Widgets
             self._pods = Dependents(context, Pod, self._widgets)
 
         def watch(self, enqueue: Enqueue) -> None:
@@ -19,9 +19,8 @@
             widget = self._widgets.get(*key)
             return View(widget, self._pods.of(widget)) if widget is not None else None
 
-`reconcile` is a function of the module and pure: it gets the view and the time, and returns what to write. A
-controller's settings are a dataclass beside it; the class names it as its `options` and receives an instance when it is
-constructed.
+`reconcile` is a pure, module-level function. It receives the view and the current time, and returns the writes to make.
+A controller with settings declares their dataclass as `options`, and its constructor receives an instance.
 """
 
 from __future__ import annotations
@@ -48,18 +47,22 @@ Caches = Mapping[str, Cache[Any]]  # by kind
 
 
 class Enqueue(Protocol):
-    """Enqueue `key`, `cause` being the revision of the change. With a delay, later changes are handled in the same look."""
+    """Queues `key` for reconciliation.
+
+    `cause` is the revision of the triggering change. `after` is a delay in seconds, which lets one reconciliation
+    handle several changes.
+    """
 
     def __call__(self, key: Any, cause: int, after: float = 0.0) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
 class ControllerContext:
-    """What all controllers are constructed with.
+    """The dependencies that every controller's constructor receives.
 
     Attributes:
-        client: for what no cache holds. Writes are requested as intents.
-        informers: the kinds that are served, with their caches.
+        client: For reading data that no cache holds. Controllers write by returning intents, not through the client.
+        informers: The served kinds and their caches.
     """
 
     client: AsyncClient
@@ -67,21 +70,21 @@ class ControllerContext:
     informers: Informers
 
     def cache(self, view: type[K], **indexes: Index[K]) -> Cache[K]:
-        """The shared cache of a kind, synced before the first decision. `indexes` are added to those that it has."""
+        """Return the shared cache of a kind, and add `indexes` to it. It is synced before the first reconciliation."""
         return self.informers.cache(view, **indexes)
 
 
 class Controller(ABC, Generic[Key, View]):
-    """Decides about the objects of one kind.
+    """Reconciles the objects of one kind.
 
     Attributes:
-        name: the actor of its writes, as "deployment-controller".
-        options: the type of its options. It is then constructed with (context, options), and runs only where there are
-            any.
-        observes_concurrently: `observe` waits for services other than the API; the keys of a round are then observed
-            side by side.
-        subject: the kind whose objects its keys name, as (namespace, name). Such an object is set aside when deciding
-            about it stalls or kills the member twice (`control.watchdog`).
+        name: The actor that is recorded for the controller's writes, such as "deployment-controller".
+        options: The type of the controller's settings. If set, the controller is constructed with (context, options),
+            and runs only if such settings are provided.
+        observes_concurrently: Set this if `observe` waits for a service other than the API. The keys of a round are
+            then observed concurrently.
+        subject: The kind that the (namespace, name) keys refer to. If reconciling an object stalls or crashes the
+            member twice, `control.watchdog` excludes that object.
     """
 
     name: ClassVar[str]
@@ -91,22 +94,22 @@ class Controller(ABC, Generic[Key, View]):
 
     @abstractmethod
     def watch(self, enqueue: Enqueue) -> None:
-        """Subscribe to caches so that every change that matters enqueues the keys that it affects."""
+        """Subscribe to caches, so that each relevant change enqueues the keys that it affects."""
 
     @abstractmethod
     async def observe(self, key: Key, failure: Failure | None) -> View | None:
-        """What the decision about `key` is made from; None: there is nothing to decide.
+        """Collect the input for `reconcile`, or return None if there is nothing to reconcile.
 
-        `failure` is why the intents of the last decision did not all succeed.
+        `failure` is set if an intent from the previous reconciliation of `key` failed.
         """
 
     @abstractmethod
     def reconcile(self, view: View, now: dt.datetime) -> Result:
-        """Decide. Pure."""
+        """Return the intents that move the view towards the desired state. This must have no side effects."""
 
 
 def enqueue_changed(cache: Cache[Any], enqueue: Enqueue) -> None:
-    """Enqueue each object that changes, by namespace and name; also when it is gone."""
+    """Enqueue the (namespace, name) of every object that is created, updated or deleted."""
 
     def changed(old: KubeObject | None, new: KubeObject | None) -> None:
         obj = new or old

@@ -1,16 +1,20 @@
-"""Deployment: one ReplicaSet per template, and pods moved from the old ones to the new at a controlled rate.
+"""The Deployment controller, which keeps one ReplicaSet per pod template and moves replicas to the newest.
 
-In Kubernetes' order of precedence, a round does this: only update the status when the Deployment is being deleted;
-scale, but roll nothing, while it is paused or its `replicas` changed; else one step of its strategy. A step is made
-from what the ReplicaSets report, every change in it is safe by itself, and the next report brings the next step.
+As in Kubernetes, each reconciliation takes the first of these actions that applies:
+- If the Deployment is being deleted, only update its status.
+- If it is paused or `replicas` has changed, scale its ReplicaSets without advancing the rollout.
+- Otherwise, take one step of its strategy.
 
-Invariants of RollingUpdate, for any order of events: the ReplicaSets together never want more than replicas + maxSurge
-pods, and a set is scaled down only while at least replicas - maxUnavailable pods stay available.
+Each step is computed from the ReplicaSets' statuses, and each write of a step is safe even if the others fail. The next
+status change triggers the next step.
 
-A rollout that misses its deadline is rolled back if the Deployment asks for it (`rollback`).
+A RollingUpdate keeps two invariants for any order of events. The ReplicaSets never request more than replicas +
+maxSurge pods in total. A ReplicaSet is scaled down only if at least replicas - maxUnavailable pods stay available.
 
-`undo` is a client's patch of the template, as kubectl does it: the ReplicaSet that has that template becomes the new
-one again and gets the next revision. Source of the rules: k8s.io/kubernetes/pkg/controller/deployment.
+A rollout that misses its deadline is rolled back if the Deployment opts in (see `rollback`). `rollout undo` needs no
+support here: the client patches the template, and the ReplicaSet with that template gets the next revision.
+
+The rules come from k8s.io/kubernetes/pkg/controller/deployment.
 """
 
 from __future__ import annotations
@@ -57,11 +61,11 @@ class View:
     """A Deployment and its ReplicaSets.
 
     Attributes:
-    deployment: the desired state.
-    replica_sets: of its namespace, those that it controls and those without a controller that its selector matches.
-    occupant: whatever ReplicaSet has the name that the current template's ReplicaSet would get.
-    old_pods: for Recreate, pods of its ReplicaSets that still run, by the uid of their ReplicaSet.
-    failure: why the last round's writes were refused.
+        deployment: The desired state.
+        replica_sets: The ReplicaSets that it controls, and the matching ones in its namespace that have no controller.
+        occupant: The ReplicaSet, if any, that already has the name for the current template's ReplicaSet.
+        old_pods: For the Recreate strategy, the number of unfinished pods by ReplicaSet UID.
+        failure: The reason why a write of the previous reconciliation failed.
     """
 
     deployment: Deployment
@@ -73,7 +77,7 @@ class View:
 
 @dataclass(slots=True)
 class _Round:
-    """What one decision works on: `sizes` is what each ReplicaSet should have, changed as the decision goes on."""
+    """The working state of one reconciliation. The steps update `sizes`, the target size of each ReplicaSet by name."""
 
     deployment: Deployment
     new: ReplicaSet | None
@@ -88,7 +92,7 @@ class _Round:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """One step towards the template, and the status."""
+    """Take one step of the rollout, and update the Deployment's status."""
     plan = Plan()
     deployment = view.deployment
     selector = from_label_selector(deployment.spec.selector)
@@ -96,37 +100,37 @@ def reconcile(view: View, now: dt.datetime) -> Result:
         message = "This deployment is selecting all pods. A non-empty selector is required."
         plan.add(RecordEvent(reference(deployment), WARNING, "SelectingAll", message))
         return plan.result()
-    sets = rollout.oldest_first(claim(deployment, selector, view.replica_sets, plan))
-    new = rollout.newest(deployment, sets)
-    old = [rs for rs in sets if rs is not new]
+    replica_sets = rollout.oldest_first(claim(deployment, selector, view.replica_sets, plan))
+    new = rollout.newest(deployment, replica_sets)
+    old = [rs for rs in replica_sets if rs is not new]
     draft = StatusDraft(view.failure)
-    current = _Round(deployment, new, old, plan, draft, {rs.name: rs.spec.replicas for rs in sets})
+    current = _Round(deployment, new, old, plan, draft, {rs.name: rs.spec.replicas for rs in replica_sets})
     if deployment.deleting:
         write_status(deployment, new, old, draft, now, plan)
         return plan.result()
     if (earlier := rollback.target(deployment, new, old)) is not None and new is not None:
         rollback.go_back(deployment, new, earlier, plan)
-    elif deployment.spec.paused or _scaling(current):
-        _adjust_new(current)
+    elif deployment.spec.paused or _replicas_changed(current):
+        _sync_new_replica_set(current)
         _scale(current)
     elif deployment.spec.strategy.type == "Recreate":
         _recreate(current, view)
     else:
-        _roll(current, view)
+        _rolling_update(current, view)
     _write_sizes(current)
     if not deployment.spec.paused:
-        _clean_up(current)
+        _delete_old_revisions(current)
     write_status(deployment, new, old, draft, now, plan)
     return plan.result()
 
 
-def _scaling(current: _Round) -> bool:
-    """Whether `replicas` changed since the ReplicaSets were last sized."""
-    wanted = current.deployment.spec.replicas
+def _replicas_changed(current: _Round) -> bool:
+    """Return whether `replicas` has changed since the ReplicaSets were last scaled."""
+    desired = current.deployment.spec.replicas
     for rs in (current.new, *current.old):
         if rs is not None and rs.spec.replicas > 0:
             sized_for = rollout.annotated(rs, rollout.DESIRED)
-            if sized_for is not None and sized_for != wanted:
+            if sized_for is not None and sized_for != desired:
                 return True
     return False
 
@@ -134,10 +138,10 @@ def _scaling(current: _Round) -> bool:
 # --- strategies ---
 
 
-def _roll(current: _Round, view: View) -> None:
-    """RollingUpdate: grow the new set as far as the surge allows, shrink the old ones as far as availability allows."""
+def _rolling_update(current: _Round, view: View) -> None:
+    """RollingUpdate: scale the new ReplicaSet up within maxSurge, and the old ones down within maxUnavailable."""
     deployment = current.deployment
-    new = _ensure_new(current, view)
+    new = _ensure_new_replica_set(current, view)
     if new is not None:
         current.sizes[new.name] = rollout.new_replicas(deployment, current.sizes[new.name], current.total)
     if sum(rs.spec.replicas for rs in current.old) == 0:
@@ -149,47 +153,47 @@ def _roll(current: _Round, view: View) -> None:
     if removable <= 0:
         return
     removed = 0
-    for rs in current.old:  # first the pods that serve no traffic
+    for rs in current.old:  # remove unavailable pods first, because they serve no traffic
         unhealthy = max(rs.spec.replicas - rollout.available(rs), 0)
-        part = min(removable - removed, unhealthy)
-        current.sizes[rs.name] -= part
-        removed += part
-    spare = sum(rollout.available(rs, current.sizes[rs.name]) for rs in current.old) + new_available - minimum
+        reduction = min(removable - removed, unhealthy)
+        current.sizes[rs.name] -= reduction
+        removed += reduction
+    spare_available = sum(rollout.available(rs, current.sizes[rs.name]) for rs in current.old) + new_available - minimum
     for rs in current.old:
-        part = min(current.sizes[rs.name], max(spare, 0))
-        current.sizes[rs.name] -= part
-        spare -= part
+        reduction = min(current.sizes[rs.name], max(spare_available, 0))
+        current.sizes[rs.name] -= reduction
+        spare_available -= reduction
 
 
 def _recreate(current: _Round, view: View) -> None:
-    """Recreate: no pod of the new template starts before the last of the old ones is gone."""
+    """Recreate: start the pods of the new template only after all old pods have terminated."""
     if any(rs.spec.replicas for rs in current.old):
         for rs in current.old:
             current.sizes[rs.name] = 0
-        _adjust_new(current)
+        _sync_new_replica_set(current)
         return
     waiting = sum(count for uid, count in view.old_pods.items() if current.new is None or uid != current.new.uid)
     if waiting:
         current.plan.reasons.append(f"wait for {waiting} old pods to terminate")
-        _adjust_new(current)
+        _sync_new_replica_set(current)
         return
-    new = _ensure_new(current, view)
+    new = _ensure_new_replica_set(current, view)
     if new is not None:
         current.sizes[new.name] = current.deployment.spec.replicas
 
 
 def _scale(current: _Round) -> None:
-    """Follow a change of `replicas` without rolling: one active set takes all, several share in proportion."""
-    wanted = current.deployment.spec.replicas
-    sets = [rs for rs in (*current.old, current.new) if rs is not None]
-    active = [rs for rs in sets if rs.spec.replicas > 0]
+    """Apply a change of `replicas` without advancing the rollout. Active ReplicaSets share it in proportion."""
+    desired = current.deployment.spec.replicas
+    replica_sets = [rs for rs in (*current.old, current.new) if rs is not None]
+    active = [rs for rs in replica_sets if rs.spec.replicas > 0]
     if len(active) <= 1:
-        only = active[0] if active else current.new or (sets[-1] if sets else None)
-        if only is not None:
-            current.sizes[only.name] = wanted
+        sole_set = active[0] if active else current.new or (replica_sets[-1] if replica_sets else None)
+        if sole_set is not None:
+            current.sizes[sole_set.name] = desired
         return
     new = current.new
-    if new is not None and _saturated(current.deployment, new):
+    if new is not None and _is_saturated(current.deployment, new):
         for rs in current.old:
             current.sizes[rs.name] = 0
         return
@@ -197,32 +201,36 @@ def _scale(current: _Round) -> None:
         current.sizes.update(rollout.proportions(current.deployment, active))
 
 
-def _saturated(deployment: Deployment, new: ReplicaSet) -> bool:
-    wanted = deployment.spec.replicas
+def _is_saturated(deployment: Deployment, new: ReplicaSet) -> bool:
+    desired = deployment.spec.replicas
     return (
-        new.spec.replicas == wanted
-        and rollout.annotated(new, rollout.DESIRED) == wanted
-        and new.status.available_replicas == wanted
+        new.spec.replicas == desired
+        and rollout.annotated(new, rollout.DESIRED) == desired
+        and new.status.available_replicas == desired
     )
 
 
 # --- the new ReplicaSet ---
 
 
-def _ensure_new(current: _Round, view: View) -> ReplicaSet | None:
-    """The ReplicaSet of the present template; requests its creation, or a new name, when there is none yet."""
+def _ensure_new_replica_set(current: _Round, view: View) -> ReplicaSet | None:
+    """Return the ReplicaSet of the current template.
+
+    If it does not exist, plan its creation and return None. If its name is taken, increment collisionCount instead,
+    which gives the next attempt another name.
+    """
     deployment = current.deployment
     if current.new is not None:
-        _adjust_new(current)
+        _sync_new_replica_set(current)
         return current.new
-    name, digest = rollout.child_name(deployment)
+    name, template_hash = rollout.child_name(deployment)
     if view.occupant is not None:
         current.draft.collision_count = (deployment.status.collision_count or 0) + 1
         current.plan.reasons.append(f"the name {name} is used by another ReplicaSet: increment collisionCount")
         return None
     size = rollout.new_replicas(deployment, 0, current.total)
-    number = _next_revision(current)
-    document = _replica_set_document(deployment, name, digest, size, number)
+    revision = _next_revision(current)
+    document = _replica_set_document(deployment, name, template_hash, size, revision)
     message = f"Scaled up replica set {name} from 0 to {size}"
     current.plan.add(
         Create(
@@ -236,7 +244,7 @@ def _ensure_new(current: _Round, view: View) -> ReplicaSet | None:
         f"create ReplicaSet {name} with {size} pods: no ReplicaSet has the current template",
     )
     current.draft.created = name
-    _write_revision(deployment, number, current.plan)
+    _write_revision(deployment, revision, current.plan)
     return None
 
 
@@ -244,12 +252,14 @@ def _next_revision(current: _Round) -> int:
     return max((rollout.revision(rs.metadata.annotations) for rs in current.old), default=0) + 1
 
 
-def _replica_set_document(deployment: Deployment, name: str, digest: str, size: int, number: int) -> dict[str, Any]:
+def _replica_set_document(
+    deployment: Deployment, name: str, template_hash: str, size: int, revision: int
+) -> dict[str, Any]:
     template = msgspec.json.decode(deployment.spec.template)
     meta = template.get("metadata") or {}
-    labels = {**(meta.get("labels") or {}), rollout.HASH_LABEL: digest}
+    labels = {**(meta.get("labels") or {}), rollout.HASH_LABEL: template_hash}
     selector = deployment.spec.selector.to_dict()
-    selector["matchLabels"] = {**selector.get("matchLabels", {}), rollout.HASH_LABEL: digest}
+    selector["matchLabels"] = {**selector.get("matchLabels", {}), rollout.HASH_LABEL: template_hash}
     return {
         "apiVersion": "apps/v1",
         "kind": "ReplicaSet",
@@ -258,8 +268,8 @@ def _replica_set_document(deployment: Deployment, name: str, digest: str, size: 
             "namespace": deployment.namespace,
             "labels": labels,
             "annotations": {
-                **_copied(deployment),
-                rollout.REVISION: str(number),
+                **_inherited_annotations(deployment),
+                rollout.REVISION: str(revision),
                 rollout.DESIRED: str(deployment.spec.replicas),
                 rollout.MAXIMUM: str(rollout.maximum(deployment)),
             },
@@ -274,26 +284,30 @@ def _replica_set_document(deployment: Deployment, name: str, digest: str, size: 
     }
 
 
-def _copied(deployment: Deployment) -> dict[str, str]:
-    """Annotations that a ReplicaSet takes over, such as kubernetes.io/change-cause."""
+def _inherited_annotations(deployment: Deployment) -> dict[str, str]:
+    """Return the annotations that a ReplicaSet inherits, such as kubernetes.io/change-cause."""
     return {key: value for key, value in deployment.metadata.annotations.items() if key not in rollout.NOT_COPIED}
 
 
-def _adjust_new(current: _Round) -> None:
-    """Give the new set its revision, the Deployment's annotations and minReadySeconds."""
+def _sync_new_replica_set(current: _Round) -> None:
+    """Update the new ReplicaSet's revision, inherited annotations and minReadySeconds."""
     new, deployment = current.new, current.deployment
     if new is None:
         return
-    have = new.metadata.annotations
-    annotations = {key: value for key, value in _copied(deployment).items() if have.get(key) != value}
-    number = rollout.revision(have)
+    existing_annotations = new.metadata.annotations
+    annotations = {
+        key: value
+        for key, value in _inherited_annotations(deployment).items()
+        if existing_annotations.get(key) != value
+    }
+    revision = rollout.revision(existing_annotations)
     highest_old = _next_revision(current) - 1
-    if number <= highest_old:
-        if number:
-            history = have.get(rollout.REVISION_HISTORY, "")
-            annotations[rollout.REVISION_HISTORY] = f"{history},{number}" if history else str(number)
-        number = highest_old + 1
-        annotations[rollout.REVISION] = str(number)
+    if revision <= highest_old:
+        if revision:
+            history = existing_annotations.get(rollout.REVISION_HISTORY, "")
+            annotations[rollout.REVISION_HISTORY] = f"{history},{revision}" if history else str(revision)
+        revision = highest_old + 1
+        annotations[rollout.REVISION] = str(revision)
     patch: dict[str, Any] = {}
     if annotations:
         patch["metadata"] = {"annotations": annotations}
@@ -302,13 +316,13 @@ def _adjust_new(current: _Round) -> None:
     if patch:
         current.plan.add(Patch(ReplicaSet, new.name, patch, new.namespace, uid=new.uid))
     current.draft.found = new.name
-    _write_revision(deployment, number, current.plan)
+    _write_revision(deployment, revision, current.plan)
 
 
-def _write_revision(deployment: Deployment, number: int, plan: Plan) -> None:
-    if rollout.revision(deployment.metadata.annotations) != number:
-        patch = {"metadata": {"annotations": {rollout.REVISION: str(number)}}}
-        # Through the status, which does not count as a change of the Deployment: its generation stays.
+def _write_revision(deployment: Deployment, revision: int, plan: Plan) -> None:
+    if rollout.revision(deployment.metadata.annotations) != revision:
+        patch = {"metadata": {"annotations": {rollout.REVISION: str(revision)}}}
+        # Patch through the status subresource, so that the Deployment's generation does not change.
         plan.add(
             Patch(Deployment, deployment.name, patch, deployment.namespace, subresource="status", uid=deployment.uid)
         )
@@ -318,34 +332,37 @@ def _write_revision(deployment: Deployment, number: int, plan: Plan) -> None:
 
 
 def _write_sizes(current: _Round) -> None:
-    """Scale the sets whose size changed, and note on each what it was sized for."""
+    """Scale the ReplicaSets to their target sizes, and annotate them with the Deployment's replica counts."""
     deployment = current.deployment
-    desired, most = str(deployment.spec.replicas), str(rollout.maximum(deployment))
+    desired, maximum = str(deployment.spec.replicas), str(rollout.maximum(deployment))
     for rs in (*current.old, current.new):
         if rs is None:
             continue
         size = current.sizes[rs.name]
-        have = rs.metadata.annotations
-        noted = have.get(rollout.DESIRED) == desired and have.get(rollout.MAXIMUM) == most
-        if size == rs.spec.replicas and (noted or size == 0):
+        existing_annotations = rs.metadata.annotations
+        annotations_current = (
+            existing_annotations.get(rollout.DESIRED) == desired
+            and existing_annotations.get(rollout.MAXIMUM) == maximum
+        )
+        if size == rs.spec.replicas and (annotations_current or size == 0):
             continue
         patch: dict[str, Any] = {
-            "metadata": {"annotations": {rollout.DESIRED: desired, rollout.MAXIMUM: most}},
+            "metadata": {"annotations": {rollout.DESIRED: desired, rollout.MAXIMUM: maximum}},
         }
-        done = None
+        scaled_event = None
         reason = ""
         if size != rs.spec.replicas:
             patch["spec"] = {"replicas": size}
             direction = "up" if size > rs.spec.replicas else "down"
             reason = f"Scaled {direction} replica set {rs.name} from {rs.spec.replicas} to {size}"
-            done = RecordEvent(reference(deployment), NORMAL, "ScalingReplicaSet", reason)
-        current.plan.add(Patch(ReplicaSet, rs.name, patch, rs.namespace, uid=rs.uid, done=done), reason)
+            scaled_event = RecordEvent(reference(deployment), NORMAL, "ScalingReplicaSet", reason)
+        current.plan.add(Patch(ReplicaSet, rs.name, patch, rs.namespace, uid=rs.uid, done=scaled_event), reason)
 
 
-def _clean_up(current: _Round) -> None:
-    """Delete the oldest revisions over the limit, once nothing of them runs and the rollout is complete."""
+def _delete_old_revisions(current: _Round) -> None:
+    """After a completed rollout, delete the oldest empty ReplicaSets that exceed revisionHistoryLimit."""
     deployment = current.deployment
-    if not _complete(deployment):
+    if not _is_complete(deployment):
         return
     idle = [
         rs
@@ -356,8 +373,8 @@ def _clean_up(current: _Round) -> None:
         and current.sizes[rs.name] == 0
         and rs.status.observed_generation >= rs.metadata.generation
     ]
-    alive = [rs for rs in current.old if not rs.deleting]
-    surplus = len(alive) - deployment.spec.revision_history_limit
+    undeleted = [rs for rs in current.old if not rs.deleting]
+    surplus = len(undeleted) - deployment.spec.revision_history_limit
     idle.sort(key=lambda rs: rollout.revision(rs.metadata.annotations))
     for rs in idle[: max(surplus, 0)]:
         current.plan.add(
@@ -366,21 +383,21 @@ def _clean_up(current: _Round) -> None:
         )
 
 
-def _complete(deployment: Deployment) -> bool:
-    status, wanted = deployment.status, deployment.spec.replicas
+def _is_complete(deployment: Deployment) -> bool:
+    status, desired = deployment.status, deployment.spec.replicas
     return (
-        status.updated_replicas == status.replicas == status.available_replicas == wanted
+        status.updated_replicas == status.replicas == status.available_replicas == desired
         and status.observed_generation >= deployment.metadata.generation
     )
 
 
 def still_running(pods: Sequence[Pod]) -> int:
-    """Pods that may still be doing something: all but the finished ones, also those being deleted."""
+    """Count the pods that have not finished, including terminating pods."""
     return sum(1 for pod in pods if not pod.finished)
 
 
 class DeploymentController(Controller[NamespacedName, View]):
-    """Looks at a Deployment when it, one of its ReplicaSets, or for Recreate one of its pods changes."""
+    """Reconciles a Deployment when it or one of its ReplicaSets changes. For Recreate, also when a pod ends."""
 
     name = NAME
     subject = "Deployment"
@@ -397,7 +414,7 @@ class DeploymentController(Controller[NamespacedName, View]):
         self._pods.cache.subscribe(partial(self._pod_gone, enqueue))
 
     def _pod_gone(self, enqueue: Enqueue, old: Pod | None, new: Pod | None) -> None:
-        """Recreate waits for the last pod of the old templates."""
+        """Enqueue the pod's Deployment if it uses Recreate, which waits for the last old pod to end."""
         if old is None or (new is not None and not new.finished):
             return
         owner = old.metadata.controller
@@ -413,9 +430,9 @@ class DeploymentController(Controller[NamespacedName, View]):
         deployment = self._deployments.get(*key)
         if deployment is None:
             return None
-        sets = self._sets.of(deployment)
+        replica_sets = self._sets.of(deployment)
         old_pods = {}
         if deployment.spec.strategy.type == "Recreate":
-            old_pods = {rs.uid: still_running(self._pods.controlled_by(rs.uid)) for rs in sets}
+            old_pods = {rs.uid: still_running(self._pods.controlled_by(rs.uid)) for rs in replica_sets}
         occupant = self._sets.cache.get(deployment.namespace, rollout.child_name(deployment)[0])
-        return View(deployment, sets, occupant, old_pods, failure)
+        return View(deployment, replica_sets, occupant, old_pods, failure)

@@ -1,14 +1,15 @@
-"""ReplicaSet and ReplicationController: keep as many matching pods as the spec says.
+"""The ReplicaSet and ReplicationController controllers, which keep the requested number of pods running.
 
-A pod counts while it is active: not finished, not being deleted. Too few: create the rest in one batch; too many:
-delete those that are needed least (`deletion_rank`). Pods without a controller that the selector matches are adopted,
-own pods that it no longer matches are released. Source of the rules: k8s.io/kubernetes/pkg/controller/replicaset.
+Only active pods count, which are those that are neither finished nor terminating. Missing pods are created in one
+batch. Surplus pods are deleted in the order of `deletion_rank`. The controller adopts matching pods that have no
+controller, and releases its pods that no longer match the selector. The rules come from
+k8s.io/kubernetes/pkg/controller/replicaset.
 
-Single pods are looked at only when some must be deleted, adopted or released. Otherwise it is enough to know how many
-are in which state (`podcounts`), and a decision costs the same at any size.
+Individual pods are examined only if some must be deleted, adopted or released. Otherwise, the number of pods in each
+state (`podcounts`) is enough, so reconciling takes the same time for any number of replicas.
 
-When the API refuses creations (quota, admission), one pod at a time is tried until one passes, and the status says so
-in the condition ReplicaFailure.
+If the API rejects new pods, for example because of a quota, the controller sets the ReplicaFailure condition. It then
+tries one pod at a time until a pod is accepted.
 """
 
 from __future__ import annotations
@@ -53,11 +54,13 @@ class View:
     """A ReplicaSet or ReplicationController and its pods.
 
     Attributes:
-    replica_set: what to keep.
-    pods: of its namespace, those that it controls and those without a controller that its selector matches.
-    states: how many pods it has in each state, when nothing is to be decided about single ones; then `pods` is empty.
-    pods_by_node: active pods by node name, of all ReplicaSets with the same owner: the more, the sooner one goes.
-    failure: why the last round's writes were refused.
+        replica_set: The object to reconcile.
+        pods: The pods that it controls, and the matching pods in its namespace that have no controller.
+        pods_by_node: The number of active pods on each node, over all ReplicaSets with the same owner. Pods on crowded
+            nodes are deleted first.
+        failure: The reason why a write of the previous reconciliation failed.
+        states: The number of pods in each state. If this is set, no individual pod needs attention, and `pods` is
+            empty.
     """
 
     replica_set: ReplicaSet | ReplicationController
@@ -68,28 +71,28 @@ class View:
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:
-    """Adopt, release, create, delete, and update the status."""
+    """Adopt, release, create or delete pods, and update the status."""
     plan = Plan()
     rs = view.replica_set
     states, active = view.states, []
     if states is None:
-        pods = claim(rs, selector_of(rs), (p for p in view.pods if controlled_by(p, rs) or p.active), plan)
+        pods = claim(rs, selector_of(rs), (pod for pod in view.pods if controlled_by(pod, rs) or pod.active), plan)
         states, active = count(pods), [pod for pod in pods if pod.active]
     if not rs.deleting:
-        missing = rs.spec.replicas - _active(states)
+        missing = rs.spec.replicas - _count_active(states)
         if missing > 0:
-            _create(view, missing, states, plan)
+            _create_pods(view, missing, states, plan)
         elif missing < 0:
-            _delete(view, active, -missing, plan)
-    _status(view, states, now, plan)
+            _delete_pods(view, active, -missing, plan)
+    _update_status(view, states, now, plan)
     return plan.result()
 
 
-def _active(states: Mapping[PodState, int]) -> int:
+def _count_active(states: Mapping[PodState, int]) -> int:
     return sum(number for state, number in states.items() if state.active)
 
 
-def _create(view: View, missing: int, states: Mapping[PodState, int], plan: Plan) -> None:
+def _create_pods(view: View, missing: int, states: Mapping[PodState, int], plan: Plan) -> None:
     rs = view.replica_set
     pending = sum(number for state, number in states.items() if state.active and state.pending)
     count = creatable(rs, missing, pending, view.failure, plan)
@@ -97,20 +100,20 @@ def _create(view: View, missing: int, states: Mapping[PodState, int], plan: Plan
     plan.intents.extend([create_pod(rs, pod_document(rs, template_of(rs.spec.template)))] * count)
 
 
-def _delete(view: View, active: Sequence[Pod], surplus: int, plan: Plan) -> None:
+def _delete_pods(view: View, active: Sequence[Pod], surplus: int, plan: Plan) -> None:
     rs = view.replica_set
     ranked = sorted(active, key=lambda pod: deletion_rank(pod, view.pods_by_node))
     for pod in ranked[: min(surplus, BURST)]:
         plan.add(delete_pod(rs, pod), f"delete pod {pod.name}: {len(active)} active, {rs.spec.replicas} desired")
 
 
-def _status(view: View, states: Mapping[PodState, int], now: dt.datetime, plan: Plan) -> None:
+def _update_status(view: View, states: Mapping[PodState, int], now: dt.datetime, plan: Plan) -> None:
     rs = view.replica_set
     labels = ((template_of(rs.spec.template).get("metadata") or {}).get("labels") or {}).items()
     active = [(state, number) for state, number in states.items() if state.active]
     terminating = sum(number for state, number in states.items() if state.terminating)
     available = (number for state, number in active if is_available(state, rs.spec.min_ready_seconds, now, plan))
-    new = ReplicaSetStatus(
+    new_status = ReplicaSetStatus(
         replicas=sum(number for _, number in active),
         fully_labeled_replicas=sum(number for state, number in active if labels <= dict(state.labels).items()),
         ready_replicas=sum(number for state, number in active if state.ready),
@@ -119,37 +122,38 @@ def _status(view: View, states: Mapping[PodState, int], now: dt.datetime, plan: 
         observed_generation=rs.metadata.generation,
         conditions=_conditions(view, now),
     )
-    if new == rs.status:
+    if new_status == rs.status:
         return
     status: dict[str, Any] = {
-        "replicas": new.replicas,
-        "fullyLabeledReplicas": new.fully_labeled_replicas,
-        "readyReplicas": new.ready_replicas,
-        "availableReplicas": new.available_replicas,
-        "observedGeneration": new.observed_generation,
+        "replicas": new_status.replicas,
+        "fullyLabeledReplicas": new_status.fully_labeled_replicas,
+        "readyReplicas": new_status.ready_replicas,
+        "availableReplicas": new_status.available_replicas,
+        "observedGeneration": new_status.observed_generation,
     }
-    if new.terminating_replicas is not None:
-        status["terminatingReplicas"] = new.terminating_replicas
-    if new.conditions or rs.status.conditions:
-        status["conditions"] = conditions.documents(new.conditions)
+    if new_status.terminating_replicas is not None:
+        status["terminatingReplicas"] = new_status.terminating_replicas
+    if new_status.conditions or rs.status.conditions:
+        status["conditions"] = conditions.documents(new_status.conditions)
     plan.add(UpdateStatus(type(rs), rs.name, status, rs.namespace, uid=rs.uid))
 
 
 def _conditions(view: View, now: dt.datetime) -> tuple[Any, ...]:
-    present = view.replica_set.status.conditions
+    existing = view.replica_set.status.conditions
     failure = view.failure
     if failure is None or failure.kind != "Pod":
-        return conditions.drop(present, "ReplicaFailure")
+        return conditions.drop(existing, "ReplicaFailure")
     reason = "FailedCreate" if failure.verb == "create" else "FailedDelete"
-    reported = conditions.find(present, "ReplicaFailure")
+    reported = conditions.find(existing, "ReplicaFailure")
     if reported is not None and (reported.status, reported.reason) == ("True", reason):
-        # messages name the pod that was tried: writing each would be a change, which would trigger another try at once
-        return present
-    return conditions.put(present, conditions.build(present, "ReplicaFailure", "True", reason, failure.message, now))
+        # Keep the old message. Each message names a different pod, so writing it would change the status and trigger an
+        # immediate retry.
+        return existing
+    return conditions.put(existing, conditions.build(existing, "ReplicaFailure", "True", reason, failure.message, now))
 
 
 class ReplicaSetController(Controller[NamespacedName, View]):
-    """Looks at a ReplicaSet when it or one of its pods changes."""
+    """Reconciles a ReplicaSet when it or one of its pods changes."""
 
     name = NAME
     subject = "ReplicaSet"
@@ -170,10 +174,10 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         if rs is None:
             return None
         states = self._counts.of(rs, times=rs.spec.min_ready_seconds > 0)
-        surplus = _active(states) > rs.spec.replicas
+        surplus = _count_active(states) > rs.spec.replicas
         if not (surplus or self._pods.without_controller(rs) or self._has_pods_to_release(rs, states)):
             return View(rs, failure=failure, states=states)
-        # How crowded nodes are matters only when pods are deleted.
+        # The number of pods per node is needed only to choose pods to delete.
         return View(rs, self._pods.of(rs), self._pods_by_node(rs) if surplus else {}, failure)
 
     def _has_pods_to_release(self, rs: ReplicaSet | ReplicationController, states: Mapping[PodState, int]) -> bool:
@@ -185,14 +189,14 @@ class ReplicaSetController(Controller[NamespacedName, View]):
         related = self._sets.by_index("owner", owner.uid) if owner is not None else [rs]
         return Counter(
             pod.spec.node_name
-            for one in related
-            for pod in self._pods.controlled_by(one.uid)
+            for sibling in related
+            for pod in self._pods.controlled_by(sibling.uid)
             if pod.active and pod.spec.node_name
         )
 
 
 class ReplicationControllerController(ReplicaSetController):
-    """The same for ReplicationControllers, from which ReplicaSets differ by their selectors alone."""
+    """Reconciles ReplicationControllers, which differ from ReplicaSets only in the form of their selector."""
 
     name = "replication-controller"
     subject = "ReplicationController"

@@ -115,7 +115,7 @@ class Mirror(Mvcc):
                 changed.append(self._put(Put(change.key, change.value, change.splice), done.number, digits, cause))
         self.revision = done.number
         self._changes.append(tuple(changed))
-        self._forget()
+        self._compact_to_budget()
         return [version.kv.key for version in changed]
 
     def _skip_to(self, revision: int) -> None:
@@ -125,7 +125,7 @@ class Mirror(Mvcc):
             self._changes += [()] * gap
             return
         while self.compacted < self.revision:
-            self._forget_oldest()
+            self._compact_oldest()
         self.compacted = revision - 1
         self._changes, self._head = [], 0
 

@@ -1,15 +1,17 @@
-"""Creates a container in containerd: its snapshot, its record and its task, and then starts the task.
+"""Creates a container in containerd: its snapshot, its container record and its task. Then starts the task.
 
-The first two go side by side. The snapshot needs no lease: it is labelled as a root of garbage collection and removed by hand.
+The snapshot and the record are created concurrently, except for an image's first container, where the record needs
+/etc/passwd from the snapshot. The snapshot needs no lease. It is labelled as a garbage collection root, and the agent
+removes it explicitly.
 
-The container's own files are below `<state>/containers/<id>`:
+The container's own files are in its home directory, `<state>/containers/<id>`:
 
     stdout, stderr, stdin    FIFOs between the shim and the agent
-    log                      a link to the file that its output goes to
-    volumes/<number>         the VOLUMEs of its image that the pod mounts nothing on, with what the image has there
+    log                      a link to the container's log file
+    volumes/<number>         copies of the image's VOLUME directories that the pod does not mount over
 
-A pod with its own user namespace sees files through mounts that translate their owners. They are needed while the
-container is created, and lie below `<state>/idmapped/<id>`, apart from all that is ever deleted with its content.
+A pod with its own user namespace sees files through ID-mapped mounts. These mounts are needed only while the container
+is created. They are under `<state>/idmapped/<id>`, away from any directory that is deleted recursively.
 """
 
 from __future__ import annotations
@@ -46,11 +48,11 @@ from node.runtime.stdio import attachments, standby
 from node.runtime.stdio.logs import LogWriter
 
 GC_ROOT = "containerd.io/gc.root"
-VOLUMES = "volumes"  # in a container's home: those of its image
+VOLUMES = "volumes"  # the subdirectory of a container's home for the image's VOLUME directories
 
 
 class ContainerCreator:
-    """Makes the containers of one node."""
+    """Creates and starts containers through containerd's API."""
 
     def __init__(
         self,
@@ -73,49 +75,55 @@ class ContainerCreator:
         self._logs = logs
         self._profiles = profiles
         self._handlers = handlers
-        self._passwd: dict[str, tuple[str, str]] = {"": ("", "")}  # by chain id
+        # Each image's /etc/passwd and /etc/group, by chain ID.
+        self._passwd: dict[str, tuple[str, str]] = {"": ("", "")}
 
     async def create(self, container_id: str, spec: ContainerSpec, pid_namespace_of: int) -> int:
-        """Create and start a container; returns the process id. What a failure leaves behind is the caller's to remove.
+        """Create and start a container, and return its process ID. After a failure, the caller must clean up.
 
         Raises:
             RuntimeFailure: CreateContainerConfigError, CreateContainerError or RunContainerError.
         """
-        doing = f"container {spec.key.container}"
+        error_prefix = f"container {spec.key.container}"
         fifos = self._make_home(container_id, spec)
         volumes = self._image_volumes(container_id, spec)
-        spec = replace(spec, mounts=(*spec.mounts, *(Mount(str(path), where) for where, path in volumes.items())))
-        translated = userns.IdMappedMounts(self._idmapped / container_id, spec.sandbox) if spec.sandbox.userns else None
-        if translated is not None:
+        spec = replace(
+            spec, mounts=(*spec.mounts, *(Mount(str(path), destination) for destination, path in volumes.items()))
+        )
+        idmapped_mounts = (
+            userns.IdMappedMounts(self._idmapped / container_id, spec.sandbox) if spec.sandbox.userns else None
+        )
+        if idmapped_mounts is not None:
             try:
-                spec = replace(spec, mounts=translated.plan(spec.mounts))
+                spec = replace(spec, mounts=idmapped_mounts.plan(spec.mounts))
             except OSError as error:
-                raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{doing}: {error}") from error
-        with explained(CREATE_CONTAINER_ERROR, doing):
+                raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{error_prefix}: {error}") from error
+        with explained(CREATE_CONTAINER_ERROR, error_prefix):
             if spec.image.chain_id in self._passwd:
                 layers, _ = await run_both(
-                    self._prepare(container_id, spec), self._create_record(container_id, spec, pid_namespace_of)
+                    self._prepare_snapshot(container_id, spec),
+                    self._create_record(container_id, spec, pid_namespace_of),
                 )
             else:
-                layers = await self._prepare(container_id, spec)
-                await self._learn_users(spec.image.chain_id, layers)
+                layers = await self._prepare_snapshot(container_id, spec)
+                await self._read_user_database(spec.image.chain_id, layers)
                 await self._create_record(container_id, spec, pid_namespace_of)
         if volumes:
             await rootfs.copy_directories(layers, self._scratch, volumes)
         try:
-            if translated is not None:
-                layers = await asyncio.to_thread(translated.mount, layers)
+            if idmapped_mounts is not None:
+                layers = await asyncio.to_thread(idmapped_mounts.mount, layers)
             if spec.log_path:
                 self._logs.open(container_id, spec.log_path, fifos, keep_first=spec.stdin_once)
-            with explained(RUN_CONTAINER_ERROR, doing):
-                return await self._run(container_id, spec, layers, fifos)
+            with explained(RUN_CONTAINER_ERROR, error_prefix):
+                return await self._start_task(container_id, spec, layers, fifos)
         except OSError as error:
-            raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{doing}: {error}") from error
+            raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"{error_prefix}: {error}") from error
         finally:
-            if translated is not None:
-                translated.unmount()
+            if idmapped_mounts is not None:
+                idmapped_mounts.unmount()
 
-    async def _run(
+    async def _start_task(
         self, container_id: str, spec: ContainerSpec, layers: Sequence[types_pb2.Mount], fifos: dict[Stream, Path]
     ) -> int:
         created = await self._client.tasks.Create(
@@ -151,12 +159,12 @@ class ContainerCreator:
         return {stream: home / stream for stream in streams} if spec.log_path else {}
 
     def _image_volumes(self, container_id: str, spec: ContainerSpec) -> dict[str, Path]:
-        """Where the container's own volumes lie, by the directories that its image names and the pod mounts nothing on."""
-        taken = {_absolute(mount.destination) for mount in spec.mounts}
-        volume_paths = sorted({_absolute(volume) for volume in spec.image.volumes} - {*taken, "/"})
+        """Map each VOLUME of the image that the pod does not mount over to a directory on the host."""
+        mounted = {_absolute(mount.destination) for mount in spec.mounts}
+        volume_paths = sorted({_absolute(volume) for volume in spec.image.volumes} - {*mounted, "/"})
         return {volume: self.homes / container_id / VOLUMES / str(number) for number, volume in enumerate(volume_paths)}
 
-    async def _prepare(self, container_id: str, spec: ContainerSpec) -> Sequence[types_pb2.Mount]:
+    async def _prepare_snapshot(self, container_id: str, spec: ContainerSpec) -> Sequence[types_pb2.Mount]:
         if spec.rootfs:
             return (types_pb2.Mount(type="bind", source=spec.rootfs, options=["rbind", "ro"]),)
         request = snapshots_pb2.PrepareSnapshotRequest(
@@ -166,14 +174,14 @@ class ContainerCreator:
             labels={GC_ROOT: "true", LABEL + "pod-uid": spec.key.pod_uid},
         )
         try:
-            answer = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
+            response = await self._client.snapshots.Prepare(request, metadata=self._client.metadata, timeout=CALL_S)
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.NOT_FOUND:
                 self._images.forget(spec.image.name)
             raise
-        return list(answer.mounts)
+        return list(response.mounts)
 
-    async def _learn_users(self, chain_id: str, layers: Sequence[types_pb2.Mount]) -> None:
+    async def _read_user_database(self, chain_id: str, layers: Sequence[types_pb2.Mount]) -> None:
         passwd, group = await rootfs.read_files(layers, self._scratch, ("/etc/passwd", "/etc/group"))
         self._passwd[chain_id] = (passwd, group)
 
@@ -182,10 +190,10 @@ class ContainerCreator:
         security = spec.security
         seccomp = None
         if not security.privileged:
-            granted = oci.capabilities(security, self.limits)
-            seccomp = await self._profiles.get(security.seccomp, security.seccomp_file, granted)
+            capabilities = oci.capabilities(security, self.limits)
+            seccomp = await self._profiles.get(security.seccomp, security.seccomp_file, capabilities)
         try:
-            named, allowed = (
+            devices, allowed = (
                 [named_device(device) for device in spec.devices],
                 [access_to(device) for device in spec.devices],
             )
@@ -198,7 +206,7 @@ class ContainerCreator:
             self.limits,
             pid_namespace_of=pid_namespace_of,
             seccomp=seccomp,
-            devices=[*(host_devices() if security.privileged else ()), *named],
+            devices=[*(host_devices() if security.privileged else ()), *devices],
             allowed=allowed,
         )
         runtime, options = self._handlers.get(spec.sandbox.runtime)
@@ -217,5 +225,5 @@ class ContainerCreator:
 
 
 def _absolute(path: str) -> str:
-    """A path in a container, in one spelling. A Dockerfile may say `VOLUME data/`."""
+    """Normalize a path in a container to an absolute path. A Dockerfile may say `VOLUME data/`."""
     return os.path.normpath(f"/{path.lstrip('/')}")

@@ -1,7 +1,7 @@
 """Starts containers: each only once, with limited concurrency, and with a retry if the shim exits during the start.
 
-`creation` makes the container in containerd. A start runs to its end even when its caller is cancelled: half a
-container is never left behind.
+The module `creation` makes the calls to containerd. A start runs to completion even if its caller is cancelled, so a
+partly created container is never left behind.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from steersman.clock import Clock, Entropy
 
 log = logging.getLogger("node.runtime.containers.starts")
 
-SHIM_S = 10.0  # how long a start is tried again while shims end under it
+SHIM_RETRY_S = 10.0  # how long to keep retrying a start that fails because the shim exited
 
 
 class ContainerStarter:
@@ -46,19 +46,20 @@ class ContainerStarter:
         entropy: Entropy,
         at_once: int | None = None,
     ) -> None:
-        self.missed_events = 0  # how often exits may have been missed; a start in progress checks again
+        self.missed_events = 0  # counts gaps in containerd's events; a start that overlaps a gap checks for an exit
         self._creator = creator
         self._containers = containers
         self._pause_rootfs = pause_rootfs
         self._tasks = tasks
         self._clock = clock
         self._entropy = entropy
-        # runc is the cost. One more than there are processors fills their waits; measured, more gain nothing.
+        # Most of the time is spent in runc. One slot more than the CPU count keeps the CPUs busy, and more slots were
+        # measured to be no faster.
         self._slots = asyncio.Semaphore(at_once or 1 + (os.cpu_count() or 1))
         self._starting: dict[ContainerKey, asyncio.Task[Container]] = {}
 
     async def start(self, spec: ContainerSpec) -> Container:
-        """The container of this key: the one that is there, or is being started, or another."""
+        """Return the container for `spec.key`, and start it unless it exists or is already starting."""
         for container in self._containers.of_pod(spec.key.pod_uid):
             if container.key == spec.key:
                 return container
@@ -66,30 +67,30 @@ class ContainerStarter:
         if task is None:
             task = self._tasks.spawn(self._start(spec), f"start {spec.key.container} of {spec.key.pod_uid}")
             self._starting[spec.key] = task
-            task.add_done_callback(lambda done: self._ended(spec.key, done))
+            task.add_done_callback(lambda done: self._on_start_done(spec.key, done))
         return await asyncio.shield(task)
 
-    def _ended(self, key: ContainerKey, task: asyncio.Task[Container]) -> None:
+    def _on_start_done(self, key: ContainerKey, task: asyncio.Task[Container]) -> None:
         self._starting.pop(key, None)
         if not task.cancelled() and (error := task.exception()) is not None:
             metrics.FAILURES.labels(error.reason if isinstance(error, RuntimeFailure) else type(error).__name__).inc()
 
     async def settled(self, pod_uid: str) -> None:
-        """Wait until none of a pod's containers is being started. Their callers may have been cancelled."""
+        """Wait until none of a pod's containers is starting, including starts whose callers were cancelled."""
         if starting := [task for key, task in self._starting.items() if key.pod_uid == pod_uid]:
             await asyncio.wait(starting)
 
     async def _start(self, spec: ContainerSpec) -> Container:
         pid_namespace_of = await self._pid_namespace_of(spec)
         async with self._slots:
-            missed = self.missed_events
+            missed_before = self.missed_events
             with metrics.OPERATION_SECONDS.labels("start_container").time():
                 container_id, pid = await self._create_with_new_id(spec, pid_namespace_of)
-        early = self._containers.under_way.pop(container_id)
+        early_exit = self._containers.under_way.pop(container_id)
         started_at = self._clock.now()
         try:
             records.write(self._containers.homes / container_id / "started", {"pid": pid, "at": started_at})
-        except OSError as error:  # it runs all the same, and must not be started a second time beside itself
+        except OSError as error:  # the container is running, and raising would start a duplicate
             log.warning("cannot save the container's start record %s", fields(container=container_id, why=str(error)))
         container = Container(
             id=container_id,
@@ -103,19 +104,20 @@ class ContainerStarter:
         )
         entry = Entry(container, signals.number_of(spec.stop_signal or spec.image.stop_signal))
         self._containers.entries[container_id] = entry
-        if early is not None:
-            self._containers.finish(entry, *early)
-        elif missed != self.missed_events:
+        if early_exit is not None:
+            self._containers.finish(entry, *early_exit)
+        elif missed_before != self.missed_events:
             self._tasks.spawn(self._containers.recheck(entry), f"recheck {container_id[:12]}")
         return container
 
     async def _create_with_new_id(self, spec: ContainerSpec, pid_namespace_of: int) -> tuple[str, int]:
-        """Create and start a container under an id of its own; returns the id and the process id.
+        """Create and start a container with a new ID, and return the ID and the process ID.
 
-        A pod's containers share a shim, which ends with the last of them: a container that comes at that moment is tried again.
+        A pod's containers share a shim, which exits with the last container. A start at that moment fails and is
+        retried.
         """
         under_way = self._containers.under_way
-        deadline = self._clock.monotonic() + SHIM_S
+        deadline = self._clock.monotonic() + SHIM_RETRY_S
         while True:
             container_id = spec.key.stem + self._entropy.uid().replace("-", "")[:24]
             under_way[container_id] = None
@@ -132,7 +134,10 @@ class ContainerStarter:
                 )
 
     async def _pid_namespace_of(self, spec: ContainerSpec) -> int:
-        """The process whose PID namespace a container joins: the one that it debugs, or its pod's; 0: it has its own."""
+        """Return the process whose PID namespace the container joins, or 0 if it gets its own.
+
+        An ephemeral container joins its target. With shareProcessNamespace, containers join the pause process.
+        """
         siblings = self._containers.of_pod(spec.key.pod_uid)
         if spec.target:
             for container in siblings:
@@ -149,6 +154,7 @@ class ContainerStarter:
             if container.key.container == pause.NAME:
                 if container.running:
                     return container.pid
-                attempt = container.key.attempt + 1  # it ended, and with it all that shared its namespace
+                # The pause process exited, which killed every process in its namespace.
+                attempt = container.key.attempt + 1
         key = replace(spec.key, container=pause.NAME, attempt=attempt)
         return (await self.start(pause.spec(key, spec.sandbox, self._pause_rootfs))).pid

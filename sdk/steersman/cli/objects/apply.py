@@ -26,7 +26,7 @@ from steersman.client import AsyncClient, encode
 from steersman.v1 import objects_pb2 as pb
 
 VALIDATIONS: Final = {"strict": "STRICT", "warn": "WARN", "ignore": "IGNORE", "true": "STRICT", "false": "IGNORE"}
-_DONE: Final = {"CREATED": "created", "CHANGED": "configured", "UNCHANGED": "unchanged"}
+_OUTCOME_WORDS: Final = {"CREATED": "created", "CHANGED": "configured", "UNCHANGED": "unchanged"}
 validate_option = click.option(
     "--validate",
     type=click.Choice(list(VALIDATIONS)),
@@ -80,14 +80,14 @@ def apply(
             "--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)"
         )
     session: Session = context.obj
-    chosen = selectors.parse(selector)
+    label_selector = selectors.parse(selector)
 
     async def handle_object(client: AsyncClient, manifest: Manifest) -> None:
         check_namespace(session, manifest.document)
         (result,) = await client.apply(
             [manifest.document],
             namespace=session.namespace,
-            dry_run=how.dry_run != "none",  # the server alone knows what would be changed
+            dry_run=how.dry_run != "none",  # only the server can tell what would change
             validation=VALIDATIONS[validate],
             server_side=server_side,
             force=force_conflicts,
@@ -100,23 +100,23 @@ def apply(
                 f"{result.error.message}\nRemove these fields from the manifest, set them to their current values, "
                 "or take ownership of them with --force-conflicts."
             )
-        how.print_result(result.document, "serverside-applied" if server_side else _DONE[result.outcome])
+        how.print_result(result.document, "serverside-applied" if server_side else _OUTCOME_WORDS[result.outcome])
 
     async def work(client: AsyncClient) -> int:
-        found = read_manifests(files, recursive=recursive)
-        for manifest in found:
+        manifests = read_manifests(files, recursive=recursive)
+        for manifest in manifests:
             metadata = manifest.document.get("metadata") or {}
             if not metadata.get("name") and metadata.get("generateName"):
                 raise click.ClickException(f"from {metadata['generateName']}: cannot use generate name with apply")
-        found = [
-            each_one
-            for each_one in found
-            if chosen.matches((each_one.document.get("metadata") or {}).get("labels") or {})
+        manifests = [
+            candidate
+            for candidate in manifests
+            if label_selector.matches((candidate.document.get("metadata") or {}).get("labels") or {})
         ]
-        if not found:
+        if not manifests:
             raise click.ClickException("no objects passed to apply")
         return await run_all(
-            (f'error when applying "{manifest.source}"', handle_object(client, manifest)) for manifest in found
+            (f'error when applying "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
 
     return session.run(work)
@@ -178,21 +178,21 @@ def replace(
         how.print_result(await send_write(session, client, "Update", request), "replaced")
 
     async def work(client: AsyncClient) -> int:
-        found = read_manifests(files, recursive=recursive)
-        for manifest in found:
+        manifests = read_manifests(files, recursive=recursive)
+        for manifest in manifests:
             check_namespace(session, manifest.document)
         if force and how.dry_run == "none":
-            old = Deletion(
+            forced_deletion = Deletion(
                 deletion["cascade"], deletion["grace_period"], timeout=deletion["timeout"], missing_is_fine=True
             )
-            if failed := await old.run(session, client, await targets_of(session, client, found)):
+            if failed := await forced_deletion.run(session, client, await targets_of(session, client, manifests)):
                 return failed
             return await run_all(
-                (f'error when creating "{one_of.source}"', how.create(session, client, one_of.document, "replaced"))
-                for one_of in found
+                (f'error when creating "{manifest.source}"', how.create(session, client, manifest.document, "replaced"))
+                for manifest in manifests
             )
         return await run_all(
-            (f'error when replacing "{one_of.source}"', handle_object(client, one_of)) for one_of in found
+            (f'error when replacing "{manifest.source}"', handle_object(client, manifest)) for manifest in manifests
         )
 
     return session.run(work)
