@@ -58,10 +58,13 @@ ALL_CAPABILITIES = (
     "CAP_AUDIT_READ", "CAP_PERFMON", "CAP_BPF", "CAP_CHECKPOINT_RESTORE",
 )  # fmt: skip
 
+# The kubelet's defaults. It also masks the thermal throttling counters of each CPU, which are a side channel.
 MASKED_PATHS = (
-    "/proc/acpi", "/proc/asound", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/timer_list",
-    "/proc/timer_stats", "/proc/sched_debug", "/sys/firmware", "/proc/scsi",
+    "/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats",
+    "/proc/sched_debug", "/proc/scsi", "/proc/timer_list", "/proc/timer_stats",
+    "/sys/devices/virtual/powercap", "/sys/firmware",
 )  # fmt: skip
+CPU_DIRECTORY = Path("/sys/devices/system/cpu")
 READ_ONLY_PATHS = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger")
 
 _PROPAGATION = {"None": "rprivate", "HostToContainer": "rslave", "Bidirectional": "rshared"}
@@ -77,6 +80,7 @@ class HostLimits:
     cgroup_version: int = 1
     swap: bool = False  # whether the kernel can bound how much containers swap
     memory_controller: bool = True
+    thermal_paths: tuple[str, ...] = ()  # masked in addition to MASKED_PATHS
 
 
 def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostLimits:
@@ -91,7 +95,8 @@ def read_host_limits(cgroup_parent: str, containerd: int | None = None) -> HostL
     held = frozenset(name for number, name in enumerate(ALL_CAPABILITIES) if bits & (1 << number))
     lowest = -1000 if "CAP_SYS_RESOURCE" in held else int((process / "oom_score_adj").read_text())
     trees = cgroups.Cgroups()
-    return HostLimits(cgroup_parent, held, lowest, trees.version, trees.swap, trees.memory)
+    thermal_paths = tuple(sorted(map(str, CPU_DIRECTORY.glob("cpu[0-9]*/thermal_throttle"))))
+    return HostLimits(cgroup_parent, held, lowest, trees.version, trees.swap, trees.memory, thermal_paths)
 
 
 def arguments(image: Image, command: tuple[str, ...] | None, args: tuple[str, ...] | None) -> tuple[str, ...]:
@@ -254,7 +259,7 @@ def _linux(spec: ContainerSpec, container_id: str, host: HostLimits, target_pid:
     if spec.sandbox.userns:
         linux["uidMappings"] = linux["gidMappings"] = [{"containerID": 0, "hostID": spec.sandbox.host_id, "size": IDS}]
     if not privileged and not spec.security.unmasked_proc:
-        linux["maskedPaths"] = list(MASKED_PATHS)
+        linux["maskedPaths"] = [*MASKED_PATHS, *host.thermal_paths]
         linux["readonlyPaths"] = list(READ_ONLY_PATHS)
     return linux
 

@@ -146,6 +146,15 @@ def test_privileged_lifts_masks_and_the_device_filter():
     assert build()["linux"]["maskedPaths"]
 
 
+def test_the_kubelets_paths_are_masked_including_those_of_each_cpu(tmp_path, monkeypatch):
+    for directory in ("cpu0/thermal_throttle", "cpu1/cache", "cpu12/thermal_throttle", "cpufreq/thermal_throttle"):
+        (tmp_path / directory).mkdir(parents=True)
+    monkeypatch.setattr(oci, "CPU_DIRECTORY", tmp_path)
+    masked = oci.build(SPEC, "c1", ROOT, oci.read_host_limits("parent"))["linux"]["maskedPaths"]
+    assert {"/proc/interrupts", "/proc/kcore", "/sys/devices/virtual/powercap"} <= set(masked)
+    assert [path for path in masked if "thermal" in path] == [f"{tmp_path}/cpu{n}/thermal_throttle" for n in (0, 12)]
+
+
 def test_the_cgroup_is_below_the_pods():
     assert build()["linux"]["cgroupsPath"] == "/parent/poduid-1/c1"
 
