@@ -7,7 +7,18 @@ several members can live in one test process. Observing costs about a microsecon
 
 from __future__ import annotations
 
-from prometheus_client import REGISTRY, CollectorRegistry, Counter, Gauge, Histogram, generate_latest
+from prometheus_client import (
+    PROCESS_COLLECTOR,
+    REGISTRY,
+    CollectorRegistry,
+    Counter,
+    Gauge,
+    Histogram,
+    ProcessCollector,
+    generate_latest,
+)
+
+from steersman.clock import SystemClock
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 # Seconds: from a read out of memory (0.2 ms) to a write that waits for an election.
@@ -23,6 +34,17 @@ LATENCY = Histogram(
 STREAMS = Gauge("steersman_api_streams", "Open streams", ["verb"])
 FORWARDED = Counter("steersman_api_forwarded", "Requests forwarded to the leader, by outcome", ["verb", "code"])
 
+
+class _ProcessCollector(ProcessCollector):
+    """The `process_*` metrics. The library's own reports none under systemd's `ProcSubset=pid`, which hides /proc/stat."""
+
+    def _boot_time(self) -> float:
+        clock = SystemClock()
+        return clock.now().timestamp() - clock.uptime()
+
+
+if not PROCESS_COLLECTOR.collect():
+    _ProcessCollector()  # registers itself
 
 _observers: dict[tuple[str, str, str], tuple[Counter, Histogram]] = {}  # looking labels up takes longer than counting
 

@@ -188,7 +188,14 @@ def change_account_keys(folder: Path, copies: Sequence[Path], *, rotate: bool = 
 
 
 def replace(path: Path, content: bytes, like: os.stat_result | None = None) -> None:
-    """Replace a file whole: a reader sees the old content or the new. It gets the owner and mode of `like`."""
-    mode, owner = (like.st_mode & 0o777, (like.st_uid, like.st_gid)) if like else (0o600, None)
+    """Replace a file whole: a reader sees the old content or the new. It gets the owner and mode of `like`.
+
+    Without `like`, only the owner can read it. A file that root writes belongs to the owner of the CA's key beside it,
+    so that an unprivileged member can still read its keys after `sudo steer-control pki`.
+    """
+    mode = like.st_mode & 0o777 if like else 0o600
+    ca_key = PkiFolder(path.parent).ca_key
+    model = like or (ca_key.stat() if os.geteuid() == 0 and ca_key.exists() else None)
+    owner = (model.st_uid, model.st_gid) if model else None
     with open_atomically(path, mode, durable=True, owner=owner) as file:
         file.write(content)
