@@ -62,6 +62,7 @@ class Start(msgspec.Struct, frozen=True):
     processor_s: int = CPU_LIMIT_S
     memory: int = MEMORY
     nodes: int = 0  # that a cluster without any state begins with
+    trusted_policies: bool = False  # see `PythonPolicies.trusted`
 
 
 class Simulations:

@@ -60,6 +60,7 @@ class Simulation:
         self._cluster = SimulatedCluster(
             start.seed, clock=clock, settings=start.settings, without=TIME_DRIVEN_CONTROLLERS
         )
+        self._cluster.policies.trusted = start.trusted_policies
         self._transport = LocalTransport(self._cluster.handlers, start.caller)
         self._before: dict[str, KeyValue] = {}
         self._refused: dict[tuple[str, ...], forecast.Thing] = {}
@@ -232,7 +233,8 @@ def _frames(stream: IO[bytes]) -> Iterator[bytes]:
 
 def _limit(start: Start) -> None:
     """Let the system end this process when it takes too much."""
-    os.nice(NICENESS)
+    with suppress(PermissionError):  # systemd's `SystemCallFilter=~@resources` forbids even lowering the priority
+        os.nice(NICENESS)
     limits.setrlimit(limits.RLIMIT_CORE, (0, 0))
     limits.setrlimit(limits.RLIMIT_CPU, (start.processor_s, start.processor_s))
     limits.setrlimit(limits.RLIMIT_DATA, (start.memory, start.memory))

@@ -1,10 +1,13 @@
 """The sandboxed process that runs the functions of one policy file.
 
-It has bounds of memory and of open files, writes none, starts no processes, and reaches no network. Started by root it
-becomes nobody, so that it cannot read what a member keeps for itself. What a function prints goes to standard error.
+Its memory is limited. On Linux it cannot read the member's files, write files, start processes or use the network
+(`steersman._policysandbox`). Members run only on Linux: elsewhere, this process runs the user's own files. A function's
+output goes to standard error.
 
 Frames (`steersman.frames`) hold JSON. The first one holds `name`, `source` and `memory`, and is answered by the
 functions of the file; each later one names a function and its arguments, and is answered by a `result` or an `error`.
+If the sandbox cannot be set up, the first answer is an `error` with `unconfined`, and the file is not run, unless the
+first frame says that the file is `trusted`.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ from __future__ import annotations
 import ctypes
 import json
 import os
+import platform
 import sys
 import traceback
 import types
@@ -19,7 +23,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import IO, Any, Final
 
-from steersman import frames, policies
+from steersman import _policysandbox, frames, policies
 from steersman.deprecation import renamed_names
 
 NOBODY: Final = 65534
@@ -38,7 +42,13 @@ def main() -> None:
     start = read_frame(source)
     if start is None:
         return
-    _confine(start["memory"])
+    try:
+        _confine(start["source"], start["memory"])
+    except OSError as error:
+        if not start.get("trusted"):
+            message = f"policies cannot run on the host {platform.node()}, because it cannot sandbox them: {error}"
+            write_frame(answers, {"error": message, "unconfined": True})
+            return
     write_frame(answers, _result_or_error(lambda: _load(start["name"], start["source"])))
     while (question := read_frame(source)) is not None:
         write_frame(answers, _result_or_error(lambda question=question: _call_function(question)))  # type: ignore[misc]
@@ -91,29 +101,36 @@ def _text(answer: Any) -> str:
     return "" if answer is None else str(answer)
 
 
-def _confine(memory: int) -> None:
-    """Give up what is not needed. On Windows only `steer policy` runs this process, to read the user's own file."""
+def _confine(source: str, memory: int) -> None:
+    """Set the resource limits and enter the sandbox. Raises OSError if the process is not sandboxed."""
     if sys.platform == "win32":
         return
     import resource  # noqa: PLC0415 - Windows lacks it
 
+    if sys.platform == "linux" and os.geteuid() == 0:
+        _leave_root()
     for limit, value in (
         (resource.RLIMIT_CORE, 0),
         (resource.RLIMIT_FSIZE, 0),
         (resource.RLIMIT_NOFILE, OPEN_FILES),
         (resource.RLIMIT_DATA, memory),
+        (resource.RLIMIT_NPROC, 0),
     ):
         with suppress(ValueError, OSError):  # it is already lower
             resource.setrlimit(limit, (value, value))
-    if sys.platform == "linux" and os.geteuid() == 0:
-        libc = ctypes.CDLL(None, use_errno=True)
-        libc.unshare(CLONE_NEWNET)
-        libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    if sys.platform == "linux":
+        _policysandbox.confine(source)
+
+
+def _leave_root() -> None:
+    """A second line of defence. Root in a container may lack the capabilities for it, and the sandbox holds anyway."""
+    libc = ctypes.CDLL(None)
+    libc.unshare(CLONE_NEWNET)
+    libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    with suppress(OSError):
         os.setgroups([])
         os.setgid(NOBODY)
         os.setuid(NOBODY)
-    with suppress(ValueError, OSError):
-        resource.setrlimit(resource.RLIMIT_NPROC, (0, 0))
 
 
 def read_frame(stream: IO[bytes]) -> Any:

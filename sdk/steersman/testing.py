@@ -73,7 +73,7 @@ def simulated_cluster(*, nodes: int = 3, policies: Iterable[str | Path] = ()) ->
         assert process.stdin is not None
         assert process.stdout is not None
         caller = {"user": "test", "groups": ["system:masters"]}
-        start = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes}
+        start = {"caller": caller, "now": START_TIME, "revision": 0, "nodes": nodes, "trusted_policies": True}
         for frame in (json.dumps(start).encode(), b""):
             write_frame(process.stdin, frame)
         process.stdin.flush()

@@ -3,7 +3,7 @@
 Each write checks whether the policies have changed, in the state that it is planned on, as it does for webhooks
 (`control.api.webhooks.admission`). A policy that fails decides nothing: the write goes on, with a warning that names
 the policy. One that fails three times in a row is switched off until its file changes; its condition Working
-says so, also to the next leader.
+says so, also to the next leader. A host that cannot sandbox policies refuses new and changed ones.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from typing import Any, Final
 from control import registry
 from control.admission import Request, View
 from control.api.context import ApiContext, DynamicAdmission
-from control.api.pythonpolicies.definition import GROUP, PREFIX, WORKING
-from control.api.pythonpolicies.process import PolicyError, PolicyProcess
+from control.api.pythonpolicies.definition import GROUP, PLURAL, PREFIX, WORKING
+from control.api.pythonpolicies.process import PolicyError, PolicyProcess, SandboxError, check_sandbox
 from control.registry import Resource
 from control.store.interface import Watch
 
@@ -35,7 +35,11 @@ class LoadedPythonPolicy:
     """One PythonPolicy. `off`: why it was switched off; empty: it works."""
 
     def __init__(
-        self, document: Document, threads: ThreadPoolExecutor, on_change: Callable[[LoadedPythonPolicy], None]
+        self,
+        document: Document,
+        threads: ThreadPoolExecutor,
+        on_change: Callable[[LoadedPythonPolicy], None],
+        trusted: bool,
     ) -> None:
         metadata, spec = document["metadata"], document["spec"]
         self.name: str = metadata["name"]
@@ -43,7 +47,7 @@ class LoadedPythonPolicy:
         self.functions: list[Function] = spec["functions"]
         self.off = _off(document)
         self._process = PolicyProcess(
-            self.name, spec["source"], spec.get("timeoutSeconds", 1), spec.get("memoryMiB", 256) << 20
+            self.name, spec["source"], spec.get("timeoutSeconds", 1), spec.get("memoryMiB", 256) << 20, trusted=trusted
         )
         self._threads = threads
         self._on_change = on_change
@@ -79,13 +83,16 @@ class PythonPolicies:
     Attributes:
         switched_off: is called with each policy that is switched off.
         changed: set at the next change of the policies; each change has an event of its own.
+        trusted: policies may run without a sandbox. Only for a user's own tests, on the user's machine.
     """
 
     def __init__(self, context: ApiContext, following: DynamicAdmission) -> None:
         self.switched_off: Callable[[LoadedPythonPolicy], None] = lambda _: None
         self.changed = asyncio.Event()
+        self.trusted = False
         self._context = context
         self._following = following
+        self._has_sandbox = False
         self._watch: Watch | None = None
         self._policies: dict[str, LoadedPythonPolicy] = {}
         self._threads = ThreadPoolExecutor(AT_ONCE, "policy")
@@ -110,7 +117,7 @@ class PythonPolicies:
             if known is not None and known.generation == document["metadata"].get("generation", 1):
                 self._policies[key] = before.pop(key)
             else:
-                self._policies[key] = LoadedPythonPolicy(document, self._threads, self._notify)
+                self._policies[key] = LoadedPythonPolicy(document, self._threads, self._notify, self.trusted)
         for policy in before.values():
             policy.close()
         self.changed.set()
@@ -134,7 +141,7 @@ class PythonPolicies:
 
     def concerns(self, resource: Resource) -> bool:
         """Whether anything may have to be asked about this kind."""
-        if self.present() and self._about(resource, "validate", "mutate"):
+        if _is_policy(resource) or (self.present() and self._about(resource, "validate", "mutate")):
             return True
         return self._following.concerns(resource)
 
@@ -152,6 +159,8 @@ class PythonPolicies:
 
     async def validate(self, request: Request, view: View, answers: dict[bytes, Any]) -> None:
         """Let policies, then webhooks, refuse the object. Raises ApiError."""
+        if _is_policy(request.resource) and not self.trusted:
+            await self._require_sandbox(request)
         if not request.subresource:
             for policy, function in self._about(request.resource, "validate"):
                 why = await self._call(policy, function, request)
@@ -159,6 +168,20 @@ class PythonPolicies:
                     raise request.forbidden(f"policy {policy.name!r} ({function['name']}): {why}")
         if self._following.concerns(request.resource):
             await self._following.validate(request, view, answers)
+
+    async def _require_sandbox(self, request: Request) -> None:
+        """Refuse a policy that could not run here. Deleting a policy, or changing its metadata, always works."""
+        if (
+            self._has_sandbox
+            or request.document is None
+            or request.document.get("spec") == (request.old or {}).get("spec")
+        ):
+            return
+        try:
+            await asyncio.get_running_loop().run_in_executor(self._threads, check_sandbox)
+        except SandboxError as error:
+            raise request.forbidden(str(error)) from None
+        self._has_sandbox = True
 
     async def _call(self, policy: LoadedPythonPolicy, function: Function, request: Request) -> Any:
         """A function's result; None if it failed, which also adds a warning."""
@@ -185,6 +208,10 @@ class PythonPolicies:
         for policy in self._policies.values():
             policy.close()
         self._threads.shutdown(wait=False)
+
+
+def _is_policy(resource: Resource) -> bool:
+    return resource.qualified == f"{PLURAL}.{GROUP}"
 
 
 def _off(document: Document) -> str:

@@ -19,12 +19,30 @@ START_S: Final = 5.0  # for Python itself and the file
 # multiple of the limit allowed in wall-clock time: a process may be waiting, also for a processor
 WALL_CLOCK_FACTOR: Final = 10
 USAGE_POLL_S: Final = 0.05  # between checks of a process's usage
+CHECK_MEMORY_BYTES: Final = 256 << 20
 READ_BYTES: Final = 1 << 16
 TICKS: Final = os.sysconf("SC_CLK_TCK")
 
 
 class PolicyError(Exception):
     """A policy did not answer as it should; the message says what it did instead."""
+
+
+class SandboxError(PolicyError):
+    """The host cannot sandbox policies, so it runs none."""
+
+
+def check_sandbox() -> None:
+    """Load an empty policy, which blocks. Raises SandboxError; other failures say nothing about the sandbox."""
+    process = PolicyProcess("empty", "", START_S, CHECK_MEMORY_BYTES)
+    try:
+        process.start()
+    except SandboxError:
+        raise
+    except PolicyError:
+        return
+    finally:
+        process.close()
 
 
 class PolicyProcess:
@@ -34,8 +52,8 @@ class PolicyProcess:
     other callers wait.
     """
 
-    def __init__(self, name: str, source: str, timeout_s: float, memory: int) -> None:
-        self._start = {"name": name, "source": source, "memory": memory}
+    def __init__(self, name: str, source: str, timeout_s: float, memory: int, *, trusted: bool = False) -> None:
+        self._start = {"name": name, "source": source, "memory": memory, "trusted": trusted}
         self._timeout_s = timeout_s
         self._turn = threading.Lock()
         self._clock = SystemClock()
@@ -47,13 +65,17 @@ class PolicyProcess:
             raise PolicyError("too many requests are waiting for the policy")
         try:
             if self._process is None:
-                self._process = subprocess.Popen(
-                    COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd="/", env={}, bufsize=0
-                )
-                self._exchange(self._start, START_S)
+                self.start()
             return self._exchange(question, self._timeout_s)
         finally:
             self._turn.release()
+
+    def start(self) -> None:
+        """Start the process and load the policy. `ask` does this when needed. Raises PolicyError."""
+        self._process = subprocess.Popen(
+            COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd="/", env={}, bufsize=0
+        )
+        self._exchange(self._start, START_S)
 
     def _exchange(self, question: Any, timeout_s: float) -> Any:
         process = self._process
@@ -74,7 +96,7 @@ class PolicyProcess:
         if "error" in answer:
             if question is self._start:
                 self._end()
-            raise PolicyError(answer["error"])
+            raise (SandboxError if answer.get("unconfined") else PolicyError)(answer["error"])
         return answer["result"]
 
     def _read(self, size: int, bound: _TimeLimit) -> bytes:

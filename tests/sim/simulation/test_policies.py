@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from control.api.pythonpolicies import process
 from control.api.pythonpolicies.controllers import RESYNC_S
+from control.api.pythonpolicies.definition import definition
+from control.simulation.cluster import SimulatedCluster as InProcessCluster
+from control.simulation.loop import SimulatedLoop
 from steersman import ApiError
 from steersman.cli.insight.policy import policy_functions
-from steersman.clock import parse_time
+from steersman.clock import ManualClock, parse_time
 from steersman.testing import SimulatedCluster, simulated_cluster
 
 GOOD = """
@@ -155,3 +161,30 @@ def descendants(configmap):
             for name in ("child", "grandchild")
         )
     assert (grandchild - child).total_seconds() < RESYNC_S / 2, "it waited for the periodic pass (in simulated time)"
+
+
+def test_a_host_without_a_sandbox_refuses_policies(monkeypatch: pytest.MonkeyPatch) -> None:
+    without_library = (
+        "from steersman import policyworker; from steersman._shared import seccomp; "
+        "seccomp.LIBRARY = 'libabsent.so'; policyworker.main()"
+    )
+    monkeypatch.setattr(process, "COMMAND", (sys.executable, "-c", without_library))
+    document = {
+        "apiVersion": "steersman.io/v1",
+        "kind": "PythonPolicy",
+        "metadata": {"name": "p"},
+        "spec": {"source": "", "functions": []},
+    }
+    clock = ManualClock()
+
+    async def run() -> None:
+        member = InProcessCluster(clock=clock)
+        await member.start()
+        await member.client.create(definition())
+        await member.settle()
+        with pytest.raises(ApiError, match=r"cannot run on the host .* install the package libseccomp2"):
+            await member.client.create(document)
+        await member.stop()
+
+    with closing(SimulatedLoop(clock)) as loop:
+        loop.run_until_complete(run())

@@ -107,7 +107,8 @@ def policy_functions(name: str, source: str, memory: int = DEFAULT_MEMORY_MIB) -
     with subprocess.Popen(policyworker.COMMAND, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdin is not None
         assert process.stdout is not None
-        policyworker.write_frame(process.stdin, {"name": name, "source": source, "memory": memory << 20})
+        start = {"name": name, "source": source, "memory": memory << 20, "trusted": True}  # the user's own file
+        policyworker.write_frame(process.stdin, start)
         answer = policyworker.read_frame(process.stdout) or {"error": "the policy's process exited"}
         process.stdin.close()
     if "error" in answer:
