@@ -22,7 +22,15 @@ LONG_FOLDERS = ("runtime", "faults", "cluster", "store", "api")
 SHARING = ("clients", "conformance", "rest", "runtime")
 
 # Modules whose `lab` has three members instead of one.
-THREE_MEMBERS = ("test_clients", "test_history", "test_identity", "test_main_job", "test_metrics", "test_refusals")
+THREE_MEMBERS = (
+    "test_backup",
+    "test_clients",
+    "test_history",
+    "test_identity",
+    "test_main_job",
+    "test_metrics",
+    "test_refusals",
+)
 # Modules that use the lab `quick`.
 MONITORED = ("test_autoscale", "test_monitoring")
 # Modules that raise a lab of their own, the longest first.

@@ -17,6 +17,7 @@ from steersman.types import Pod
 PRE, POST = "pre", "post"
 DEFAULT_TIMEOUT: Final = "30s"
 _DURATION: Final = re.compile(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?")
+RETRY_S: Final = 0.5
 OUTPUT_TAIL: Final = 500  # characters of a failed command's output
 
 
@@ -57,14 +58,25 @@ def hook_of(pod: Pod, phase: str) -> Hook | None:
     return Hook(pod, phase, container, command, hours * 3600 + minutes * 60 + seconds, on_error == "Fail")
 
 
+async def _run(client: AsyncClient, hook: Hook) -> streams.Completed:
+    """A post-backup hook may release a lock, so it is retried while its node's agent restarts or a leader is elected."""
+    while True:
+        try:
+            return await streams.run(
+                client, hook.pod.name, hook.command, namespace=hook.pod.namespace, container=hook.container
+            )
+        except ApiError as error:
+            if hook.phase == PRE or error.reason != "ServiceUnavailable":
+                raise
+        await asyncio.sleep(RETRY_S)
+
+
 async def _failure(client: AsyncClient, hook: Hook) -> str:
     """Run a hook. Returns why it failed, or ""."""
     name = f"the {hook.phase}-backup hook of pod {hook.pod.key}"
     try:
         async with asyncio.timeout(hook.timeout_s):
-            result = await streams.run(
-                client, hook.pod.name, hook.command, namespace=hook.pod.namespace, container=hook.container
-            )
+            result = await _run(client, hook)
     except TimeoutError:
         return f"{name} did not finish within {hook.timeout_s} s"
     except ApiError as error:

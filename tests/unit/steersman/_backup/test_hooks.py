@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from steersman import streams
 from steersman._backup.hooks import Hooks
 from steersman._backup.restic import BackupError
+from steersman.errors import ApiError
 from steersman.types import Pod
 
 
@@ -38,6 +40,17 @@ async def test_post_hooks_run_once_for_every_pod_that_was_reached_when_a_pre_hoo
     await hooks.after()
     assert ran == ["a fail", "b fail", "b release", "a release"]
     assert len(hooks.warnings) == 1
+
+
+async def test_a_post_hook_waits_for_an_agent_that_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
+    done = streams.Completed(0, b"", b"")
+    run = AsyncMock(side_effect=[done, ApiError("ServiceUnavailable", "the node is not connected"), done])
+    monkeypatch.setattr(streams, "run", run)
+    monkeypatch.setattr("steersman._backup.hooks.RETRY_S", 0)
+    hooks = Hooks(None, [pod("a", "lock")])
+    await hooks.before()
+    await hooks.after()
+    assert (run.call_count, hooks.errors) == (3, [])
 
 
 @pytest.mark.parametrize(
