@@ -13,7 +13,7 @@ from steersman.types import Pod
 
 
 async def pods_of(session: Session, client: AsyncClient, target: Target, name: str) -> list[Pod]:
-    """The pod named, or a workload's pods, the most useful first (running and ready, oldest)."""
+    """The pod named, or a workload's pods, the most useful first (running, not terminating, ready, oldest)."""
     namespace = namespace_for(target.info, session)
     if target.info.kind == "Pod":
         return [await client.get(Pod, name, namespace)]
@@ -22,7 +22,8 @@ async def pods_of(session: Session, client: AsyncClient, target: Target, name: s
     if not found:
         raise click.ClickException(f"{label_of(target.info.api_version, target.info.kind, name)} has no pods")
     return sorted(
-        found, key=lambda p: (p.status.phase != "Running", not p.ready, p.metadata.creation_timestamp, p.name)
+        found,
+        key=lambda p: (p.status.phase != "Running", p.deleting, not p.ready, p.metadata.creation_timestamp, p.name),
     )
 
 
