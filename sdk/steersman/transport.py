@@ -4,6 +4,9 @@
 without acting on it (`ServiceUnavailable`: no leader yet) or that never reached one is tried again at the next
 member, with back-off, until the caller's deadline. A write whose connection broke under way may have been applied; it
 is repeated only when that does no harm, which the caller declares (`idempotent`).
+
+When the retries end, a member's answer is reported in preference to another member's connection error. Without a quorum,
+most members are unreachable, and only the answer of a surviving member says that the cluster has no leader.
 """
 
 from __future__ import annotations
@@ -179,7 +182,8 @@ class GrpcTransport:
         """Create a transport from a cluster's configuration. `metadata` is sent with every call.
 
         `limit_s` bounds the time-out of every unary call, and `patience_s` how long one is tried again while there is
-        no connection: programs wait for a cluster to come back, people want an error.
+        no connection: programs wait for a cluster to come back, people want an error. Every member is tried once
+        even if that takes longer than `patience_s`.
 
         Raises:
             ConfigError: a certificate file cannot be read, or the client certificate has expired.
@@ -256,7 +260,10 @@ class GrpcTransport:
         deadline = began + timeout
         backoff = FIRST_BACKOFF_S
         refusal: ApiError | None = None
+        answers: dict[str, ApiError] = {}  # from the members that responded to their latest attempt
+        attempts = 0
         while True:
+            attempts += 1
             member = self.member
             call = getattr(self._stub(member, service), method)
             channel = self._channels.get(member)
@@ -271,15 +278,20 @@ class GrpcTransport:
                 if problem.reason in ("ServiceUnavailable", "Timeout"):
                     await self._next_member(member, channel)
                 if problem.reason == "Timeout" and idempotent and refusal is not None and left < timeout / 2:
-                    raise refusal from None  # a last try cut short says less than what every try before it met
+                    raise refusal from None  # the last attempt was cut short, so the earlier error says more
                 if problem.reason != "ServiceUnavailable" or not (refused or idempotent or _never_sent(error)):
                     raise problem from None
-                refusal = problem
+                if refused:
+                    answers[member] = problem
+                else:
+                    answers.pop(member, None)
+                refusal = problem if refused else next(iter(answers.values()), problem)
                 pause = backoff * (0.5 + self._entropy.jitter() / 2)
                 backoff = min(backoff * 2, MAX_BACKOFF_S)
                 now = self._clock.monotonic()
-                if now + pause >= deadline or (_never_sent(error) and now - began >= self._patience_s):
-                    raise problem from None
+                out_of_patience = attempts >= len(self._members) and now - began >= self._patience_s
+                if now + pause >= deadline or (_never_sent(error) and out_of_patience):
+                    raise refusal from None
                 await asyncio.sleep(pause)
 
     async def stream(self, service: str, method: str, request: Message) -> AsyncIterator[Any]:

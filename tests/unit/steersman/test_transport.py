@@ -11,9 +11,10 @@ from typing import Any
 import grpc
 import grpc.aio
 import pytest
+from google.rpc import status_pb2
 
 from steersman.clock import SeededEntropy
-from steersman.errors import ApiError
+from steersman.errors import DETAILS_KEY, ApiError, unavailable
 from steersman.transport import GrpcTransport
 from steersman.v1 import objects_pb2 as pb
 
@@ -56,9 +57,14 @@ class Script(GrpcTransport):
 
 
 @pytest.fixture
-def script(monkeypatch: pytest.MonkeyPatch) -> Callable[[float], Script]:
+def clock(monkeypatch: pytest.MonkeyPatch) -> HandClock:
     clock = HandClock()
     monkeypatch.setattr("steersman.transport.asyncio.sleep", clock.sleep)
+    return clock
+
+
+@pytest.fixture
+def script(clock: HandClock) -> Callable[[float], Script]:
     return lambda silent_after: Script(clock, silent_after)
 
 
@@ -81,6 +87,54 @@ async def test_a_member_that_was_silent_for_most_of_the_time_is_said_to_be(scrip
 async def test_a_write_that_may_have_been_applied_is_never_called_refused(script: Callable[[float], Script]) -> None:
     transport = script(0.0)
     assert (await refusal(transport, idempotent=False)).reason == "Timeout"
+
+
+class Members(GrpcTransport):
+    """A command's transport. Each member behaves as its list of states says, and stays in the last state."""
+
+    def __init__(self, clock: HandClock, *states: list[str]) -> None:
+        self.states = {f"127.0.0.1:{7443 + number}": list(each) for number, each in enumerate(states)}
+        self.clock = clock
+        super().__init__(
+            list(self.states), grpc.ssl_channel_credentials(), clock=clock, entropy=SeededEntropy(1), patience_s=5
+        )
+
+    def _stub(self, member: str, service: str) -> Any:
+        async def members(request: Any, timeout: float, metadata: Any) -> Any:
+            states = self.states[member]
+            state = states.pop(0) if len(states) > 1 else states[0]
+            if state == "healthy":
+                return "the members"
+            self.clock.at += {"leaderless": 4.9, "stopped": 0, "powered off": 3}[state]
+            trailers = grpc.aio.Metadata()
+            if state == "leaderless":
+                status = status_pb2.Status()
+                status.details.add().Pack(unavailable("the control plane has no leader").to_proto())
+                trailers.add(DETAILS_KEY, status.SerializeToString())
+            raise grpc.aio.AioRpcError(UNAVAILABLE, grpc.aio.Metadata(), trailers, details="failed to connect")
+
+        return type("Stub", (), {"Members": staticmethod(members)})
+
+    async def ask(self) -> Any:
+        return await self.unary("Cluster", "Members", pb.GetRequest())
+
+
+@pytest.mark.parametrize("down", ["stopped", "powered off"])
+@pytest.mark.parametrize("survivor", range(3))
+async def test_without_a_quorum_the_error_is_the_survivors_answer(clock: HandClock, down: str, survivor: int) -> None:
+    states = [["leaderless" if number == survivor else down] for number in range(3)]
+    with pytest.raises(ApiError, match="has no leader"):
+        await Members(clock, *states).ask()
+
+
+async def test_the_answer_of_a_member_that_has_since_stopped_is_not_reported(clock: HandClock) -> None:
+    with pytest.raises(ApiError, match="no connection"):
+        await Members(clock, ["leaderless", "stopped"]).ask()
+
+
+async def test_every_member_is_tried_before_the_cluster_is_called_unreachable(clock: HandClock) -> None:
+    transport = Members(clock, ["powered off"], ["powered off"], ["healthy"], ["healthy"], ["healthy"])
+    assert await transport.ask() == "the members"
 
 
 async def test_calls_that_time_out_during_the_handshake_open_no_further_connections() -> None:
