@@ -1,5 +1,6 @@
-# A web server that tells Prometheus how many requests it had, and an autoscaler that follows that number. Nobody calls it: it
-# counts to five each second by itself. docs/operating/monitoring.md walks through it; it needs a lab raised with --monitoring.
+# A web server that exports a request counter to Prometheus, and an autoscaler that scales on the request rate.
+# The server needs no traffic: it adds five to the counter every second.
+# Start the lab with `steer lab up --monitoring`. See "Scale on custom metrics" in docs/guides/autoscale.md.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
