@@ -1,8 +1,10 @@
 # Replace the certificates and keys of members, nodes, the administrator and Prometheus, one host at a time, while the cluster
-# serves. This is for keys that others may have seen. The CA stays. Members and nodes renew their certificates by themselves;
+# serves. This is for keys that others may have seen. The CA stays. The old certificates of nodes, the administrator
+# and Prometheus are revoked. Members and nodes renew their certificates by themselves;
 # Prometheus' is good for a year, and site.yml renews it in its last quarter.
 #   ansible-playbook rotate-certs.yml                     members, nodes, the administrator and Prometheus
 #   ansible-playbook rotate-certs.yml --limit node-2,localhost
+#   ansible-playbook rotate-certs.yml -e revoke_old=false   keep the old certificates of the administrator and Prometheus valid
 - name: Rotate the administrator's certificate
   hosts: localhost
   connection: local
@@ -18,6 +20,11 @@
         mv new/admin.key new/admin.crt pki/
         rmdir new
       changed_when: true
+
+    - name: Revoke the administrator's old certificates
+      ansible.builtin.command: "{{ steersman_steer }} user revoke admin --keep {{ steersman_secrets | quote }}/pki/admin.crt"
+      changed_when: true
+      when: revoke_old | default(true) | bool
 
 - name: Rotate the members' certificates, one at a time
   hosts: control
@@ -88,3 +95,12 @@
   roles:
     - role: monitoring
       monitoring_new_certificate: true
+  post_tasks:
+    - name: Revoke Prometheus' old certificates
+      ansible.builtin.command: >-
+        {{ steersman_steer }} user revoke prometheus --keep {{ steersman_secrets | quote }}/monitoring/prometheus.crt
+      changed_when: true
+      delegate_to: localhost
+      become: false
+      run_once: true
+      when: revoke_old | default(true) | bool

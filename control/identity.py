@@ -8,6 +8,8 @@ to the leader and names the caller, whole, in the call's metadata, which is trus
 
 from __future__ import annotations
 
+import datetime as dt
+import hashlib
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
@@ -26,11 +28,21 @@ CREDENTIAL_ID: Final = "authentication.kubernetes.io/credential-id"  # extra: wh
 MEMBER_PREFIX: Final = "system:member:"
 NODE_PREFIX: Final = "system:node:"
 
+_DER_START: Final = (b"\x30\x81", b"\x30\x82", b"\x30\x83")  # an ASN.1 sequence of more than 127 bytes
+
 USER_KEY: Final = "steersman-user"  # metadata of a forwarded call
 GROUP_KEY: Final = "steersman-group"
 UID_KEY: Final = "steersman-uid"
 EXTRA_KEY: Final = "steersman-extra"  # a JSON array: the attribute's name, then its values
 REQUEST_KEY: Final = "steersman-request"  # a fresh uid per forwarded creation, the same when it is repeated
+
+
+class ClientCertificate(msgspec.Struct, frozen=True):
+    """The parts of a certificate that revocation depends on. `key` is the fingerprint of its public key."""
+
+    key: str
+    not_before: dt.datetime
+    not_after: dt.datetime
 
 
 class Caller(msgspec.Struct, frozen=True):
@@ -44,6 +56,7 @@ class Caller(msgspec.Struct, frozen=True):
     uid: distinguishes users of the same name (a service account that was recreated); empty where it is not known.
     extra: what else the credential says of its holder: the pod of a token, which credential it was.
     behind: the real caller, when it impersonates this one; for the audit log.
+    certificate: what it authenticated with; None for a token, and for a forwarded or impersonated caller.
     """
 
     user: str
@@ -53,6 +66,12 @@ class Caller(msgspec.Struct, frozen=True):
     uid: str = ""
     extra: Mapping[str, tuple[str, ...]] = {}
     behind: Caller | None = None
+    certificate: ClientCertificate | None = None
+
+    @property
+    def named_groups(self) -> tuple[str, ...]:
+        """The groups that the credential names, sorted."""
+        return tuple(sorted(self.groups - {AUTHENTICATED}))
 
     @property
     def is_anonymous(self) -> bool:
@@ -124,30 +143,36 @@ class SubjectCache:
         if found is None:
             if len(self._callers) >= self.LIMIT:
                 self._callers.clear()
-            found = self._callers[certificate] = _read(certificate)
+            found = self._callers[certificate] = holder_of(certificate)
         return found
 
 
-def _read(data: bytes) -> Caller:
+def holder_of(data: bytes) -> Caller:
+    """The holder of a certificate, PEM or DER, which is not verified here. Raises ValueError."""
     from cryptography import x509  # noqa: PLC0415 - a big import, needed at the first connection
-    from cryptography.hazmat.primitives import hashes  # noqa: PLC0415
+    from cryptography.hazmat.primitives import hashes, serialization  # noqa: PLC0415
     from cryptography.x509.oid import NameOID  # noqa: PLC0415
 
-    load = x509.load_pem_x509_certificate if data.startswith(b"-----") else x509.load_der_x509_certificate
+    load = x509.load_der_x509_certificate if data.startswith(_DER_START) else x509.load_pem_x509_certificate
     certificate = load(data)
     subject = certificate.subject
     names = subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     organisations = subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)
-    return from_certificate(
+    holder = from_certificate(
         str(names[0].value) if names else "",
         (str(item.value) for item in organisations),
         f"X509SHA256={certificate.fingerprint(hashes.SHA256()).hex()}",
     )
+    key = certificate.public_key().public_bytes(
+        serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
+    )
+    validity = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    return msgspec.structs.replace(holder, certificate=ClientCertificate(hashlib.sha256(key).hexdigest(), *validity))
 
 
 def forwarded_metadata(caller: Caller, request_id: str = "") -> list[tuple[str, str]]:
     """The metadata with which a member names the caller it forwards for."""
-    groups = sorted(caller.groups - {AUTHENTICATED})
+    groups = caller.named_groups
     metadata = [(USER_KEY, _escape(caller.user)), *((GROUP_KEY, _escape(group)) for group in groups)]
     if caller.uid:
         metadata.append((UID_KEY, _escape(caller.uid)))

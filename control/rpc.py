@@ -11,7 +11,9 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from typing import Any, Final, NoReturn
+from functools import partial
+from typing import Any, Final, NoReturn, Protocol
+from weakref import WeakKeyDictionary
 
 import grpc.aio
 
@@ -33,12 +35,25 @@ NAME_LIMIT: Final = 300  # likewise; an object's name has 253
 TRAILER_LIMIT: Final = 4_000  # bytes
 
 
+_ended: WeakKeyDictionary[asyncio.Task[Any], ApiError] = WeakKeyDictionary()  # calls that this member has cancelled
+
+
+class RevocationChecks(Protocol):
+    """See `control.api.authentication.revocation`."""
+
+    def check(self, caller: Caller) -> None: ...
+    async def admit(self, caller: Caller) -> None: ...
+    def hold(self, request: object, caller: Caller, end: Callable[[ApiError], object]) -> None: ...
+    def release(self, request: object) -> None: ...
+
+
 class CallerResolver:
     """Identifies the caller.
 
     Args:
         of_token: finds the holder of a bearer token; raises ApiError.
         acting: finds the user that a caller impersonates, from a call's metadata; raises ApiError.
+        revocations: refuses revoked credentials, and ends their calls.
     """
 
     def __init__(
@@ -46,13 +61,22 @@ class CallerResolver:
         subjects: SubjectCache | None = None,
         of_token: Callable[[str], Awaitable[Caller]] | None = None,
         acting: Callable[[Caller, Metadata], Caller] | None = None,
+        revocations: RevocationChecks | None = None,
     ) -> None:
+        self._revocations = revocations
         self._subjects = subjects or SubjectCache()
         self._of_token = of_token
         self._acting = acting
 
     def caller(self, context: Any) -> Caller:
-        """The peer, or the user that it forwards for. Raises ApiError for a call that claims to be forwarded and is not."""
+        """The peer, or the user that it forwards for. Raises ApiError for a false claim or a revoked certificate."""
+        caller = self._of_certificate(context)
+        if self._revocations is not None and not caller.via:
+            self._revocations.check(caller)
+            _hold(self._revocations, caller)
+        return caller
+
+    def _of_certificate(self, context: Any) -> Caller:
         peer = from_auth_context(context.auth_context(), self._subjects)
         try:
             return forwarded_caller(peer, tuple(context.invocation_metadata() or ()))
@@ -67,6 +91,9 @@ class CallerResolver:
         """
         metadata: Metadata = tuple(context.invocation_metadata() or ())
         caller = await self._holder(context, metadata)
+        if self._revocations is not None and not caller.via:  # the forwarding member has checked
+            await self._revocations.admit(caller)
+            _hold(self._revocations, caller)
         return caller if self._acting is None else self._acting(caller, metadata)
 
     async def _holder(self, context: Any, metadata: Metadata) -> Caller:
@@ -77,7 +104,29 @@ class CallerResolver:
                     if scheme.lower() != "bearer":
                         raise ApiError("Unauthorized", "Unauthorized")
                     return await self._of_token(token.strip())
-        return self.caller(context)
+        return self._of_certificate(context)
+
+
+def _hold(revocations: RevocationChecks, caller: Caller) -> None:
+    """End the current call if its credential is revoked. gRPC runs each call in its own task."""
+    task = asyncio.current_task()
+    assert task is not None
+    revocations.hold(task, caller, partial(_end, task))
+    task.add_done_callback(revocations.release)
+
+
+def _end(task: asyncio.Task[Any], problem: ApiError) -> None:
+    _ended[task] = problem
+    task.cancel()
+
+
+def cancellation_error() -> ApiError | None:
+    """The error for the current call if this member cancelled it, which also takes the cancellation back."""
+    task = asyncio.current_task()
+    if task is None or task not in _ended:
+        return None
+    task.uncancel()
+    return _ended.pop(task)
 
 
 async def refuse(context: Any, error: ApiError, leader: str = "") -> NoReturn:
@@ -134,8 +183,10 @@ async def unary(verb: str, context: Any, clock: Clock, answer: Callable[[], Awai
     except ApiError as error:
         code, problem = error.reason, error
     except asyncio.CancelledError:
-        code = "Cancelled"
-        raise
+        if (revoked := cancellation_error()) is None:
+            code = "Cancelled"
+            raise
+        code, problem = revoked.reason, revoked
     except Exception as failure:
         code, problem = "InternalError", internal_error(verb, failure)
     finally:
@@ -157,8 +208,10 @@ async def stream(verb: str, context: Any, leader: Callable[[], str] = str) -> As
     except ApiError as error:
         code, problem = error.reason, error
     except asyncio.CancelledError:
-        code = "Cancelled"
-        raise
+        if (problem := cancellation_error()) is None:
+            code = "Cancelled"
+            raise
+        code = problem.reason
     except (grpc.aio.BaseError, asyncio.InvalidStateError) as error:
         code = "Cancelled"
         log.debug("the client of %s disconnected: %s", verb, error)

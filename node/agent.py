@@ -69,6 +69,7 @@ class Agent:
         metrics = NodeMetrics()
         control = ControlPlane(members, connect, Lease(0.0, -math.inf), metrics, clock, entropy, sleep)
         self.parts = Parts(config, runtime, make_network, control, metrics, clock, sleep)
+        control.on_revoked = self._revoked
         self._early_exits: AsyncIterator[RuntimeEvent] | None = None
 
     # --- startup and shutdown ---
@@ -235,6 +236,11 @@ class Agent:
 
     def close_stream(self, stream_id: str) -> None:
         self.parts.streams.end(stream_id)
+
+    def _revoked(self) -> None:
+        """The Node was deleted, so its pods are replaced elsewhere. No session will tell this agent to stop them."""
+        log.error("this node was deleted from the cluster, or its certificate was replaced: stopping its pods")
+        self.parts.workers.kill_all("the node's certificate was revoked")
 
     def disconnected(self) -> None:
         log.info("the session ended")

@@ -98,12 +98,12 @@ class CertificateAuthority:
         )
         return CertificatePair(certificate, _key_pem(key))
 
-    def issue_user(self, name: str, groups: Sequence[str]) -> CertificatePair:
+    def issue_user(self, name: str, groups: Sequence[str], life: dt.timedelta = USER_LIFE) -> CertificatePair:
         """A user's certificate. Raises CertificateError for a name that is the control plane's own."""
         if name.startswith((MEMBER_PREFIX, NODE_PREFIX)):
             raise CertificateError(f"{name!r} is reserved for members and nodes: choose another user name")
         key = ec.generate_private_key(ec.SECP256R1())
-        return CertificatePair(self._sign(key.public_key(), name, groups, USER_LIFE), _key_pem(key))
+        return CertificatePair(self._sign(key.public_key(), name, groups, life), _key_pem(key))
 
     def sign_node(self, csr_pem: bytes, node: str) -> bytes:
         """A node's certificate for the key in a PKCS#10 request; all else in the request is ignored.
@@ -218,7 +218,7 @@ class CertificateAuthority:
         life: dt.timedelta,
         server_names: Sequence[str] = (),
     ) -> bytes:
-        if not common_name or len(common_name) > NAME_LIMIT:
+        if not common_name or len(common_name.encode()) > NAME_LIMIT:
             raise CertificateError(
                 f"a certificate's common name must have 1 to {NAME_LIMIT} characters: {common_name!r}"
             )

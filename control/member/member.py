@@ -33,6 +33,7 @@ from control.api.cluster.members import MemberAddresses, Members
 from control.api.cluster.membership import MembershipHandlers
 from control.api.cluster.service import ClusterHandlers
 from control.api.cluster.snapshots import SnapshotHandlers
+from control.api.cluster.users import UserHandlers
 from control.api.context import ApiContext, ClusterNetwork
 from control.api.customresources.controller import DefinitionController
 from control.api.customresources.serving import CustomResources
@@ -217,6 +218,7 @@ class Member:
         self._callers = callers = CallerResolver(
             of_token=self._authentication.authenticator.of_token,
             acting=self._acting_as,
+            revocations=self._authentication.revocations,
         )
         self._prometheus = prometheus_of(config.autoscaler_metrics)
         self.metrics_cache = MetricsCache(clock, resource.pod_labels(self.context))
@@ -273,7 +275,10 @@ class Member:
         objects = ObjectsServicer(self.handlers, self._link, callers, self.clock)
         objects.flows = self._flows
         self._forwarded = ForwardingServicer(self.handlers, callers, self.clock)
-        cluster = ClusterServicer(self._cluster, self._membership, self._snapshots, self._link, callers, self.clock)
+        users = UserHandlers(self.context, self._authority)
+        cluster = ClusterServicer(
+            self._cluster, self._membership, self._snapshots, users, self._link, callers, self.clock
+        )
         encryption = EncryptionServicer(self._encryption, self._link, callers, self.clock)
         scheduling = SchedulingServicer(
             SchedulingHandlers(self.context, self.handlers, self._offers), self._link, callers, self.clock
@@ -306,6 +311,7 @@ class Member:
         for name, part in (
             ("leadership", lambda: self.leadership.follow(self.store.leadership())),
             ("members", self.members.follow),
+            ("revocations", self._authentication.revocations.follow),
             ("announcement", self._announce),
             ("leader", lambda: self.leadership.while_leading(lambda: self._supervise("leader tasks", self._lead))),
             ("certificate", lambda: self._certificate.keep(self._reload_rest)),

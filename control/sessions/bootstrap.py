@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from control.ca.certificates import CertificateAuthority, CertificateError, load_certificate, requested_key
 from control.ca.node_keys import NodeKeys, fingerprint, refusal
 from control.ca.tokens import JoinTokens, TokenError
-from control.identity import NODE_PREFIX, SubjectCache
+from control.ca.users import UserRecord, UserRecords
+from control.identity import NODE_PREFIX, holder_of
 from control.rpc import unary
 from control.sessions.heartbeats import Heartbeats
 from control.store.interface import NoLeaderError, StoreError
@@ -41,6 +42,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         authority: CertificateAuthority,
         tokens: JoinTokens,
         keys: NodeKeys,
+        users: UserRecords,
         client: AsyncClient,
         heartbeats: Heartbeats,
         members: Callable[[], Sequence[str]],
@@ -51,6 +53,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         self._authority = authority
         self._tokens = tokens
         self._keys = keys
+        self._users = users
         self._client = client
         self._heartbeats = heartbeats
         self._members = members
@@ -80,6 +83,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
                 )
             certificate = self._authority.sign_node(request.csr_pem, name)
             await self._tokens.use(request.token, f"{NODE_PREFIX}{name}")
+            await self._revoke_earlier(name, certificate)
         except CertificateError as error:
             raise bad_request(str(error)) from None
         except TokenError as error:
@@ -91,6 +95,12 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         await self._keys.issued(name, load_certificate(certificate, "the new certificate"), joined=True)
         log.info("node %s joined", name)
         return self._response(certificate)
+
+    async def _revoke_earlier(self, node: str, certificate: bytes) -> None:
+        """Make the certificate of a node that joins again its only valid one. Raises StoreError."""
+        holder, now = holder_of(certificate), self._clock.now()
+        if self._keys.peek(node) is not None or self._users.peek(holder.user) is not None:
+            await self._users.change(holder.user, lambda _: UserRecord().keeping_only(holder, now), holder.user)
 
     async def RenewExpired(self, request: node_pb2.RenewExpiredRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802
         """Renew the certificate of a node that is still in the cluster and holds its last key."""
@@ -104,7 +114,8 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             key = fingerprint(requested_key(request.csr_pem))
         except CertificateError as error:
             raise bad_request(str(error)) from None
-        name = SubjectCache().caller(expired.public_bytes(Encoding.DER)).node
+        holder = holder_of(expired.public_bytes(Encoding.DER))
+        name = holder.node
         if not name:
             raise ApiError("Forbidden", "the certificate is not a node certificate")
         try:
@@ -115,6 +126,8 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             if error.reason != "NotFound":
                 raise
             problem = "the node has been deleted from the cluster"
+        if not problem and self._users.is_revoked(holder):
+            problem = "its certificate was revoked when the node was deleted or joined again"
         if problem:
             raise ApiError("Forbidden", f'node "{name}" cannot renew its certificate: {problem}')
         return await self._issue(name, request.csr_pem)
@@ -124,6 +137,12 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         record, certificate = self._keys.peek(node), _peer_certificate(context)
         if record and record.joined and certificate and certificate.not_valid_before_utc < record.joined:
             raise ApiError("Forbidden", f'node "{node}" has joined again since this certificate was issued')
+        try:
+            await self._client.get(Node, node)  # a linearizable read: this member may not have applied a deletion yet
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+            raise ApiError("Forbidden", f'node "{node}" has been deleted from the cluster') from None
         return await self._issue(node, request.csr_pem)
 
     async def _issue(self, node: str, csr_pem: bytes) -> node_pb2.JoinResponse:
@@ -131,9 +150,19 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             certificate = self._authority.sign_node(csr_pem, node)
         except CertificateError as error:
             raise bad_request(str(error)) from None
+        await self._exempt(certificate)
         await self._keys.issued(node, load_certificate(certificate, "the new certificate"))
         log.info("renewed the certificate of node %s", node)
         return self._response(certificate)
+
+    async def _exempt(self, certificate: bytes) -> None:
+        """Keep a renewed certificate valid although this member's clock dates it before the node's last revocation."""
+        holder = holder_of(certificate)
+        if self._users.is_revoked(holder):
+            try:
+                await self._users.change(holder.user, lambda record: record.with_certificate(holder), holder.user)
+            except StoreError as error:
+                raise unavailable(f"cannot record the new certificate: {error}") from None
 
     async def connected(self, node: str, context: Any) -> None:
         """Record the key that a node begins a session with: an earlier release may have issued its certificate."""
@@ -143,6 +172,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
     async def forget_deleted(self) -> None:
         """Remove the records of deleted nodes. Raises ApiError and StoreError."""
         await self._keys.forget_deleted({node.name for node in await self._client.list(Node)}, self._clock.now())
+        await self._users.forget_old_nodes(self._clock.now())
 
     def mesh(self, identity: str, csr_pem: bytes) -> node_pb2.JoinResponse:
         """A certificate for the mesh. Raises ApiError."""

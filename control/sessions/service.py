@@ -24,6 +24,7 @@ import grpc.aio
 from control.ca.certificates import CertificateAuthority
 from control.ca.node_keys import NodeKeys
 from control.ca.tokens import JoinTokens
+from control.ca.users import UserRecords
 from control.duplex import Duplex
 from control.identity import Caller
 from control.rpc import CallerResolver, stream, unary
@@ -147,6 +148,7 @@ class SessionService:
             authority,
             tokens,
             NodeKeys(store),
+            UserRecords(store),
             client,
             heartbeats,
             cluster.member_addresses,

@@ -3,6 +3,9 @@
 A valid certificate is renewed with a new key, over the session, at half of its lifetime. An expired one opens no
 connection, so the node asks at the bootstrap port for a new certificate for the key that it has. If the cluster refuses
 that, the node joins again with its token.
+
+Deleting the Node revokes its certificate. An agent that is running then stays out of the cluster, or deleting a node would
+have no effect. An agent that starts with a revoked certificate joins again with its token.
 """
 
 from __future__ import annotations
@@ -34,6 +37,7 @@ JOIN_DEADLINE_S: Final = 5.0
 # How long an agent with an expired certificate waits for a member before it runs the pods that it remembers.
 START_DEADLINE_S: Final = 30.0
 CHECK_PERIOD_S: Final = 10.0  # short, because timers stand still while a machine is suspended
+FIRST_CHECK_PERIOD_S: Final = 1.0  # until the first session, so that a deleted node joins again quickly
 REJOIN: Final = "put a token from `steer token create` into --token-file, and restart the agent"
 
 
@@ -58,6 +62,7 @@ class Enrolment:
         self._entropy = entropy
         self._settings = JoinSettings("", (), "", "")
         self.identity: Identity | None = None
+        self._may_rejoin = True  # once for each process
 
     async def enrol(self, name: str, servers: Sequence[str], token: str, ca_hash: str) -> Identity:
         """The identity on disk, renewed if it has expired, or a new one for the token.
@@ -152,8 +157,9 @@ class Enrolment:
             try:
                 await self.renew_if_due(control)
             except (JoinError, OSError) as error:
-                log.warning("cannot renew the node's certificate, will retry: %s", error)
-            await asyncio.sleep(CHECK_PERIOD_S)
+                retry = "" if control.revoked else ", will retry"
+                log.warning("cannot renew the node's certificate%s: %s", retry, error)
+            await asyncio.sleep(CHECK_PERIOD_S if control.had_session else FIRST_CHECK_PERIOD_S)
 
     async def renew_if_due(self, control: ControlPlane) -> None:
         """Renew the node's certificate if it is due. Raises JoinError, or OSError if the new key cannot be saved."""
@@ -167,6 +173,10 @@ class Enrolment:
                 self._use(replace(self.identity, next_key=credentials.new_key(self._settings.name)[0]))
             self._use(await credentials.renew(self.identity, channel, self._settings.name))
             log.info("the node's certificate was renewed")
+        elif control.revoked:
+            if self._may_rejoin and not control.had_session:
+                self._may_rejoin = False
+                await self._obtain("its certificate was revoked")
         elif credentials.life(certificate)[1] <= now:
             await self._obtain("", give_up_s=0.0)
         if self.identity.certificate != certificate:

@@ -118,6 +118,9 @@ class ControlPlane:
 
     Attributes:
         on_members: called with the current members' addresses, to save them.
+        on_revoked: called when a member refuses the node's certificate, which happens after the Node is deleted.
+        revoked: whether that has happened since the last session.
+        had_session: whether this process has ever had a session.
     """
 
     def __init__(
@@ -132,6 +135,9 @@ class ControlPlane:
     ) -> None:
         self.members = list(members)
         self.on_members: Callable[[Sequence[str]], None] = lambda _: None
+        self.on_revoked: Callable[[], None] = lambda: None
+        self.revoked = False
+        self.had_session = False
         self._given = tuple(members)
         self.lease = lease
         self.connected = False
@@ -215,7 +221,8 @@ class ControlPlane:
             self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
             self.learn(welcome.members)
             await handler.welcomed(welcome)
-            welcomed = self.connected = True
+            welcomed = self.connected = self.had_session = True
+            self.revoked = False
             await self._search.found(target)
             self._metrics.session.set(1)
             self._metrics.sessions.inc()
@@ -230,6 +237,9 @@ class ControlPlane:
             trailing = error.trailing_metadata() or ()
             leader = next((str(value) for key, value in trailing if key == LEADER_KEY), "")
             refused = ApiError.from_rpc(error)
+            if refused.reason == "Unauthorized" and not self.revoked:
+                self.revoked = True
+                self.on_revoked()
             return welcomed, leader, refused.message, float(refused.retry_after)
         except TimeoutError as error:
             return welcomed, "", str(error) or "timed out waiting for the member to accept the session", 0.0

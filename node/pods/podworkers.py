@@ -93,6 +93,13 @@ class PodWorkers(Mapping[str, PodWorker]):
         if needs_retry:
             self._retry_later(self.follow)
 
+    def kill_all(self, reason: str) -> None:
+        """Stop every pod, as if none were assigned to this node any more."""
+        self._host.assignments.pods.clear()
+        self._host.assignments.documents.clear()
+        for uid in list(self._workers):
+            self._execute(Kill(uid, reason))
+
     def _execute(self, action: Action) -> None:
         documents = self._host.assignments.documents
         match action:

@@ -18,6 +18,7 @@ from steersman import goyaml
 from steersman._shared.files import write_atomically
 from steersman.config import ClusterConfig, ConfigError
 from steersman.texts import read_text
+from steersman.v1 import cluster_pb2
 
 Document = dict[str, Any]
 
@@ -40,41 +41,48 @@ def server_of(cluster: ClusterConfig) -> str:
 
 def document(cluster: ClusterConfig, server: str = "") -> Document:
     """The kubeconfig of one cluster. Raises ConfigError when a certificate cannot be read."""
-    name = cluster.name
-    user = f"{name}-{cluster.certificate.stem}"
-    context: Document = {"cluster": name, "user": user}
-    if cluster.namespace != "default":
-        context["namespace"] = cluster.namespace
+    credentials = {"client-certificate-data": _data(cluster.certificate), "client-key-data": _data(cluster.key)}
+    endpoint = {"server": server or server_of(cluster), "certificate-authority-data": _data(cluster.ca)}
+    user = f"{cluster.name}-{cluster.certificate.stem}"
+    return _assembled(cluster.name, cluster.name, endpoint, user, credentials, cluster.namespace)
+
+
+def for_user(
+    cluster: str, user: str, issued: cluster_pb2.AddUserResponse, server: str, namespace: str = "default"
+) -> Document:
+    """The kubeconfig for a certificate that the cluster has just issued. Its context is named USER@CLUSTER."""
+    credentials = {
+        "client-certificate-data": _base64(issued.certificate_pem),
+        "client-key-data": _base64(issued.key_pem),
+    }
+    endpoint = {"server": server, "certificate-authority-data": _base64(issued.ca_pem)}
+    return _assembled(f"{user}@{cluster}", cluster, endpoint, f"{cluster}-{user}", credentials, namespace)
+
+
+def _assembled(
+    name: str, cluster: str, endpoint: Document, user: str, credentials: Document, namespace: str
+) -> Document:
+    context: Document = {"cluster": cluster, "user": user}
+    if namespace != "default":
+        context["namespace"] = namespace
     return {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [
-            {
-                "name": name,
-                "cluster": {
-                    "server": server or server_of(cluster),
-                    "certificate-authority-data": _data(cluster.ca),
-                },
-            }
-        ],
-        "users": [
-            {
-                "name": user,
-                "user": {
-                    "client-certificate-data": _data(cluster.certificate),
-                    "client-key-data": _data(cluster.key),
-                },
-            }
-        ],
+        "clusters": [{"name": cluster, "cluster": endpoint}],
+        "users": [{"name": user, "user": credentials}],
         "contexts": [{"name": name, "context": context}],
         "current-context": name,
         "preferences": {},
     }
 
 
+def _base64(content: bytes) -> str:
+    return base64.b64encode(content).decode()
+
+
 def _data(path: Path) -> str:
     try:
-        return base64.b64encode(path.read_bytes()).decode()
+        return _base64(path.read_bytes())
     except OSError as error:
         raise ConfigError(f"cannot read {path}: {error.strerror}") from None
 

@@ -1578,6 +1578,27 @@ steer undo --dry-run: {takes: nothing}
 steer undo --output: {takes: choice, choices: [text, json], default: text}
 steer undo -o: {takes: choice, choices: [text, json], default: text}
 steer undo <1>: {takes: text, values: -1}
+steer user: {does: group}
+steer user add: {does: command}
+steer user add --cluster-wide: {takes: nothing}
+steer user add --file: {takes: file}
+steer user add --group: {takes: text, repeatable: true}
+steer user add --no-certificate: {takes: nothing}
+steer user add --output: {takes: choice, choices: [yaml, json], default: yaml}
+steer user add --role: {takes: text, repeatable: true}
+steer user add --server: {takes: text}
+steer user add --ttl: {takes: duration}
+steer user add -o: {takes: choice, choices: [yaml, json], default: yaml}
+steer user add <1>: {takes: text, required: true}
+steer user list: {does: command}
+steer user list --output: {takes: choice, choices: [text, json], default: text}
+steer user list -o: {takes: choice, choices: [text, json], default: text}
+steer user revoke: {does: command}
+steer user revoke --certificate: {takes: file}
+steer user revoke --keep: {takes: file}
+steer user revoke --output: {takes: choice, choices: [text, json], default: text}
+steer user revoke -o: {takes: choice, choices: [text, json], default: text}
+steer user revoke <1>: {takes: text, required: true}
 steer version: {does: command}
 steer version --client: {takes: nothing}
 steer version --output: {takes: choice, choices: [text, json], default: text}

@@ -79,6 +79,14 @@ steersman.v1.AccountTokenResponse.life_seconds: 2 int64
 steersman.v1.AccountTokenResponse.token: 1 string
 steersman.v1.AddMemberRequest.name: 1 string
 steersman.v1.AddMemberRequest.raft_address: 2 string
+steersman.v1.AddUserRequest.groups: 2 repeated string
+steersman.v1.AddUserRequest.name: 1 string
+steersman.v1.AddUserRequest.ttl_seconds: 3 int64
+steersman.v1.AddUserRequest.without_certificate: 4 bool
+steersman.v1.AddUserResponse.ca_pem: 3 bytes
+steersman.v1.AddUserResponse.certificate_pem: 1 bytes
+steersman.v1.AddUserResponse.expires: 4 string
+steersman.v1.AddUserResponse.key_pem: 2 bytes
 steersman.v1.AgentMessage.heartbeat: 2 steersman.v1.Heartbeat
 steersman.v1.AgentMessage.hello: 1 steersman.v1.Hello
 steersman.v1.AgentMessage.local_volume: 10 steersman.v1.LocalVolume
@@ -142,14 +150,17 @@ steersman.v1.ClaimSample.used_bytes: 4 uint64
 steersman.v1.ClaimSample.watched_only: 6 bool
 steersman.v1.CloseStream.stream_id: 1 string
 steersman.v1.Cluster/AddMember: steersman.v1.AddMemberRequest -> steersman.v1.MembersResponse
+steersman.v1.Cluster/AddUser: steersman.v1.AddUserRequest -> steersman.v1.AddUserResponse
 steersman.v1.Cluster/Announce: steersman.v1.AnnounceRequest -> steersman.v1.AnnounceResponse
 steersman.v1.Cluster/CreateJoinToken: steersman.v1.CreateJoinTokenRequest -> steersman.v1.JoinToken
 steersman.v1.Cluster/ExportKeys: steersman.v1.ExportKeysRequest -> steersman.v1.ExportKeysResponse
 steersman.v1.Cluster/ListJoinTokens: steersman.v1.ListJoinTokensRequest -> steersman.v1.ListJoinTokensResponse
+steersman.v1.Cluster/ListUsers: steersman.v1.ListUsersRequest -> steersman.v1.ListUsersResponse
 steersman.v1.Cluster/Members: steersman.v1.MembersRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/PromoteMember: steersman.v1.PromoteMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/RemoveMember: steersman.v1.RemoveMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/RevokeJoinToken: steersman.v1.RevokeJoinTokenRequest -> steersman.v1.RevokeJoinTokenResponse
+steersman.v1.Cluster/RevokeUser: steersman.v1.RevokeUserRequest -> steersman.v1.RevokeUserResponse
 steersman.v1.Cluster/SaveSnapshot: steersman.v1.SaveSnapshotRequest -> stream steersman.v1.SnapshotPart
 steersman.v1.Cluster/Status: steersman.v1.ClusterStatusRequest -> steersman.v1.ClusterStatus
 steersman.v1.Cluster/TransferLeader: steersman.v1.TransferLeaderRequest -> steersman.v1.ClusterStatus
@@ -327,6 +338,7 @@ steersman.v1.ListResponse.items: 6 bytes
 steersman.v1.ListResponse.remaining: 4 int64
 steersman.v1.ListResponse.revision: 2 int64
 steersman.v1.ListResponse.table: 5 bytes
+steersman.v1.ListUsersResponse.users: 1 repeated steersman.v1.User
 steersman.v1.LocalVolume.capacity: 4 string
 steersman.v1.LocalVolume.layout: 3 string
 steersman.v1.LocalVolume.message: 6 string
@@ -478,6 +490,10 @@ steersman.v1.ResourceSamples.interval_ms: 1 uint64
 steersman.v1.ResourceSamples.node: 3 steersman.v1.UsageSample
 steersman.v1.ResourceSamples.pods: 4 repeated steersman.v1.PodSample
 steersman.v1.RevokeJoinTokenRequest.id: 1 string
+steersman.v1.RevokeUserRequest.keep_pem: 3 bytes
+steersman.v1.RevokeUserRequest.name: 1 string
+steersman.v1.RevokeUserRequest.only_pem: 2 bytes
+steersman.v1.RevokeUserResponse.known: 1 bool
 steersman.v1.Scheduling/Bind: steersman.v1.BindRequest -> steersman.v1.BindResponse
 steersman.v1.Scheduling/Offers: steersman.v1.OffersRequest -> steersman.v1.OffersResponse
 steersman.v1.SchemaRequest.type: 1 steersman.v1.Type
@@ -586,6 +602,12 @@ steersman.v1.UsageSample.cpu_ns: 1 uint64
 steersman.v1.UsageSample.memory_bytes: 2 uint64
 steersman.v1.UsageSample.window_cpu_ns: 4 uint64
 steersman.v1.UsageSample.window_ms: 3 uint64
+steersman.v1.User.certificates: 3 repeated steersman.v1.UserCertificate
+steersman.v1.User.name: 1 string
+steersman.v1.User.revoked: 2 string
+steersman.v1.UserCertificate.expires: 3 string
+steersman.v1.UserCertificate.groups: 2 repeated string
+steersman.v1.UserCertificate.key: 1 string
 steersman.v1.VolumeEnd.layout: 2 string
 steersman.v1.VolumeEnd.sha256: 1 string
 steersman.v1.VolumesReady.live_reason: 1 string

@@ -405,6 +405,7 @@ steersman.kubeconfig.ConfigError: steersman.config.ConfigError
 steersman.kubeconfig.REST_PORT: value
 steersman.kubeconfig.default_path: ()
 steersman.kubeconfig.document: '(cluster, server='''')'
+steersman.kubeconfig.for_user: '(cluster, user, issued, server, namespace=''default'')'
 steersman.kubeconfig.merged: '(present, added)'
 steersman.kubeconfig.read: (path)
 steersman.kubeconfig.read_text: steersman.texts.read_text

@@ -82,7 +82,7 @@ def test_an_upgrade_fails_no_request_and_restarts_no_container(site: Site, tmp_p
     assert site.containers() == before
 
 
-def test_certificates_are_replaced_while_the_application_is_served(site: Site) -> None:
+def test_certificates_are_replaced_while_the_application_is_served(site: Site, tmp_path: Path) -> None:
     member, node = site.topology.controls[0], site.topology.workers[0]
     held = {
         member: ("/etc/steersman/pki/member.crt", "/etc/prometheus/pki/prometheus.crt"),
@@ -93,8 +93,11 @@ def test_certificates_are_replaced_while_the_application_is_served(site: Site) -
         return [site.on(host, f"cat {path}") for host, paths in held.items() for path in paths]
 
     old, before = contents(), site.containers()
+    old_admin = tmp_path / "old-admin"
+    site.steer("kubeconfig", "--file", str(old_admin))
     with site.load(PORT) as load:
         site.must_play("rotate-certs.yml")
+    assert "was revoked" in site.run("kubectl", "--kubeconfig", str(old_admin), "get", "--raw", "/api").stderr
     for was, became in zip(old, contents(), strict=True):
         assert was != became
     site.await_scraped()

@@ -24,6 +24,9 @@ SERVICES: Final[Mapping[str, tuple[str, str]]] = {
     "CreateJoinToken": ("create", "jointokens"),
     "ListJoinTokens": ("list", "jointokens"),
     "RevokeJoinToken": ("delete", "jointokens"),
+    "AddUser": ("create", "users"),
+    "ListUsers": ("list", "users"),
+    "RevokeUser": ("delete", "users"),
     "TransferLeader": ("update", "members"),
     "Members": ("list", "members"),
     "AddMember": ("create", "members"),
@@ -78,7 +81,8 @@ def attributes_of(
     if method in SERVICES:
         verb, resource = SERVICES[method]
         path = f"/steersman.v1.{'Encryption' if 'Encryption' in method else 'Cluster'}/{method}"
-        yield Attributes(caller, verb, path, "cluster", "v1", resource, **common), b""
+        name = getattr(request, "name", "") if resource == "users" else ""
+        yield Attributes(caller, verb, path, "cluster", "v1", resource, name=name, **common), b""
         return
     path = f"/steersman.v1.Objects/{method}"
     verb = _VERBS.get(method, "get")

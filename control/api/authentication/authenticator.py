@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from control.api.authentication.oidc import Oidc, OidcError
+from control.api.authentication.revocation import Revocations
 from control.api.authentication.service_accounts import ServiceAccountTokens, TokenError
 from control.api.authentication.tokens import BootstrapTokens, StaticTokens
 from control.identity import Caller, SubjectCache, anonymous
@@ -39,7 +40,9 @@ class Authenticator:
         static: StaticTokens | None = None,
         accounts: ServiceAccountTokens | None = None,
         oidc: Oidc | None = None,
+        revocations: Revocations | None = None,
     ) -> None:
+        self.revocations = revocations
         self._subjects = subjects or SubjectCache()
         self._bootstrap = bootstrap
         self._static = static
@@ -52,17 +55,20 @@ class Authenticator:
         Raises:
             ApiError: 401, the credentials are not valid.
         """
-        if certificate_pem:
-            caller = self._subjects.caller(certificate_pem)
-            if not caller.is_anonymous:
+        caller = self._subjects.caller(certificate_pem) if certificate_pem else anonymous()
+        if caller.is_anonymous:
+            token = bearer(headers)
+            if token is None:
                 return caller
-        token = bearer(headers)
-        return await self.of_token(token) if token is not None else anonymous()
+            caller = await self.of_token(token)
+        if self.revocations is not None:
+            await self.revocations.admit(caller)
+        return caller
 
     async def of_token(self, token: str) -> Caller:
-        """The caller that a bearer token for the API belongs to. Raises ApiError 401."""
+        """The caller that a bearer token for the API belongs to, even if it is revoked. Raises ApiError 401."""
         try:
-            return (await self.token(token))[0]
+            return (await self._owner(token, ()))[0]
         except CredentialError as error:
             log.info("rejected a token: %s", error)
             raise unauthorized() from None
@@ -73,6 +79,15 @@ class Authenticator:
         Raises:
             CredentialError: the token is not valid; the message says why.
         """
+        caller, shared = await self._owner(token, audiences)
+        if self.revocations is not None:
+            try:
+                await self.revocations.admit(caller)
+            except ApiError as error:
+                raise CredentialError(error.message) from None
+        return caller, shared
+
+    async def _owner(self, token: str, audiences: Sequence[str]) -> tuple[Caller, tuple[str, ...]]:
         caller: Caller | None = None
         if self._bootstrap is not None:
             caller = await self._bootstrap.caller(token)

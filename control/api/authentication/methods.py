@@ -11,6 +11,7 @@ import msgspec
 from control.api.authentication.authenticator import Authenticator
 from control.api.authentication.oidc import Oidc
 from control.api.authentication.reviews import SelfSubjectReviews, TokenReviews
+from control.api.authentication.revocation import Revocations
 from control.api.authentication.service_accounts import ServiceAccountTokens
 from control.api.authentication.token_requests import TokenRequests
 from control.api.authentication.tokens import BootstrapTokens, StaticTokens
@@ -30,6 +31,7 @@ class Authentication(NamedTuple):
     authenticator: Authenticator
     accounts: ServiceAccountTokens
     requests: TokenRequests
+    revocations: Revocations
 
 
 def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinTokens) -> Authentication:
@@ -48,7 +50,9 @@ def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinT
         config.issuers,
         config.api_audiences,
     )
+    revocations = Revocations(context.store, context.leadership)
     authenticator = Authenticator(
+        revocations=revocations,
         bootstrap=BootstrapTokens(join_tokens),
         static=_static(config.token_auth_file),
         accounts=accounts,
@@ -58,7 +62,7 @@ def authentication(context: ApiContext, config: MemberConfig, join_tokens: JoinT
     context.virtuals[reviews.TOKEN_REVIEWS.prefix] = TokenReviews(authenticator)
     context.virtuals[reviews.SELF_SUBJECT_REVIEWS.prefix] = SelfSubjectReviews()
     context.actions["serviceaccounts", "token"] = requests
-    return Authentication(authenticator, accounts, requests)
+    return Authentication(authenticator, accounts, requests, revocations)
 
 
 def openid_pages(accounts: ServiceAccountTokens, address: str) -> dict[str, Callable[[], tuple[str, bytes]]]:

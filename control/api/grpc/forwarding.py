@@ -65,6 +65,8 @@ _REPEATABLE: Final = frozenset(
         "ReportEncryption",
         "RotateEncryption",
         "RevokeJoinToken",
+        "ListUsers",
+        "RevokeUser",
         "Members",
         "AddMember",
         "PromoteMember",

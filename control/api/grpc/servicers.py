@@ -20,6 +20,7 @@ from control.api.cluster.encryption import EncryptionHandlers
 from control.api.cluster.membership import MembershipHandlers
 from control.api.cluster.service import ClusterHandlers
 from control.api.cluster.snapshots import SnapshotHandlers
+from control.api.cluster.users import UserHandlers
 from control.api.flowcontrol import FlowControl
 from control.api.grpc.forwarding import LeaderClient
 from control.api.grpc.seats import seated
@@ -69,9 +70,12 @@ class _Servicer:
         except ApiError as error:
             code = error.reason
             problem = error
-        except (asyncio.CancelledError, GeneratorExit):
-            code = "Cancelled"
-            raise
+        except (asyncio.CancelledError, GeneratorExit) as stopped:
+            revoked = None if isinstance(stopped, GeneratorExit) else rpc.cancellation_error()
+            if revoked is None:
+                code = "Cancelled"
+                raise
+            code, problem = revoked.reason, revoked
         except Exception as failure:
             code, problem = "InternalError", internal_error(verb, failure)
         finally:
@@ -182,6 +186,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         cluster: ClusterHandlers,
         membership: MembershipHandlers,
         snapshots: SnapshotHandlers,
+        users: UserHandlers,
         link: LeaderClient,
         callers: CallerResolver,
         clock: Clock,
@@ -190,6 +195,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         self._cluster = cluster
         self._membership = membership
         self._snapshots = snapshots
+        self._users = users
         self._link = link
 
     async def Status(self, request: Any, context: Any) -> Any:  # noqa: N802
@@ -203,6 +209,15 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
 
     async def RevokeJoinToken(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("RevokeJoinToken", context, self._cluster.revoke_join_token, request)
+
+    async def AddUser(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("AddUser", context, self._users.add, request)
+
+    async def ListUsers(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("ListUsers", context, self._users.list, request)
+
+    async def RevokeUser(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("RevokeUser", context, self._users.revoke, request)
 
     async def TransferLeader(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("TransferLeader", context, self._cluster.transfer_leader, request)

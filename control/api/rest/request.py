@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from aiohttp import web
@@ -117,6 +118,17 @@ class Request:
         if self._stream is None:
             raise LongRunningError
         return self._stream
+
+    @property
+    def is_long_running(self) -> bool:
+        """Whether aiohttp serves the request, as it does all watches, streams and uploads."""
+        return self._stream is not None
+
+    def disconnect(self) -> None:
+        """Drop the client's connection, which cancels the request."""
+        if self.connection.transport is not None:
+            with suppress(AttributeError):  # raised by asyncio when a TLS transport is closed twice
+                self.connection.transport.abort()
 
     @property
     def is_answered(self) -> bool:

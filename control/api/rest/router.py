@@ -88,6 +88,7 @@ class Router:
         context = handlers.context
         self._context = context
         self._authenticator = authenticator
+        self._revocations = authenticator.revocations
         self._checks = checks
         self._health_metrics = HealthMetrics(checks)
         self._registry = registry
@@ -173,6 +174,8 @@ class Router:
             problem = ApiError("InternalError", "internal error: see this member's log for details")
         finally:
             request.leave()
+            if self._revocations is not None:
+                self._revocations.release(request)
         if problem is not None and request.is_answered:
             # A second response would be read as part of the first; closing the connection signals the error.
             self._audit.gone(request)
@@ -273,6 +276,8 @@ class Router:
         caller = await self._authenticator.authenticate(certificate, request.headers)
         if caller.is_anonymous and not anyone:
             raise unauthorized()
+        if self._revocations is not None and request.is_long_running:
+            self._revocations.hold(request, caller, lambda _error: request.disconnect())
         self._audit.called(request, caller)
         if not impersonation.is_requested(request.headers):
             return caller

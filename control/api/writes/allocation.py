@@ -19,6 +19,7 @@ import msgspec
 
 from control.api.context import ApiContext
 from control.api.writes import ipfamilies, namespace_defaults
+from control.ca.users import node_revocation
 from control.registry import Resource
 from control.registry.kinds import services
 from control.store.interface import Delete, Put
@@ -104,14 +105,13 @@ class Allocator:
         return allocation
 
     def on_delete(self, resource: Resource, document: Document) -> list[Op]:
-        """Give everything back."""
+        """Give everything back. A Node also loses its certificates."""
         if resource.qualified == "services":
-            held = [*_cluster_ips(document), *_node_ports(document)]
-        elif resource.qualified == "nodes":
-            held = _pod_cidrs(document)
-        else:
-            return []
-        return [Delete(key) for key in held]
+            return [Delete(key) for key in (*_cluster_ips(document), *_node_ports(document))]
+        if resource.qualified == "nodes":
+            revocation = node_revocation(document["metadata"]["name"], self._context.clock.now())
+            return [*map(Delete, _pod_cidrs(document)), revocation]
+        return []
 
     # Services
 

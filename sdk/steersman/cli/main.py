@@ -72,6 +72,7 @@ COMMANDS = {
     "ui": "insight.ui",
     "uncordon": "admin.drain",
     "undo": "insight.undo",
+    "user": "access.user",
     "version": "admin.cluster",
     "volume": "admin.volume",
     "wait": "objects.wait",
@@ -84,7 +85,7 @@ SECTIONS = {
     "Basic commands": ("create", "expose", "run", "set", "explain", "get", "edit", "delete"),
     "Deploy commands": ("apply", "rollout", "scale", "autoscale", "image", "compose", "package"),
     "Cluster management commands": (
-        *("lab", "cluster", "cluster-info", "token", "certificate", "volume", "backup"),
+        *("lab", "cluster", "cluster-info", "user", "token", "certificate", "volume", "backup"),
         *("top", "cordon", "uncordon", "drain", "taint", "drill"),
     ),
     "Troubleshooting and debugging commands": (

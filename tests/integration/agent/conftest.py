@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from control.api.authentication.revocation import Revocations
 from control.api.authorization import Access, ClusterAuthorizer, require
 from control.api.context import ApiContext
 from control.api.grpc.server import GrpcServer
@@ -18,6 +19,7 @@ from control.api.local import LocalTransport
 from control.ca.files import PkiFolder, create_ca, create_member, create_user
 from control.ca.tokens import JoinTokens
 from control.identity import Caller, member
+from control.rpc import CallerResolver
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
 from control.sessions.settings import SessionSettings
@@ -85,6 +87,7 @@ class FakePodNetwork:
         self.policies = policies
 
     async def stop(self) -> None:
+        self._following.cancel()
         return
 
 
@@ -124,6 +127,8 @@ class Plane:
 
     async def start(self) -> None:
         await self.client.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}})
+        self.revocations = Revocations(self.store, Leadership("control-1", alone=True))
+        self._following = asyncio.ensure_future(self.revocations.follow())
         self.sessions = SessionService(
             self.client,
             self.store,
@@ -135,6 +140,7 @@ class Plane:
             self.clock,
             self.entropy,
             SessionSettings(lease_s=self.lease_s, heartbeat_s=min(0.5, self.lease_s / 20)),
+            CallerResolver(revocations=self.revocations),
         )
         self.server = GrpcServer(self.address, self.pki, [self.sessions.add_to])
         self.bootstrap = GrpcServer(

@@ -1,0 +1,95 @@
+"""Enforces revocations on one member: refuses new requests, and ends the requests that are already open.
+
+A check reads the state that this member has applied, so a revocation takes effect as soon as it is replicated. A member
+that is cut off from the leader does not learn of new revocations, just as it does not learn of deleted role bindings.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import aclosing, suppress
+from typing import Final
+
+from control.api.leadership import Leadership
+from control.ca.users import PREFIX, UserRecords
+from control.identity import Caller
+from control.store.interface import CompactedError, Store, TooSlowError
+from steersman.errors import ApiError
+
+log = logging.getLogger("control.api")
+
+# How long a request waits for a restarted member to apply the revocations that it missed. The wait is bounded, so that a
+# member without a quorum can still be diagnosed.
+CATCH_UP_S: Final = 5.0
+LEADERLESS_CATCH_UP_S: Final = 0.5
+
+End = Callable[[ApiError], object]  # ends an open request with an error
+
+
+class Revocations:
+    """The revocation checks of one member. `follow` must run."""
+
+    def __init__(self, store: Store, leadership: Leadership) -> None:
+        self._store = store
+        self._leadership = leadership
+        self._records = UserRecords(store)
+        self._open: dict[object, tuple[Caller, End]] = {}
+        self._caught_up = asyncio.Event()
+
+    def check(self, caller: Caller) -> None:
+        """Raises ApiError 401 if the caller's credential is revoked."""
+        if self._records.is_revoked(caller):
+            raise refusal(caller)
+
+    async def admit(self, caller: Caller) -> None:
+        """Like `check`, but first waits for a member that has just started to catch up."""
+        if not self._caught_up.is_set() and not caller.is_member:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CATCH_UP_S if self._leadership.leader else LEADERLESS_CATCH_UP_S):
+                    await self._caught_up.wait()
+        self.check(caller)
+
+    def hold(self, request: object, caller: Caller, end: End) -> None:
+        """Call `end` if the caller's credential is revoked before the request is released."""
+        self._open[request] = caller, end
+
+    def release(self, request: object) -> None:
+        """Forget a request that has ended."""
+        self._open.pop(request, None)
+
+    async def follow(self) -> None:
+        """End the open requests of revoked credentials, until cancelled. Raises StoreError."""
+        if not self._caught_up.is_set():
+            await self._leadership_known()
+            await self._store.barrier()
+            self._caught_up.set()
+        while True:
+            with suppress(TooSlowError, CompactedError):
+                async with aclosing(self._store.watch(PREFIX, self._store.revision)) as changes:
+                    self._end_revoked()
+                    async for batch in changes:
+                        if batch.events:
+                            self._end_revoked()
+                return
+
+    async def _leadership_known(self) -> None:
+        while not self._leadership.leader:
+            await self._leadership.changed.wait()
+
+    def _end_revoked(self) -> None:
+        for request, (caller, end) in tuple(self._open.items()):
+            if self._records.is_revoked(caller):
+                log.info("ending an open request of %s: the credential was revoked", caller.user)
+                self.release(request)
+                end(refusal(caller))
+
+
+def refusal(caller: Caller) -> ApiError:
+    """The error for a revoked credential. Only its holder gets this far, so the reason is not a secret."""
+    if caller.node:
+        message = f'the certificate of node "{caller.node}" was revoked: the node was deleted, or has joined again'
+    else:
+        message = f'this credential of user "{caller.user}" was revoked: ask an administrator for a new one'
+    return ApiError("Unauthorized", message)
