@@ -8,7 +8,8 @@ from __future__ import annotations
 import msgspec
 
 from control.admission.chain import DELETE, Request, View
-from control.ingress.annotations import PREFIX, SNIPPETS, settings_of, snippet_problem
+from control.ingress.annotations import SNIPPETS, settings_of, snippet_problem
+from control.ingress.annotationvalues import PREFIX
 from control.ingress.ingressclass import served
 from control.ingress.ingresses import size_problem
 from steersman.errors import ApiError

@@ -10,15 +10,14 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import SplitResult, urlsplit
 
 from msgspec.structs import replace
 
-from steersman import quantity
-from steersman._shared.durations import parse_duration
+from control.ingress.annotationvalues import HOST, MAX_NUMBER, PREFIX, TOKEN, Annotations, Syntax
+from control.ingress.expressions import Expressions
 from steersman.types.ingress import Ingress
 from steersman.types.proxy import (
     Backend,
@@ -35,7 +34,6 @@ from steersman.types.proxy import (
     Route,
 )
 
-PREFIX: Final = "nginx.ingress.kubernetes.io/"
 REFUSED: Final = 503  # the status of routes whose protection cannot be provided
 SNIPPETS: Final = frozenset(
     ("auth-snippet", "configuration-snippet", "modsecurity-snippet", "server-snippet", "stream-snippet")
@@ -92,6 +90,13 @@ CORS_HEADERS: Final = (
 CORS_MAX_AGE_S: Final = 1_728_000
 BURST: Final = 5  # times the limit
 IDLE_S: Final = 300.0  # without an annotation; nginx ends a request after 60 s of silence, and open WebSockets with it
+REDIRECT_CODES: Final = (301, 302, 303, 307, 308)
+SIZE_SHIFTS: Final = {"": 0, "k": 10, "m": 20, "g": 30}
+MAX_SIZE: Final = 1 << 62  # bytes; Envoy compares a Content-Length as a signed 64-bit number
+COOKIE_ATTRIBUTE: Final = Syntax(re.compile(r"[^;]+"), "a cookie attribute without semicolons")
+CIDR: Final = Syntax(re.compile(r"[0-9a-fA-F.:/]+"), "a CIDR")
+PARAMETER: Final = Syntax(re.compile(r"[-.\w]+", re.ASCII), "the name of a query parameter")
+SECRET_NAME: Final = Syntax(re.compile(r"([-a-z0-9]+/)?[a-z0-9][-.a-z0-9]{0,252}"), "the name of a Secret")
 SERVICE_HOST: Final = re.compile(r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.cluster\.local)?\.?")
 HASH_VARIABLES: Final = {
     "$binary_remote_addr": HashBy(kind="address"),
@@ -132,74 +137,19 @@ class Settings:
     problems: tuple[str, ...] = ()
 
 
-class Annotations:
-    """The annotations of one Ingress by their short names. One that is read counts as supported."""
-
-    def __init__(self, annotations: Mapping[str, str]) -> None:
-        self._values = {
-            name.removeprefix(PREFIX): value.strip() for name, value in annotations.items() if name.startswith(PREFIX)
-        }
-        self._consulted: set[str] = set()
-        self.problems: list[str] = []
-        self.refused = False
-
-    def __contains__(self, name: str) -> bool:
-        self._consulted.add(name)
-        return bool(self._values.get(name))
-
-    def text(self, name: str, default: str = "") -> str:
-        self._consulted.add(name)
-        return self._values.get(name) or default
-
-    def flag(self, name: str, *, default: bool = False) -> bool:
-        text = self.text(name)
-        if text.lower() not in ("", "true", "false"):
-            self.invalid(name, "neither true nor false")
-            return default
-        return text.lower() == "true" if text else default
-
-    def number(self, name: str, default: int = 0) -> int:
-        text = self.text(name)
-        if not re.fullmatch(r"[0-9]{1,18}", text):
-            if text:
-                self.invalid(name, "not a whole number")
-            return default
-        return int(text)
-
-    def seconds(self, name: str) -> float | None:
-        """None: it is not set."""
-        text = self.text(name)
-        if not text:
-            return None
-        try:
-            return parse_duration(text, default_unit="s")
-        except ValueError:
-            self.invalid(name, "not a duration such as 60 or 60s")
-            return None
-
-    def words(self, name: str) -> tuple[str, ...]:
-        return tuple(word.strip() for word in self.text(name).split(",") if word.strip())
-
-    def invalid(self, name: str, why: str, *, refuse: bool = False) -> None:
-        """Report an invalid value. With `refuse`, for annotations that restrict access, requests are rejected."""
-        then = "requests are rejected until it is fixed" if refuse else "the value is ignored"
-        self.problems.append(f"annotation {PREFIX}{name}: {self._values.get(name)!r} is {why}; {then}")
-        self.refused = self.refused or refuse
-
-    def finish(self) -> None:
-        """Report the annotations that were never read."""
-        for name in sorted(self._values.keys() - self._consulted - NO_EFFECT):
-            if name in SNIPPETS:
-                self.problems.append(snippet_problem(name))
-                self.refused = True
-            elif name in ACCESS_CONTROLS:
-                self.problems.append(
-                    f"annotation {PREFIX}{name} is not supported; requests are rejected, because the annotation "
-                    "restricts access"
-                )
-                self.refused = True
-            else:
-                self.problems.append(f"annotation {PREFIX}{name} is not supported")
+def _report_unsupported(read: Annotations) -> None:
+    for name in sorted(read.unread() - NO_EFFECT):
+        if name in SNIPPETS:
+            read.problems.append(snippet_problem(name))
+            read.refused = True
+        elif name in ACCESS_CONTROLS:
+            read.problems.append(
+                f"annotation {PREFIX}{name} is not supported; requests are rejected, because the annotation "
+                "restricts access"
+            )
+            read.refused = True
+        else:
+            read.problems.append(f"annotation {PREFIX}{name} is not supported")
 
 
 def snippet_problem(name: str) -> str:
@@ -223,7 +173,7 @@ def settings_of(ingress: Ingress) -> Settings:
     route = Route(
         name=name,
         redirect=_redirect(read),
-        rewrite=Rewrite(host=host) if (host := read.text("upstream-vhost")) else None,
+        rewrite=Rewrite(host=host) if (host := read.text("upstream-vhost", syntax=HOST)) else None,
         request_headers=_headers(read),
         idle_timeout=max(idle, default=IDLE_S),
         retries=_retries(read),
@@ -253,7 +203,7 @@ def settings_of(ingress: Ingress) -> Settings:
         "ssl_passthrough": read.flag("ssl-passthrough"),
         "from_to_www_redirect": read.flag("from-to-www-redirect"),
     }
-    read.finish()
+    _report_unsupported(read)
     if read.refused:
         route = Route(name=name, status=REFUSED)
     return Settings(route, backend, **flags, canary=canary, problems=tuple(read.problems))  # type: ignore[arg-type]
@@ -278,6 +228,9 @@ def _redirect(read: Annotations) -> Redirect | None:
         code = read.number(f"{kind}-redirect-code", usual)
         if not target:
             continue
+        if code not in REDIRECT_CODES:
+            read.invalid(f"{kind}-redirect-code", f"not one of {', '.join(map(str, REDIRECT_CODES))}")
+            code = usual
         parts = _split_url(target)
         if parts is None or "$" in target or (parts.scheme and not parts.hostname):
             read.invalid(f"{kind}-redirect", "not a valid URL without nginx variables")
@@ -296,10 +249,10 @@ def _headers(read: Annotations) -> HeaderChanges | None:
 
 def _retries(read: Annotations) -> Retries | None:
     """`proxy-next-upstream` says when another endpoint is tried, `-tries` how often in all."""
-    when, tries = read.text("proxy-next-upstream").split(), read.number("proxy-next-upstream-tries", 3)
+    when, tries = read.raw("proxy-next-upstream").split(), read.number("proxy-next-upstream-tries", 3)
     if "off" in when:
         return Retries(attempts=0)
-    codes = tuple(int(word.removeprefix("http_")) for word in when if re.fullmatch(r"http_\d{3}", word))
+    codes = tuple(int(word.removeprefix("http_")) for word in when if re.fullmatch(r"http_[1-5][0-9]{2}", word))
     return Retries(attempts=max(0, tries - 1), codes=codes) if codes or tries != 3 else None
 
 
@@ -309,9 +262,12 @@ def _backend(read: Annotations, namespace: str) -> Backend:
         read.invalid("backend-protocol", "not supported: use HTTP, HTTPS, GRPC or GRPCS")
         protocol = "HTTP"
     secret = _secret(read, "proxy-ssl-secret", namespace)
-    verified = read.text("proxy-ssl-verify") == "on"
+    verify = read.raw("proxy-ssl-verify").lower()
+    if verify not in ("", "on", "off"):
+        read.invalid("proxy-ssl-verify", "neither on nor off")
+    verified = verify == "on"
     tls = BackendTLS(
-        hostname=read.text("proxy-ssl-name"),
+        hostname=read.text("proxy-ssl-name", syntax=HOST),
         verified=verified,
         authorities=(f"Secret/{secret}",) if secret and verified else (),
         certificate=secret,
@@ -321,7 +277,7 @@ def _backend(read: Annotations, namespace: str) -> Backend:
 
 def _secret(read: Annotations, name: str, namespace: str) -> str:
     """ "namespace/name" of a Secret. An Ingress may not use one from another namespace."""
-    text = read.text(name)
+    text = read.text(name, syntax=SECRET_NAME, refuse=True)
     owner, slash, _ = text.rpartition("/")
     if slash and owner != namespace:
         read.invalid(name, "in another namespace", refuse=True)
@@ -330,21 +286,25 @@ def _secret(read: Annotations, name: str, namespace: str) -> str:
 
 
 def _hash_by(read: Annotations) -> tuple[HashBy, ...]:
-    if read.text("affinity") == "cookie":
+    affinity = read.raw("affinity")
+    if affinity not in ("", "cookie"):
+        read.invalid("affinity", "not supported: use cookie")
+    if affinity == "cookie":
         for name in ("affinity-mode", "affinity-canary-behavior", "session-cookie-change-on-failure"):
-            read.text(name)
+            read.raw(name)
         age = read.number("session-cookie-max-age") or read.number("session-cookie-expires")
         attributes = [
             (name, value)
             for name, value in (
-                ("SameSite", read.text("session-cookie-samesite")),
-                ("Domain", read.text("session-cookie-domain")),
+                ("SameSite", read.text("session-cookie-samesite", syntax=COOKIE_ATTRIBUTE)),
+                ("Domain", read.text("session-cookie-domain", syntax=COOKIE_ATTRIBUTE)),
             )
             if value
         ]
         if read.flag("session-cookie-secure"):
             attributes.append(("Secure", ""))
-        name, path = read.text("session-cookie-name", "INGRESSCOOKIE"), read.text("session-cookie-path", "/")
+        name = read.text("session-cookie-name", "INGRESSCOOKIE", TOKEN)
+        path = read.text("session-cookie-path", "/", COOKIE_ATTRIBUTE)
         return (HashBy(kind="cookie", name=name, ttl=float(age), path=path, attributes=tuple(attributes)),)
     return tuple(_hashed(read, read.text("upstream-hash-by")))
 
@@ -370,13 +330,13 @@ def _limits(read: Annotations) -> tuple[RateLimit, ...]:
     limits = []
     for name, seconds in (("limit-rps", 1), ("limit-rpm", 60)):
         if count := read.number(name):
-            limits.append(RateLimit(requests=count, seconds=seconds, burst=count * burst))
+            limits.append(RateLimit(requests=count, seconds=seconds, burst=min(count * burst, MAX_NUMBER)))
     return tuple(limits)
 
 
 def _cors(read: Annotations) -> CrossOrigin | None:
     cors = CrossOrigin(
-        origins=read.words("cors-allow-origin") or ("*",),
+        origins=read.words("cors-allow-origin") if read.raw("cors-allow-origin") else ("*",),
         methods=read.words("cors-allow-methods") or CORS_METHODS,
         headers=read.words("cors-allow-headers") or CORS_HEADERS,
         exposed=read.words("cors-expose-headers"),
@@ -387,7 +347,7 @@ def _cors(read: Annotations) -> CrossOrigin | None:
 
 
 def _blocks(read: Annotations, name: str) -> tuple[str, ...]:
-    blocks = read.words(name)
+    blocks = read.words(name, CIDR, refuse=True)
     for block in blocks:
         try:
             ipaddress.ip_network(block, strict=False)
@@ -398,19 +358,20 @@ def _blocks(read: Annotations, name: str) -> tuple[str, ...]:
 
 def _size(read: Annotations, name: str) -> int:
     """Bytes, as nginx writes them: 8m, 512k."""
-    text = read.text(name)
-    found = re.fullmatch(r"([0-9]{1,18})([kKmMgG]?)", text)
-    if not text or found is None:
-        if text:
-            read.invalid(name, "not a size such as 8m")
-        return 0
-    return int(quantity.parse(found[1] + {"k": "Ki", "m": "Mi", "g": "Gi", "": ""}[found[2].lower()]))
+    text = read.raw(name)
+    match = re.fullmatch(r"([0-9]{1,18})([kKmMgG]?)", text)
+    if match is not None and (size := int(match[1]) << SIZE_SHIFTS[match[2].lower()]) <= MAX_SIZE:
+        return size
+    if text:
+        read.invalid(name, "not a size such as 8m")
+    return 0
 
 
 def _external_auth(read: Annotations) -> ExternalAuth | None:
-    url = read.text("auth-url")
-    method, signin = read.text("auth-method", "GET"), read.text("auth-signin")
-    parameter, forward = read.text("auth-signin-redirect-param", "rd"), read.words("auth-response-headers")
+    url = read.text("auth-url", refuse=True)
+    method, signin = read.text("auth-method", "GET", TOKEN), read.text("auth-signin")
+    parameter = read.text("auth-signin-redirect-param", "rd", PARAMETER)
+    forward = read.words("auth-response-headers", TOKEN, refuse=True)  # or clients could set these headers themselves
     if not url:
         return None
     own = "://$host" in url  # of the host that was asked for: the proxy asks itself
@@ -418,6 +379,9 @@ def _external_auth(read: Annotations) -> ExternalAuth | None:
     path = parts.path + (f"?{parts.query}" if parts.query else "")
     if parts.scheme not in ("http", "https") or not parts.hostname or "$" in path:
         read.invalid("auth-url", "not an http or https URL without nginx variables", refuse=True)
+        return None
+    if not HOST.pattern.fullmatch(parts.hostname):
+        read.invalid("auth-url", f"not a URL with {HOST.description}", refuse=True)
         return None
     port = parts.port or (443 if parts.scheme == "https" else 80)
     tls = BackendTLS(hostname="" if own else parts.hostname) if parts.scheme == "https" else None
@@ -439,8 +403,10 @@ def _external_auth(read: Annotations) -> ExternalAuth | None:
 
 
 def _basic_auth(read: Annotations, namespace: str) -> BasicAuth | None:
-    kind, secret, realm = read.text("auth-type"), _secret(read, "auth-secret", namespace), read.text("auth-realm")
-    by_user = read.text("auth-secret-type", "auth-file") == "auth-map"
+    kind, secret, realm = read.raw("auth-type"), _secret(read, "auth-secret", namespace), read.text("auth-realm")
+    layout = read.raw("auth-secret-type")
+    if layout not in ("", "auth-file", "auth-map"):
+        read.invalid("auth-secret-type", "neither auth-file nor auth-map")
     if not kind:
         return None
     if kind != "basic":
@@ -449,15 +415,19 @@ def _basic_auth(read: Annotations, namespace: str) -> BasicAuth | None:
     if not secret:
         read.invalid("auth-type", "missing its Secret: set the annotation auth-secret", refuse=True)
         return None
-    return BasicAuth(secret=secret, realm=realm, by_user=by_user)
+    return BasicAuth(secret=secret, realm=realm, by_user=layout == "auth-map")
 
 
 def _canary(read: Annotations) -> Canary | None:
+    header, pattern = read.text("canary-by-header", syntax=TOKEN), read.text("canary-by-header-pattern")
+    if pattern and (why := Expressions().problem(pattern)):
+        read.invalid("canary-by-header-pattern", f"not a usable regular expression: {why}")
+        header = pattern = ""
     canary = Canary(
-        header=read.text("canary-by-header"),
+        header=header,
         value=read.text("canary-by-header-value"),
-        pattern=read.text("canary-by-header-pattern"),
-        cookie=read.text("canary-by-cookie"),
+        pattern=pattern,
+        cookie=read.text("canary-by-cookie", syntax=TOKEN),
         weight=read.number("canary-weight"),
         total=read.number("canary-weight-total", 100),
     )

@@ -134,6 +134,9 @@ def _routes(ingress: Ingress, settings: Settings, problems: list[str]) -> Iterat
                 problems.append(f"path {path.path!r} is ignored: {why}")
                 continue
             match = RequestMatch(path=_path(path.path, path.path_type, settings))
+            if match.path.kind == "prefix" and re.search(r"[?#]", path.path):
+                problems.append(f"path {path.path!r} is ignored: a prefix cannot contain ? or #")
+                continue
             route = _route(ingress, match, path.backend, settings, problems)
             yield placed(domain, route, length=len(path.path) if settings.regex else None)
         if settings.app_root:

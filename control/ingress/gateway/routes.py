@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from control.ingress.annotations import IDLE_S
+from control.ingress.annotationvalues import CONTROL_CHARACTER
 from control.ingress.expressions import Expressions
 from control.ingress.gateway.references import INVALID_BACKEND, Problem, References
 from control.ingress.gateway.views import (
@@ -82,12 +83,29 @@ def translate(route: HTTPRoute | GRPCRoute, references: References) -> Rules:
             made = _filtered(made, one, kind, route.namespace, references, found)
         if not backends and made.redirect is None:
             made = replace(made, status=500)
+        if text := next(filter(CONTROL_CHARACTER.search, _header_texts(made)), ""):
+            found.refused.append(Problem("UnsupportedValue", f"{text!r}: a header cannot contain control characters"))
+            made = Route(name=made.name, status=500)
         for match in _matches(rule.matches):
             if why := _unreadable(match, expressions):
                 found.refused.append(Problem("UnsupportedValue", why))
             else:
                 found.routes.append(replace(made, match=match))
     return found
+
+
+def _header_texts(route: Route) -> Iterator[str]:
+    """The author's texts that the proxy writes into headers."""
+    if route.cors is not None:
+        yield from (*route.cors.methods, *route.cors.headers, *route.cors.exposed)
+    if route.redirect is not None:
+        yield from (route.redirect.host, route.redirect.path, route.redirect.prefix or "")
+    if route.rewrite is not None:
+        yield from (route.rewrite.host, route.rewrite.path, route.rewrite.prefix or "")
+    holders: tuple[Route | Backend, ...] = (route, *route.backends)
+    for holder in holders:
+        for changes in filter(None, (holder.request_headers, holder.response_headers)):
+            yield from (text for header in (*changes.set, *changes.add) for text in header)
 
 
 def _timed(route: Route, rule: HTTPRouteRule) -> Route:

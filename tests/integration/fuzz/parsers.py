@@ -18,6 +18,7 @@ from control.api.rest.bodies import json_of_yaml
 from control.api.rest.streams.spdy import Spdy, SpdyError
 from control.cel.types import DYN
 from control.ingress import annotations, ingresses
+from control.ingress.annotationvalues import PREFIX
 from control.registry.custom import jsonpath
 from steersman import quantity, selectors
 from steersman.errors import ApiError
@@ -42,7 +43,7 @@ def _annotation_names() -> list[str]:
 
     original, annotations.Annotations = annotations.Annotations, Noting  # type: ignore[misc]
     try:
-        annotations.settings_of(Ingress.from_dict({"metadata": {"annotations": {f"{annotations.PREFIX}x": "x"}}}))
+        annotations.settings_of(Ingress.from_dict({"metadata": {"annotations": {f"{PREFIX}x": "x"}}}))
     finally:
         annotations.Annotations = original  # type: ignore[misc]
     return sorted(names)
@@ -95,9 +96,7 @@ def parse_quantity(text: str) -> None:
 
 def translate_annotations(text: str) -> None:
     """Each line is the value of the annotation that its first character selects."""
-    values = {
-        annotations.PREFIX + ANNOTATIONS[ord(line[0]) % len(ANNOTATIONS)]: line[1:] for line in text.split("\n") if line
-    }
+    values = {PREFIX + ANNOTATIONS[ord(line[0]) % len(ANNOTATIONS)]: line[1:] for line in text.split("\n") if line}
     path = {"path": "/a", "pathType": "Prefix", "backend": {"service": {"name": "s", "port": {"number": 80}}}}
     spec = {"rules": [{"host": "a.example", "http": {"paths": [path]}}]}
     ingress = Ingress.from_dict({"metadata": {"name": "a", "namespace": "n", "annotations": values}, "spec": spec})

@@ -275,3 +275,10 @@ spec: {clusterIP: 10.96.0.7, ports: [{port: 80}, {port: 81}]}
         alone = Cluster(route(TO_WEB, parent=f"{parent}{name}"))
         assert alone.reasons("HTTPRoute", "web")["Accepted"] == f"False/{reason}"
         assert not alone.tables
+
+
+def test_a_line_break_in_a_filter_never_reaches_a_header():
+    spec = 'rules: [{filters: [{type: CORS, cors: {allowHeaders: ["a\\r\\nX-Extra: 1"]}}], backendRefs: [{name: web, port: 80}]}]'
+    cluster = Cluster(gateway(HTTP), route(spec))
+    assert (cluster.ask("http://a.example/").status, cluster.ask("http://a.example/").cors) == (500, None)
+    assert cluster.reasons("HTTPRoute", "web")["PartiallyInvalid"] == "True/UnsupportedValue"
