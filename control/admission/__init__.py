@@ -29,6 +29,7 @@ from control.admission import (
     runtimeclass,
     serviceaccount,
     storageclass,
+    tracecollectors,
 )
 from control.admission.chain import (
     CONNECT,
@@ -66,6 +67,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     limitranger.validate,
     podsecurity.admit,
     ingressannotations.validate,
+    tracecollectors.validate,
 )
 
 
@@ -86,6 +88,7 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     storageclass.admit: frozenset((_CLAIMS,)),
     defaultingressclass.admit: frozenset((("ingresses", "networking.k8s.io"),)),
     ingressannotations.validate: frozenset((("ingresses", "networking.k8s.io"),)),
+    tracecollectors.validate: frozenset((("services", ""),)),
     podsecurity.admit: frozenset(
         (_PODS, ("namespaces", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))
     ),

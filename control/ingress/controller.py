@@ -21,12 +21,13 @@ from control.ingress.ingressclass import served
 from control.ingress.ports import merged
 from control.sessions.documents import NodeDocument
 from control.sessions.earliest_timer import EarliestTimer
-from control.sessions.feed import Feeds
+from control.sessions.feed import NO_PROXY, Feeds
 from control.sessions.follower import Sleep
 from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.sessions.shared import Mark
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError, StalledError
 from steersman import ApiError, AsyncClient, Cache
+from steersman._shared import mesh
 from steersman._shared.cancellation import is_cancelled
 from steersman.clock import Clock, rfc3339
 from steersman.types import ObjectMeta
@@ -39,7 +40,6 @@ log = logging.getLogger(__name__)
 ACTOR: Final = "ingress-controller"
 RESTART_DELAY_S: Final = 1.0
 DEBOUNCE_S: Final = 0.005  # changes that come together are one
-NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # a node with this label runs no proxy
 WRITES_MAX: Final = 200  # in one call
 NODE_PAUSE_S = 0.001  # per node: how long node changes are gathered, since each look goes through all nodes
 
@@ -184,7 +184,8 @@ class IngressController:
         hosts = {
             f"{table}/{domain}": routes for table in tables for domain, routes in rules.table(tables[table]).items()
         }
-        self._feeds.need_everywhere(_named(ports, tables))
+        mesh_tables = {name: members for name, members in tables.items() if mesh.is_table(name)}
+        self._feeds.need_for_proxies(_named(ports, tables), _named((), mesh_tables))
         documents = self._feeds.published[ProxyHostDocument.KIND]
         for key, routes in hosts.items():
             if self._hosts.get(key) != routes:

@@ -82,6 +82,7 @@ KINDS: tuple[type[Document], ...] = (  # in the order in which they are sent
 )
 RANK = {kind.KIND: rank for rank, kind in enumerate(KINDS)}
 PUBLISHED = (ProxyHostDocument.KIND, ProxyPortsDocument.KIND)
+NO_PROXY: Final = "node.kubernetes.io/exclude-from-external-load-balancers"  # such a node serves no Ingress or Gateway
 NAMED: Final[dict[str, type[Document]]] = {"ConfigMap": ConfigMapDocument, "Secret": SecretDocument}
 REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # the objects that a pod refers to, by kind
     "ConfigMap": attrgetter("config_maps"),
@@ -138,7 +139,9 @@ class Feeds:
         self.published = {kind: Published() for kind in PUBLISHED}
         self._caches.update(self.published)  # type: ignore[arg-type] # Published reads like a Cache
         self._listeners: list[Changed] = []
-        self._needed_everywhere: frozenset[Mark] = frozenset()  # ConfigMaps and Secrets that every node's proxy needs
+        self._for_proxies: frozenset[Mark] = frozenset()  # ConfigMaps and Secrets that the proxies need
+        self._for_mesh: frozenset[Mark] = frozenset()  # those of them that the mesh needs
+        self.nodes.subscribe(self._node_changed)
         self._feeds: dict[str, set[Feed]] = {}
         self.shared = SharedState(RANK)
         self._pending_broadcast: dict[Mark, None] = {}  # changes to shared objects that wait for the next broadcast
@@ -196,7 +199,7 @@ class Feeds:
             feed.mark(self._with_references(pod))
         feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("node", node))
         feed.mark(("VolumeAttachment", attachment.name) for attachment in self.attachments.by_index("node", node))
-        feed.mark(self._needed_everywhere)
+        feed.mark(self._for_proxies)
         feed.mark(self._policies.marks(node))
         return feed
 
@@ -219,11 +222,20 @@ class Feeds:
         for kind in ("Namespace", "Service"):
             self._caches[kind].subscribe(notify)
 
-    def need_everywhere(self, named: Iterable[Mark]) -> None:
-        """Replace the set of ConfigMaps and Secrets that every node receives, regardless of its pods."""
-        previous, self._needed_everywhere = self._needed_everywhere, frozenset(named)
-        if marks := previous ^ self._needed_everywhere:
+    def need_for_proxies(self, edge: Iterable[Mark], mesh: Iterable[Mark]) -> None:
+        """Set the ConfigMaps and Secrets that nodes need whatever their pods name.
+
+        `edge` are those of Ingresses and Gateways, which excluded nodes do not get. All nodes get those of the `mesh`.
+        """
+        before = self._for_proxies, self._for_mesh
+        self._for_mesh = frozenset(mesh)
+        self._for_proxies = self._for_mesh.union(edge)
+        if marks := (before[0] ^ self._for_proxies) | (before[1] ^ self._for_mesh):
             self._mark_all(marks)
+
+    def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
+        if _serves_ingresses(old) != _serves_ingresses(new):
+            self._mark([(new or old).name], [*self._for_proxies])  # type: ignore[union-attr]
 
     def _mark_all(self, marks: Iterable[Mark]) -> None:
         for feeds in self._feeds.values():
@@ -238,8 +250,10 @@ class Feeds:
                 del self._feeds[feed.node]
 
     def needed(self, kind: str, key: str, node: str) -> bool:
-        """Return whether a node needs an object, directly or through its pods, claims and volumes."""
-        if (kind, key) in self._needed_everywhere:
+        """Return whether a node needs an object for its proxy, or through its pods, claims and volumes."""
+        if (kind, key) in self._for_proxies and (
+            (kind, key) in self._for_mesh or _serves_ingresses(self.nodes.get("", node))
+        ):
             return True
         if kind in OF_POLICIES:
             return self._policies.needed(kind, key, node)
@@ -311,8 +325,8 @@ class Feeds:
         """Mark a changed ConfigMap or Secret. A key of None means that any object of the kind may have changed."""
         for changed in self._listeners:
             changed(kind, key)
-        if key is None or (kind, key) in self._needed_everywhere:
-            self._mark_all(self._needed_everywhere if key is None else ((kind, key),))
+        if key is None or (kind, key) in self._for_proxies:
+            self._mark_all(self._for_proxies if key is None else ((kind, key),))
         if key is not None:
             nodes = {pod.node_name for pod in self.pods.by_index(kind, key)}
             if kind == "Secret":
@@ -378,6 +392,10 @@ class Feeds:
         document = self.volumes.get("", volume) if volume else None
         secrets = [("Secret", key) for key in document.secrets] if document is not None else []
         return [*secrets, ("PersistentVolume", volume)] if volume else []
+
+
+def _serves_ingresses(node: NodeDocument | None) -> bool:
+    return node is not None and NO_PROXY not in node.metadata.labels
 
 
 class Feed:

@@ -8,16 +8,16 @@ them.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from node.envoy import basicauth, clusters, endpoints, listeners, mesh, routes, secrets
-from node.envoy.api import core_pb2, route_pb2
+from node.envoy import basicauth, clusters, endpoints, hosts, listeners, mesh, secrets
 from node.envoy.mesh import Member, MeshPort, Ranges
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS, Resource, Snapshot, resource
-from node.envoy.tracing import Tracing
+from node.envoy.tracing import Collectors, Tracing
 from node.envoy.trials import OnRefusal, Trials
 from steersman.types import ConfigMap, EndpointSlice, Secret, Service
 from steersman.types.proxy import Backend, BackendTLS, Port, ProxyHost, ProxyPorts
@@ -26,11 +26,6 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 ACCESS_LOG: Final = "access.log"
 NO_RANGES: Final = Ranges()
-FORWARDED: Final = {  # headers sent to backends besides X-Forwarded-For and -Proto, as ingress-nginx does
-    "X-Real-IP": "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%",
-    "X-Forwarded-Host": "%REQ(:AUTHORITY)%",
-    "X-Forwarded-Port": "%DOWNSTREAM_LOCAL_PORT%",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +35,7 @@ class Inputs:
     Attributes:
         slices: the EndpointSlices of a Service, by its key.
         member: this node in the mesh; None: it takes no part.
-        traces: the collector that receives request traces.
+        traces: the collectors that receive request traces.
     """
 
     ports: ProxyPorts
@@ -50,7 +45,7 @@ class Inputs:
     secrets: Mapping[str, Secret] = field(default_factory=dict)
     config_maps: Mapping[str, ConfigMap] = field(default_factory=dict)
     member: Member | None = None
-    traces: Tracing | None = None
+    traces: Collectors = field(default_factory=Collectors)
 
 
 class Memo:
@@ -82,19 +77,15 @@ class Memo:
         found: T | None = held[1]
         return found
 
+    def previous(self, key: Any) -> Any:
+        """The last result for a key, whatever it was made from."""
+        return self._made.get(key, ((), None))[1]
+
     def forget(self) -> None:
         """Drop the entries that were not used since the last call."""
         if len(self._used) != len(self._made):
             self._made = {key: self._made[key] for key in self._used}
         self._used = set()
-
-
-@dataclass(frozen=True, slots=True)
-class _Host:
-    """An encoded table with one host, and all that its routes lead to."""
-
-    body: bytes
-    backends: tuple[Backend, ...]
 
 
 class Configuration:
@@ -108,7 +99,8 @@ class Configuration:
     """
 
     def __init__(self, own: secrets.Pair, folder: Path, refused: OnRefusal, listen: str = "0.0.0.0") -> None:
-        self.trials: Trials[_Host] = Trials(refused)
+        self.trials: Trials[hosts.Part] = Trials(refused)
+        self._refused = refused
         self._own = own
         self._folder = folder
         self._listen = listen
@@ -116,62 +108,82 @@ class Configuration:
 
     def snapshot(self, inputs: Inputs) -> Snapshot:
         """Everything as it should be now."""
-        ports, tables = inputs.ports.ports, self._hosts(inputs)
+        ports, tables = inputs.ports.ports, _hosts(inputs)
         meshed = mesh.ports(inputs.member, inputs.services, tables) if inputs.member is not None else ()
-        tables |= self._default_tables(meshed, tables, inputs)
+        tables |= self._default_hosts(meshed, tables, inputs)
         names = dict.fromkeys((*_tables(ports), *(port.table for port in meshed if port.table)))
-        hosts = {table: self.trials.choose(table, tables.get(table, {})) for table in names}
-        backends = dict.fromkeys(one for table in hosts.values() for host in table.values() for one in host.backends)
+        backends: dict[Backend, None] = {}
+        route_tables = _made([(name, self._table(name, tables.get(name, ()), backends)) for name in names])
         backends |= dict.fromkeys(backend for port in ports for chain in port.chains for backend in chain.backends)
         backends |= dict.fromkeys(port.backend for port in meshed if not port.table)
-        backends |= {inputs.traces.collector: None} if inputs.traces is not None else {}
+        backends |= dict.fromkeys(inputs.traces.backends())
         named = {clusters.cluster_name(one): one for one in backends if one.service or one.address}
         found: dict[str, dict[str, Resource]] = {
             CLUSTERS: _made([(clusters.PASSWORDS, self._passwords()), *self._clusters(named, inputs)]),
             ENDPOINTS: _made(self._endpoints(named.values(), inputs)),
             SECRETS: _made(self._secrets(ports, named.values(), inputs)),
             LISTENERS: _made(
-                (f"{port.protocol.lower()}-{port.number}", self._listener(port, inputs.traces)) for port in ports
+                (f"{port.protocol.lower()}-{port.number}", self._listener(port, inputs.traces.cluster))
+                for port in ports
             ),
-            ROUTES: _made((table, self._table(table, hosts[table])) for table in names),
+            ROUTES: route_tables,
         }
         if inputs.member is not None:
             self._join(inputs.member, meshed, inputs.traces, found)
         self._memo.forget()
         return found
 
-    def _hosts(self, inputs: Inputs) -> dict[str, dict[str, _Host]]:
-        """By table and key."""
-        tables: dict[str, dict[str, _Host]] = {}
-        for key in inputs.ports.hosts:
-            host = inputs.hosts.get(key)
-            if host is not None:  # else it is on its way
-                made = self._memo.get(("host", key), (host,), lambda host=host: _host(host))  # type: ignore[misc]
-                if made is not None:
-                    tables.setdefault(host.namespace, {})[key] = made
-        return tables
-
-    def _default_tables(
+    def _default_hosts(
         self, meshed: Iterable[MeshPort], tables: Mapping[str, Any], inputs: Inputs
-    ) -> dict[str, dict[str, _Host]]:
+    ) -> dict[str, list[ProxyHost]]:
         """The default routes of mesh ports that have no routes attached."""
-        found = {}
+        defaults = {}
         for port in meshed:
             if port.table and port.table not in tables:
                 service = inputs.services[port.service]
-                made = self._memo.get(
-                    ("usual", port.table),
-                    (service,),
-                    lambda port=port, service=service: _host(mesh.default_routes(port, service)),  # type: ignore[misc]
-                )
-                found[port.table] = {f"{port.table}/*": made} if made is not None else {}
-        return found
+                host = self._memo.get(("default", port.table), (service,), partial(mesh.default_routes, port, service))
+                defaults[port.table] = [host] if host is not None else []
+        return defaults
+
+    def _parts(self, host: ProxyHost) -> dict[str, hosts.Part]:
+        """A host's parts. A part whose routes are unchanged stays the same object, as `Trials` requires."""
+
+        def build() -> dict[str, hosts.Part]:
+            previous: dict[str, hosts.Part] = self._memo.previous(("parts", host.key)) or {}
+            parts = {}
+            for key, members in hosts.split(host).items():
+                part = previous.get(key)
+                if part is None or part.routes != members:
+                    try:
+                        part = hosts.part(host, members)
+                    except Exception as error:
+                        self._refused(key, str(error))
+                if part is not None:
+                    parts[key] = part
+            return parts
+
+        return self._memo.get(("parts", host.key), (host,), build) or {}
+
+    def _table(self, name: str, members: Sequence[ProxyHost], backends: dict[Backend, None]) -> Resource | None:
+        """A table of routes. The backends of the routes are added to `backends`."""
+        wanted = [self._parts(host) for host in members]
+        chosen = self.trials.choose(name, {key: part for parts in wanted for key, part in parts.items()})
+        bodies = []
+        for host, parts in zip(members, wanted, strict=True):
+            offered = {key: chosen[key] for key in parts if key in chosen}
+            body = self._memo.get(("host", host.key), (host, *offered.values()), partial(hosts.merge, host, offered))
+            bodies.append(body or b"")
+        backends.update((backend, None) for part in chosen.values() for backend in part.backends)
+        table = self._memo.get(("table", name), tuple(bodies), partial(hosts.table, name, bodies))
+        if table is not None:
+            self.trials.offer(name, table.version, chosen)
+        return table
 
     def _join(
         self,
         member: Member,
         meshed: tuple[MeshPort, ...],
-        traces: Tracing | None,
+        traces: Collectors,
         found: dict[str, dict[str, Resource]],
     ) -> None:
         """Add the extra resources that the mesh needs."""
@@ -241,13 +253,6 @@ class Configuration:
             lambda: resource(listeners.listener(port, self._folder / ACCESS_LOG, self._listen, traces)),
         )
 
-    def _table(self, name: str, hosts: Mapping[str, _Host]) -> Resource | None:
-        members = tuple(hosts.values())
-        made = self._memo.get(("table", name), members, lambda: _joined(name, members))
-        if made is not None:
-            self.trials.offer(name, made.version, hosts)
-        return made
-
     # --- certificates ---
 
     def _secrets(
@@ -290,20 +295,14 @@ def _made(found: Iterable[tuple[str, Resource | None]]) -> dict[str, Resource]:
     return {name: made for name, made in found if made is not None}
 
 
+def _hosts(inputs: Inputs) -> dict[str, list[ProxyHost]]:
+    """The hosts by table."""
+    tables: dict[str, list[ProxyHost]] = {}
+    for key in inputs.ports.hosts:
+        if (host := inputs.hosts.get(key)) is not None:  # else it is on its way
+            tables.setdefault(host.namespace, []).append(host)
+    return tables
+
+
 def _tables(ports: Iterable[Port]) -> dict[str, None]:
     return dict.fromkeys(chain.table for port in ports for chain in port.chains if chain.table)
-
-
-def _host(host: ProxyHost) -> _Host:
-    backends = dict.fromkeys(backend for route in host.routes for backend in routes.backends_of(route))
-    alone = route_pb2.RouteConfiguration(virtual_hosts=[routes.virtual_host(host)])
-    return _Host(alone.SerializeToString(deterministic=True), tuple(backends))
-
-
-def _joined(name: str, hosts: Iterable[_Host]) -> Resource:
-    option = core_pb2.HeaderValueOption
-    made = route_pb2.RouteConfiguration(name=name, ignore_port_in_host_matching=True)
-    for key, value in FORWARDED.items() if not name.startswith("mesh-") else ():
-        header = core_pb2.HeaderValue(key=key, value=value)
-        made.request_headers_to_add.append(option(header=header, append_action=option.OVERWRITE_IF_EXISTS_OR_ADD))
-    return resource(made, b"".join(host.body for host in hosts))

@@ -5,7 +5,8 @@ differs, and acknowledges or refuses it. The order makes sure that no request me
 there yet: new clusters first, then their endpoints, then listeners and routes when Envoy has both; clusters that nobody
 needs any more go last.
 
-What Envoy refuses stays as it was, and is not offered again until it changes. Secrets are never reported as removed: a
+Envoy rejects a whole response for one bad resource. The resources of such a response are sent again in halves, until the
+bad one is alone. That one stays as it was, and is not offered again until it changes. Secrets are never reported as removed: a
 connection waits for a secret that it is the first to need, such as a pod's identity, and Envoy drops those that it no
 longer needs.
 """
@@ -24,6 +25,7 @@ log = logging.getLogger(__name__)
 
 ALL: Final = "*"
 ABSENT: Final = ""  # the version of a resource that was reported to Envoy as missing
+UNKNOWN: Final = "?"  # the version of a resource whose response was rejected: it is sent again
 DEPENDENCY_TYPES: Final = (CLUSTERS, ENDPOINTS, SECRETS)  # what listeners and routes depend on
 DEPENDENT_TYPES: Final = (LISTENERS, ROUTES)
 TABLES_MAX: Final = 64 << 10  # bytes of routes after which a response ends: Envoy reads all of it before it uses any
@@ -41,7 +43,10 @@ class _Subscription:
     names: set[str] = field(default_factory=set)
     held: dict[str, str] = field(default_factory=dict)
     sent: dict[str, str] = field(default_factory=dict)
+    removed: list[str] = field(default_factory=list)  # by the response that is not answered yet
     nonce: str = ""
+    suspects: list[set[str]] = field(default_factory=list)  # halves of rejected responses, each to be sent by itself
+    rejected: set[str] = field(default_factory=set)
 
 
 class DeltaStream:
@@ -71,6 +76,14 @@ class DeltaStream:
         if request.response_nonce and request.response_nonce == one.nonce:
             sent, one.nonce, one.sent = one.sent, "", {}
             reason = (request.error_detail.message or "no reason given") if request.HasField("error_detail") else ""
+            if reason and sent:
+                one.held.update(dict.fromkeys(one.removed, UNKNOWN))
+            if reason and len(sent) > 1:
+                names, half = list(sent), len(sent) // 2
+                one.held.update({name: UNKNOWN for name in names if name in one.held})
+                one.suspects += [set(names[half:]), set(names[:half])]
+                return
+            one.rejected = one.rejected | sent.keys() if reason else one.rejected - sent.keys()
             self._answered(request.type_url, sent, reason)
 
     def offer_again(self, kind: str, names: Iterable[str]) -> None:
@@ -106,9 +119,11 @@ class DeltaStream:
         endpoints = self._subscriptions.get(ENDPOINTS)
         if any(self._open(kind, removing=False) for kind in DEPENDENCY_TYPES):
             return False
-        return not self.snapshot.get(ENDPOINTS) or (
-            endpoints is not None and self.snapshot[ENDPOINTS].keys() <= endpoints.held.keys()
-        )
+        missing = self.snapshot.get(ENDPOINTS, {}).keys() - (endpoints.held if endpoints is not None else ())
+        if missing and CLUSTERS in self._subscriptions and (rejected := self._subscriptions[CLUSTERS].rejected):
+            # Envoy never asks for the endpoints of a cluster that it rejected.
+            missing &= {cluster.endpoints for name, cluster in self.snapshot[CLUSTERS].items() if name not in rejected}
+        return not missing
 
     def _open(self, kind: str, *, removing: bool = True) -> bool:
         one = self._subscriptions.get(kind)
@@ -134,10 +149,12 @@ class DeltaStream:
         changes = list(self._changes(kind, one, removing=removing))
         if not changes:
             return None
+        changes = _next_suspects(changes, one.suspects) or changes
         if kind == ROUTES:
             changes = _next_tables(changes, one.held)
         self._count += 1
         one.nonce = str(self._count)
+        one.removed = [name for name, resource in changes if resource is None]
         response = pb.DeltaDiscoveryResponse(type_url=kind, nonce=one.nonce)
         for name, resource in changes:
             one.held.pop(name, None)  # the most recently sent comes last
@@ -155,6 +172,15 @@ class DeltaStream:
             len(response.removed_resources),
         )
         return response
+
+
+def _next_suspects(changes: list[Change], suspects: list[set[str]]) -> list[Change]:
+    """Take the next half of a rejected response that still has something to send."""
+    while suspects:
+        names = suspects.pop()
+        if chosen := [change for change in changes if change[0] in names]:
+            return chosen
+    return []
 
 
 def _next_tables(changes: list[Change], held: Iterable[str]) -> list[Change]:

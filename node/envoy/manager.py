@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 import aiohttp
 import msgspec
+from msgspec.structs import replace
 
 from net.view import OpenPort
 from node.envoy.process import EnvoyProcess, find
@@ -113,7 +114,7 @@ class EnvoyManager:
         ports: ProxyPorts | None = self._assignments.objects[ProxyPorts.KIND].get(PORTS)
         if ports is None and self.member() is not None:
             return ProxyPorts()
-        return ProxyPorts() if ports is not None and self._node in ports.excluded else ports
+        return replace(ports, ports=()) if ports is not None and self._node in ports.excluded else ports
 
     async def _serve(self) -> None:
         """Until there is nothing to serve."""
@@ -121,7 +122,14 @@ class EnvoyManager:
 
         self._folder.mkdir(mode=0o700, exist_ok=True)
         serving = ConfigurationServer(
-            self._folder, self._assignments, self._clock, self._refused, self.outdated, self.member, self._joined
+            self._folder,
+            self._assignments,
+            self._ports,
+            self._clock,
+            self._refused,
+            self.outdated,
+            self.member,
+            self._joined,
         )
         await serving.start()
         look = asyncio.create_task(self._supervise(), name="envoy")

@@ -25,7 +25,7 @@ from node.envoy.api import cluster_pb2, core_pb2, http_connection_manager_pb2, l
 from node.envoy.clusters import cluster_name
 from node.envoy.resources import address, duration, extension, from_agent, packed, struct
 from node.envoy.secrets import Pair
-from node.envoy.tracing import Tracing
+from node.envoy.tracing import Collectors, Tracing
 from steersman._shared import mesh
 from steersman.types import ObjectMeta, Service
 from steersman.types.core import ServicePort
@@ -129,13 +129,13 @@ def default_routes(port: MeshPort, service: Service) -> ProxyHost:
 # --- listeners ------------------------------------------------------------------------------------------------------
 
 
-def outbound(member: Member, found: Iterable[MeshPort], traces: Tracing | None) -> listener_pb2.Listener:
+def outbound(member: Member, found: Iterable[MeshPort], traces: Collectors) -> listener_pb2.Listener:
     """The listener for clients, which believe that they are connected to a Service's address."""
     return listener_pb2.Listener(
         name=OUT,
         address=address(member.bridge, OUTBOUND),
         listener_filters=[_original_destination()],
-        filter_chains=[_chain(port, member, traces) for port in found],
+        filter_chains=[_chain(port, member, traces.of_service(port.service)) for port in found],
     )
 
 

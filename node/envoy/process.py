@@ -29,6 +29,8 @@ WORKERS_MAX: Final = 16
 MAX_ACCESS_LOG_BYTES: Final = 64 << 20  # bytes of access log
 STOP_S: Final = 5.0
 RETRY_S: Final = 0.1
+# Envoy's default of 100 instructions rejects ordinary regular expressions. The control plane limits their size.
+RUNTIME: Final = {"re2.max_program_size.error_level": 100_000}
 
 
 def find() -> Path:
@@ -73,6 +75,7 @@ def bootstrap(folder: Path, node: str) -> dict[str, Any]:
             "cds_config": source,
             "lds_config": source,
         },
+        "layered_runtime": {"layers": [{"name": "steersman", "static_layer": RUNTIME}]},
         "static_resources": {"clusters": [agent]},
     }
 

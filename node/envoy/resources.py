@@ -38,8 +38,11 @@ ROUTES: Final = type_url(route_pb2.RouteConfiguration)
 
 @dataclass(frozen=True, slots=True)
 class Resource:
+    """A packed message. A cluster names the resource with its `endpoints`."""
+
     version: str
     body: Any
+    endpoints: str = ""
 
 
 Snapshot = Mapping[str, Mapping[str, Resource]]  # by type and name
@@ -64,12 +67,13 @@ def resource(message: Message, more: bytes = b"") -> Resource:
     """`more`: encoded messages of the same type, which protobuf merges into it."""
     body = packed(message)
     body.value += more
-    return Resource(hashlib.blake2b(body.value, digest_size=8).hexdigest(), body)
+    endpoints = message.eds_cluster_config.service_name if isinstance(message, cluster_pb2.Cluster) else ""
+    return Resource(hashlib.blake2b(body.value, digest_size=8).hexdigest(), body, endpoints)
 
 
 def duration(seconds: float) -> Duration:
-    whole = int(seconds)
-    return Duration(seconds=whole, nanos=round((seconds - whole) * 1e9))
+    whole, microseconds = divmod(round(seconds * 1e6), 1_000_000)
+    return Duration(seconds=whole, nanos=microseconds * 1000)
 
 
 def from_agent() -> core_pb2.ConfigSource:

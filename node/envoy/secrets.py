@@ -15,8 +15,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import NameOID
 
 from node.envoy.api import core_pb2, tls_pb2
@@ -25,6 +26,8 @@ from steersman.types import ConfigMap, Secret
 from steersman.types.proxy import BackendTLS
 
 CERTIFICATE, KEY, AUTHORITY = "tls.crt", "tls.key", "ca.crt"
+MIN_RSA_BITS: Final = 2048
+CURVES: Final = ("secp256r1", "secp384r1", "secp521r1")
 LIFE: Final = dt.timedelta(days=3650)
 
 
@@ -58,17 +61,20 @@ def self_signed(now: dt.datetime) -> Pair:
 
 
 def pair_of(secret: Secret | None) -> Pair | None:
-    """The pair that a Secret holds; None: it holds no matching pair."""
+    """The pair that a Secret holds; None: it holds no matching pair, or a key of a kind that Envoy rejects."""
     if secret is None:
         return None
     try:
         chain, key = (base64.b64decode(secret.data.get(name, "")) for name in (CERTIFICATE, KEY))
         certificate = x509.load_pem_x509_certificates(chain)[0]
-        private = serialization.load_pem_private_key(key, None)
-    except (ValueError, TypeError, IndexError, binascii.Error):
+        private, public = serialization.load_pem_private_key(key, None), certificate.public_key()
+    except (ValueError, TypeError, IndexError, binascii.Error, UnsupportedAlgorithm):
+        return None
+    strong_rsa = isinstance(public, rsa.RSAPublicKey) and public.key_size >= MIN_RSA_BITS
+    if not strong_rsa and not (isinstance(public, ec.EllipticCurvePublicKey) and public.curve.name in CURVES):
         return None
     encoding = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
-    fits = certificate.public_key().public_bytes(*encoding) == private.public_key().public_bytes(*encoding)
+    fits = public.public_bytes(*encoding) == private.public_key().public_bytes(*encoding)
     return Pair(chain, key) if fits else None
 
 

@@ -19,10 +19,10 @@ from node.envoy.server import DiscoveryServer
 from node.state.assignments import Assignments
 from steersman._shared.files import write_atomically
 from steersman.clock import Clock
-from steersman.types.proxy import PORTS, ProxyHost, ProxyPorts
+from steersman.types.proxy import ProxyHost, ProxyPorts
 
 SOCKET: Final = "agent.sock"
-REJECTED_RETRY_S: Final = 10.0  # until what was refused is offered once more: a port may be free by then
+REJECTED_RETRY_S: Final = 10.0  # until a rejected listener is offered once more: its port may be free by then
 IPV6: Final = Path("/proc/net/if_inet6")
 
 
@@ -30,6 +30,7 @@ class ConfigurationServer:
     """The servers that Envoy calls, and the configuration that it is sent.
 
     Args:
+        ports: returns the ports and hosts that this node serves.
         member: this node in the mesh.
         refused: is called with what Envoy refuses, and why.
         outdated: is called when Envoy needs a new snapshot.
@@ -40,6 +41,7 @@ class ConfigurationServer:
         self,
         folder: Path,
         assignments: Assignments,
+        ports: Callable[[], ProxyPorts | None],
         clock: Clock,
         refused: Callable[[str, str], None],
         outdated: Callable[[], None],
@@ -47,6 +49,7 @@ class ConfigurationServer:
         joined: Callable[[bool], None] = lambda _joined: None,
     ) -> None:
         self.server = DiscoveryServer(self._answered)
+        self._ports = ports
         self._member = member
         self._joined = joined
         self._listening: set[str] = set()  # of the mesh's listeners
@@ -87,6 +90,7 @@ class ConfigurationServer:
                 self._joined(True)
         if reason:
             self._refused(", ".join(sent), reason)
+        if reason and kind == LISTENERS:
             asyncio.get_running_loop().call_later(REJECTED_RETRY_S, self.server.offer_again, kind, tuple(sent))
 
     def _snapshot(self) -> Snapshot:
@@ -98,14 +102,14 @@ class ConfigurationServer:
             self._joined(False)
         return self._configuration.snapshot(
             Inputs(
-                ports=objects[ProxyPorts.KIND].get(PORTS) or ProxyPorts(),
+                ports=self._ports() or ProxyPorts(),
                 hosts=objects[ProxyHost.KIND],
                 services=objects["Service"],
                 slices=self._slices.slices,
                 secrets=objects["Secret"],
                 config_maps=objects["ConfigMap"],
                 member=member,
-                traces=tracing.collector(objects["Service"].values()),
+                traces=tracing.collectors(objects["Service"].values(), objects["Namespace"]),
             )
         )
 

@@ -1,18 +1,22 @@
-"""Configures OpenTelemetry tracing of requests. Traces go to the Service that is labelled as the collector."""
+"""Configures OpenTelemetry tracing of requests. Traces go to the Service that is labelled as the collector.
+
+A listener has one collector for all of its hosts, so only a collector that may see all namespaces gets the traces of
+Ingresses and Gateways. In the mesh, each Service has a filter chain and thus a collector of its own.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from node.envoy.api import http_connection_manager_pb2, http_tracer_pb2, type_pb2
 from node.envoy.clusters import cluster_name
 from node.envoy.resources import extension
-from steersman.types import Service
+from steersman._shared.tracing import LABEL, is_collector, may_collect_all
+from steersman.types import Namespace, Service
 from steersman.types.proxy import Backend
 
-LABEL: Final = "steersman.io/collects-traces"  # of a Service: "true", or the percentage of requests
 PORT: Final = 4317  # OTLP by gRPC
 NAME: Final = "steersman"  # of the service that the proxies' spans are of
 
@@ -25,17 +29,40 @@ class Tracing:
     share: float
 
 
-def collector(services: Iterable[Service]) -> Tracing | None:
-    """The first Service that collects traces."""
-    for service in services:
-        text = service.metadata.labels.get(LABEL, "")
-        if not text or text == "false" or not service.spec.ports:
-            continue
-        known = (one for one in service.spec.ports if one.port == PORT or one.name in ("otlp", "otlp-grpc", "grpc"))
-        port = next(known, service.spec.ports[0])
-        share = float(text) if text.isascii() and text.isdigit() else 100.0
-        return Tracing(Backend(service=service.key, port=f"{port.port}", protocol="http2"), min(share, 100.0))
-    return None
+@dataclass(frozen=True, slots=True)
+class Collectors:
+    """The collector for all requests or, without one, those that collect the mesh requests to their own namespace."""
+
+    cluster: Tracing | None = None
+    namespaces: tuple[tuple[str, Tracing], ...] = ()
+
+    def of_service(self, key: str) -> Tracing | None:
+        """The collector for mesh requests to a Service ("namespace/name")."""
+        return self.cluster or dict(self.namespaces).get(key.partition("/")[0])
+
+    def backends(self) -> list[Backend]:
+        return [tracing.collector for tracing in (self.cluster, *dict(self.namespaces).values()) if tracing is not None]
+
+
+def collectors(services: Iterable[Service], namespaces: Mapping[str, Namespace]) -> Collectors:
+    """Of several Services that collect the same traces, the first by name is used."""
+    labelled = (service for service in services if is_collector(service.metadata.labels) and service.spec.ports)
+    own: dict[str, Tracing] = {}
+    for service in sorted(labelled, key=lambda service: service.key):
+        namespace = namespaces.get(service.namespace)
+        if may_collect_all(service.namespace, namespace.metadata.labels if namespace is not None else {}):
+            return Collectors(cluster=_tracing(service))
+        if service.spec.type != "ExternalName":  # no route names it, so its egress policies would not be checked
+            own.setdefault(service.namespace, _tracing(service))
+    return Collectors(namespaces=tuple(own.items()))
+
+
+def _tracing(service: Service) -> Tracing:
+    text = service.metadata.labels[LABEL]
+    known = (port for port in service.spec.ports if port.port == PORT or port.name in ("otlp", "otlp-grpc", "grpc"))
+    port = next(known, service.spec.ports[0])
+    share = float(text) if text.isascii() and text.isdigit() else 100.0
+    return Tracing(Backend(service=service.key, port=f"{port.port}", protocol="http2"), min(share, 100.0))
 
 
 def of_requests(tracing: Tracing | None) -> http_connection_manager_pb2.HttpConnectionManager.Tracing | None:

@@ -15,9 +15,10 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from net.view import OpenPort
+from node.envoy.clusters import cluster_name
 from node.envoy.secrets import self_signed
 from steersman.types import Secret
-from steersman.types.proxy import HeaderChanges
+from steersman.types.proxy import BackendTLS, HeaderChanges, Route
 from tests.integration.envoy.conftest import Node
 from tests.patience import PATIENCE_S, until
 from tests.unit.control.ingress.asking import ingress, rule
@@ -252,3 +253,18 @@ async def test_a_host_that_envoy_refuses_harms_no_other(node: Node, session: aio
     await node.until(session, lambda status, _: status == 200, headers={"host": "more.example"})
     await node.until(session, lambda status, _: status == 200, headers={"host": "h3.example"})
     assert any("http-80/h3.example" in message for _, message in node.events)
+
+
+async def test_what_envoy_rejects_holds_back_no_other_namespace(node: Node, session: aiohttp.ClientSession) -> None:
+    """A bad route on a shared host and a bad cluster arrive together with good ones."""
+    node.service("web", await node.backend(echo))
+    node.serve(ingress(rule("/good", host="shared.example"), proxy_connect_timeout="7"))
+    hosts = node.assignments.objects["ProxyHost"]
+    [good] = hosts["http-80/shared.example"].routes
+    bad_route = replace(good, name="ingress/b/b", request_headers=HeaderChanges(set=((":path", "/other"),)))
+    bad_backend = replace(good.backends[0], tls=BackendTLS(hostname="x" * 300))
+    bad_cluster = Route(name="ingress/c/c", backends=(bad_backend,))
+    hosts["http-80/shared.example"] = replace(hosts["http-80/shared.example"], routes=(bad_route, good, bad_cluster))
+    await node.until(session, lambda status, _: status == 200, "/good", headers={"host": "shared.example"})
+    rejected = [message.partition(" and keeps")[0].removeprefix("Envoy rejected ") for _, message in node.events]
+    assert set(rejected) == {cluster_name(bad_backend), "http-80/shared.example in namespace b"}

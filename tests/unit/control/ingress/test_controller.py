@@ -127,17 +127,23 @@ async def test_an_address_of_all_proxies_takes_the_place_of_the_nodes(plane: Pla
     await comes(lambda: services(plane), [])
 
 
-async def test_a_node_is_excluded_by_its_label(plane: Plane) -> None:
+async def test_an_excluded_node_serves_nothing_and_gets_no_tls_key(plane: Plane) -> None:
+    await plane.create("Secret", "cert", stringData={"tls.crt": "a"})
     node = Node(plane)
     await make(plane, "a")
     await plane.until(lambda: node.has("ProxyHost/http-80/a.example"))
     await plane.until(lambda: node.has("ProxyPorts//ports"))
     assert not ProxyPorts.decode(node.objects["ProxyPorts//ports"]).excluded
+    await plane.until(lambda: node.has("Secret/default/cert"))
     label = {"node.kubernetes.io/exclude-from-external-load-balancers": ""}
     await plane.client.patch("v1/Node", "node-1", {"metadata": {"labels": label}})
     await plane.until(
         lambda: node.has("ProxyPorts//ports") and bool(ProxyPorts.decode(node.objects["ProxyPorts//ports"]).excluded)
     )
+    assert not node.has("Secret/default/cert")
+    assert not Node(plane).has("Secret/default/cert"), "nor does a new session of the node"
+    await plane.client.patch("v1/Node", "node-1", {"metadata": {"labels": dict.fromkeys(label)}})
+    await plane.until(lambda: node.has("Secret/default/cert"))
 
 
 async def test_what_is_not_served_is_an_event(plane: Plane) -> None:

@@ -115,3 +115,22 @@ def test_an_awaited_certificate_is_not_reported_as_missing():
     stream.snapshot = {SECRETS: {"10.0.0.1": Resource("1", BODY)}}
     response = stream.next_response()
     assert [one.name for one in response.resources] == ["10.0.0.1"]
+
+
+def test_one_bad_resource_does_not_hold_back_the_others_of_its_response():
+    answers = []
+    stream = DeltaStream(snapshot(a="1", b="1", c="1", d="1"), lambda *answer: answers.append(answer))
+    Envoy(stream).listen(refuse="c")
+    for kind in (CLUSTERS, LISTENERS):
+        verdicts = {name: reason for about, sent, reason in answers if about == kind for name in sent}
+        assert verdicts == {"a": "", "b": "", "c": "no", "d": ""}
+
+
+def test_routes_do_not_wait_for_the_endpoints_of_a_rejected_cluster():
+    stream = DeltaStream(snapshot(a="1") | {CLUSTERS: {"a": Resource("1", BODY, endpoints="a")}})
+    for kind in (CLUSTERS, LISTENERS):
+        stream.receive(pb.DeltaDiscoveryRequest(type_url=kind))
+    rejection = pb.DeltaDiscoveryRequest(type_url=CLUSTERS, response_nonce=stream.next_response().nonce)
+    rejection.error_detail.message = "no"
+    stream.receive(rejection)
+    assert stream.next_response().type_url == LISTENERS

@@ -1,0 +1,22 @@
+"""Warns when a Service is labelled as a trace collector in a namespace that may collect only its own traces."""
+
+from __future__ import annotations
+
+from control.admission.chain import DELETE, Request, View
+from steersman._shared import tracing
+from steersman.errors import ApiError
+
+
+def validate(request: Request, view: View) -> ApiError | None:
+    if request.operation == DELETE or request.subresource or not request.concerns("services"):
+        return None
+    if not tracing.is_collector(request.subject["metadata"].get("labels") or {}):
+        return None
+    namespace_labels = (view.namespace or {}).get("metadata", {}).get("labels") or {}
+    if not tracing.may_collect_all(request.namespace, namespace_labels):
+        request.warnings.append(
+            f"label {tracing.LABEL}: this Service receives only the traces of mesh requests to namespace "
+            f"{request.namespace}, and only if the cluster has no collector for all namespaces. To collect all traces, "
+            f"ask an administrator to run: steer label namespace {request.namespace} {tracing.LABEL}=true"
+        )
+    return None
