@@ -95,7 +95,7 @@
         previous=control.before-{{ now(utc=true, fmt='%Y%m%dT%H%M%SZ') }}
         [ ! -e control ] || mv control $previous
         install -d -o steersman -g steersman -m 700 control
-        # A snapshot has only the names of the cluster's images. Hard links keep their contents in both directories.
+        # A snapshot has only the names of images. Hard links keep their contents in both directories.
         [ ! -d $previous/images ] || cp --archive --link $previous/images control/images
         runuser -u steersman -- {{ steersman_home }}/current/bin/{{ (hostvars.localhost.restore_plan.stdout | from_json).run[inventory_hostname] }}
         rm state.snapshot
