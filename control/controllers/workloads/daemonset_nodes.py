@@ -38,7 +38,7 @@ class Place(Enum):
     """Whether a DaemonSet's pod should run on a node, and whether it may stay there."""
 
     WANTED = "should run a pod"
-    MAX_FAILED_NAMES = "keeps the pod that it has, and gets no new one"
+    KEPT = "keeps the pod that it has, and gets no new one"
     EXCLUDED = "must not run one"
 
 
@@ -71,7 +71,7 @@ class Placement:
         effects = {taint.effect for taint in node.spec.taints if not self._tolerates(taint)}
         if NO_EXECUTE in effects:
             return Place.EXCLUDED
-        return Place.MAX_FAILED_NAMES if NO_SCHEDULE in effects else Place.WANTED
+        return Place.KEPT if NO_SCHEDULE in effects else Place.WANTED
 
     def _tolerates(self, taint: Taint) -> bool:
         return any(tolerates(one, taint) for one in self.tolerations)
