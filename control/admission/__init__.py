@@ -26,6 +26,7 @@ from control.admission import (
     nodetaint,
     podsecurity,
     priority,
+    proxysettings,
     runtimeclass,
     serviceaccount,
     storageclass,
@@ -68,6 +69,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     podsecurity.admit,
     ingressannotations.validate,
     tracecollectors.validate,
+    proxysettings.validate,
 )
 
 
@@ -89,6 +91,7 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     defaultingressclass.admit: frozenset((("ingresses", "networking.k8s.io"),)),
     ingressannotations.validate: frozenset((("ingresses", "networking.k8s.io"),)),
     tracecollectors.validate: frozenset((("services", ""),)),
+    proxysettings.validate: frozenset((("namespaces", ""),)),
     podsecurity.admit: frozenset(
         (_PODS, ("namespaces", ""), *((plural, group) for group, plural in podsecurity.TEMPLATES))
     ),

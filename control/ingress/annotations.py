@@ -97,6 +97,7 @@ COOKIE_ATTRIBUTE: Final = Syntax(re.compile(r"[^;]+"), "a cookie attribute witho
 CIDR: Final = Syntax(re.compile(r"[0-9a-fA-F.:/]+"), "a CIDR")
 PARAMETER: Final = Syntax(re.compile(r"[-.\w]+", re.ASCII), "the name of a query parameter")
 SECRET_NAME: Final = Syntax(re.compile(r"([-a-z0-9]+/)?[a-z0-9][-.a-z0-9]{0,252}"), "the name of a Secret")
+OWN_HOST: Final = re.compile(r"(http://\$host(:80)?|https://\$host(:443)?)($|[/?])")
 SERVICE_HOST: Final = re.compile(r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.cluster\.local)?\.?")
 HASH_VARIABLES: Final = {
     "$binary_remote_addr": HashBy(kind="address"),
@@ -374,10 +375,10 @@ def _external_auth(read: Annotations) -> ExternalAuth | None:
     forward = read.words("auth-response-headers", TOKEN, refuse=True)  # or clients could set these headers themselves
     if not url:
         return None
-    own = "://$host" in url  # of the host that was asked for: the proxy asks itself
-    parts = _split_url(url.replace("$host", "127.0.0.1")) or urlsplit("")
+    own = OWN_HOST.match(url) is not None  # the host that was asked for: the proxy asks itself
+    parts = _split_url(url.replace("$host", "127.0.0.1", 1) if own else url) or urlsplit("")
     path = parts.path + (f"?{parts.query}" if parts.query else "")
-    if parts.scheme not in ("http", "https") or not parts.hostname or "$" in path:
+    if parts.scheme not in ("http", "https") or not parts.hostname or "$" in parts.hostname + path:
         read.invalid("auth-url", "not an http or https URL without nginx variables", refuse=True)
         return None
     if not HOST.pattern.fullmatch(parts.hostname):

@@ -1,25 +1,30 @@
 """The controller for Ingresses and Gateways. It runs in the leader, watches those objects, sends the proxy
 configuration to the nodes, and writes the objects' status.
 
-Each object is translated when it changes; then all translations are joined, and of the documents those that differ are
-sent. Until all objects are known nothing is sent, and proxies go on with what they have.
+Each object is translated when it changes; then conflicts between namespaces are decided, all translations are
+joined, and of the documents those that differ are sent.
+Until all objects are known nothing is sent, and proxies go on with what they have.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from control.events import EventRecorder, reference
-from control.ingress import ingresses, proxyservice, rules
+from control.ingress import assembly, ingresses, proxyservice, reports, rules
 from control.ingress.gateway.statuses import Status
-from control.ingress.gateway.translation import GatewayInputs, Outcome, Translator
+from control.ingress.gateway.translation import GatewayInputs, Outcome, Refusal, Translator
 from control.ingress.gatewayobjects import GatewayObjects, Lookup
 from control.ingress.ingressclass import served
-from control.ingress.ports import merged
-from control.sessions.documents import NodeDocument
+from control.ingress.ledger import Ledger, LedgerStore
+from control.ingress.ownership import Ownership, reservations
+from control.ingress.reach import Network, Reach
+from control.sessions.documents import NetworkPolicyDocument, NodeDocument, PodDocument
 from control.sessions.earliest_timer import EarliestTimer
 from control.sessions.feed import NO_PROXY, Feeds
 from control.sessions.follower import Sleep
@@ -29,9 +34,11 @@ from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError, Stalle
 from steersman import ApiError, AsyncClient, Cache
 from steersman._shared import mesh
 from steersman._shared.cancellation import is_cancelled
+from steersman._shared.networkpolicies import ParsedNetworkPolicy
 from steersman.clock import Clock, rfc3339
 from steersman.types import ObjectMeta
 from steersman.types.ingress import Ingress, IngressClass
+from steersman.types.networking import PodPeer
 from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from steersman.v1 import objects_pb2 as pb
 
@@ -82,10 +89,15 @@ class IngressController:
         self._hosts: dict[str, tuple[Route, ...]] = {}
         self._ports: tuple[Port, ...] | None = None
         self._excluded: tuple[str, ...] = ()
-        self._problems: dict[str, tuple[str, ...]] = {}  # as last reported, by uid
+        self._reported: set[tuple[str, str]] = set()  # uid and message
+        self._ledger_store = LedgerStore(self._client)
+        self._ledger: Ledger | None = None  # with the seniority of all claims, of which only a part is stored
+        self._refusals: dict[tuple[str, str], Refusal] = {}
+        self._watched_namespaces: set[str] = set()  # whose pods decide whether a backend may be reached
         for cache in (self._ingresses, self._classes):
             cache.subscribe(lambda _old, _new: self._changed.set())
         feeds.nodes.subscribe(self._node_changed)
+        feeds.pods.subscribe(self._pod_changed)
         feeds.on_change(self._may_matter)
 
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
@@ -94,9 +106,14 @@ class IngressController:
         if before != after:
             self._nodes_changed.at(asyncio.get_running_loop().time() + len(self._feeds.nodes) * NODE_PAUSE_S)
 
+    def _pod_changed(self, old: PodDocument | None, new: PodDocument | None) -> None:
+        pod = new or old
+        if pod is not None and pod.namespace in self._watched_namespaces and (old and old.peer) != (new and new.peer):
+            self._changed.set()
+
     def _may_matter(self, kind: str, key: str | None) -> None:
-        """A Service, Secret, ConfigMap or Namespace changed."""
-        if key is None or kind == "Namespace" or (kind, key) in self._look.looked_up:
+        """A Service, Secret, ConfigMap, Namespace or NetworkPolicy changed."""
+        if key is None or kind in ("Namespace", "NetworkPolicy") or (kind, key) in self._look.looked_up:
             self._changed.set()
 
     async def run(self) -> None:
@@ -107,17 +124,52 @@ class IngressController:
             await self._ingresses.synced()
             await self._classes.synced()
             await self._gateways.looked.wait()
+            await self._feeds.synced()
+            self._ledger = self._ledger or await self._ledger_store.load()
             while True:
                 self._changed.clear()
-                addresses = self._addresses()
-                found = self._translate()
-                outcome = self._translate_gateways(addresses, found)
-                self._publish(found, outcome)
-                self._record_problems(found)
-                await self._keep_service()
-                await self._write([*self._address_writes(found, addresses), *map(self._status_write, outcome.statuses)])
+                await self._update()
                 await self._changed.wait()
                 await self._sleep(DEBOUNCE_S)
+
+    async def _update(self) -> None:
+        """Decide what is served, send it to the nodes, and report it on the objects."""
+        addresses, previous = self._addresses(), self._ledger
+        translated = self._translate()
+        gateways = self._translate_gateways(addresses, translated)
+        claims = [*(claim for _, ingress in translated for claim in ingress.claims), *gateways.claims]
+        reserved = reservations(self._feeds.documents("Namespace"))
+        ownership = Ownership(claims, reserved, None if previous is None else previous.seniority)
+        refusals = reports.refusals(claims, ownership)
+        statuses = gateways.statuses
+        if refusals != self._refusals:  # the statuses were made with the previous ones
+            self._refusals = refusals
+            statuses = self._translate_gateways(addresses, translated).statuses
+        tables, ports = assembly.join([ingress for _, ingress in translated], gateways, ownership)
+        reach = Reach(self._network(), None if previous is None else previous.legacy_backends)
+        tables = {name: [reach.rule(rule) for rule in members] for name, members in tables.items()}
+        ports = reach.ports(ports, claims)
+        self._publish(tables, ports, assembly.hosts(tables, ownership, reserved))
+        self._record(reports.warnings(translated, gateways, ownership, reach))
+        self._ledger = Ledger(ownership.seniority, gateways.port_users, frozenset(reach.legacy))
+        if claims or ports or self._ledger_store.exists:
+            await self._ledger_store.save(replace(self._ledger, seniority=ownership.contested_seniority()))
+        await self._keep_service()
+        await self._write([*self._address_writes(translated, addresses), *map(self._status_write, statuses)])
+
+    def _network(self) -> Network:
+        policies: dict[str, list[ParsedNetworkPolicy]] = {}
+        for policy in self._feeds.documents("NetworkPolicy"):
+            assert isinstance(policy, NetworkPolicyDocument)
+            policies.setdefault(policy.namespace, []).append(policy.policy)
+        self._watched_namespaces.clear()
+
+        def pods(namespace: str) -> list[PodPeer]:
+            self._watched_namespaces.add(namespace)
+            return [pod.peer for pod in self._feeds.pods.list(namespace) if pod.peer is not None]
+
+        namespaces = {namespace.name: namespace.metadata for namespace in self._feeds.documents("Namespace")}
+        return Network(self._look, namespaces, policies, pods)
 
     def _addresses(self) -> tuple[str, ...]:
         """Where all proxies are reached: at their Service's address, or at the nodes'."""
@@ -165,9 +217,14 @@ class IngressController:
         objects = self._gateways.all()
         if not any(objects.values()):
             return Outcome()
-        claims = {("TCP", ingresses.HTTP_PORT): "http", ("TCP", ingresses.HTTPS_PORT): "tls"} if found else {}
+        port_users = self._ledger.ports if self._ledger is not None else {}
+        claims = {
+            ("TCP", number): carries
+            for number, carries in ingresses.PORTS.items()
+            if found and port_users.get(f"TCP/{number}", carries) == carries
+        }
         labels = {one.key: one.metadata.labels for one in self._feeds.documents("Namespace")}
-        world = GatewayInputs(objects, self._look, labels, addresses, claims)
+        world = GatewayInputs(objects, self._look, labels, addresses, claims, port_users, self._refusals)
         try:
             self._outcome = WATCHDOG.call(None, self._translator.translate, world, rfc3339(self._clock.now()))
         except Exception:
@@ -175,15 +232,8 @@ class IngressController:
             self._outcome.statuses = []
         return self._outcome
 
-    def _publish(self, found: TranslatedIngresses, outcome: Outcome) -> None:
+    def _publish(self, tables: Tables, ports: tuple[Port, ...], hosts: dict[str, tuple[Route, ...]]) -> None:
         """Send the nodes what differs from what they were sent before."""
-        tables, own_ports = ingresses.join([one for _, one in found])
-        for name, more in outcome.tables.items():
-            tables[name] = [*tables.get(name, ()), *more]
-        ports = merged([*own_ports, *outcome.ports])
-        hosts = {
-            f"{table}/{domain}": routes for table in tables for domain, routes in rules.table(tables[table]).items()
-        }
         mesh_tables = {name: members for name, members in tables.items() if mesh.is_table(name)}
         self._feeds.need_for_proxies(_named(ports, tables), _named((), mesh_tables))
         documents = self._feeds.published[ProxyHostDocument.KIND]
@@ -203,22 +253,23 @@ class IngressController:
 
     # --- events and statuses ---
 
-    def _record_problems(self, found: TranslatedIngresses) -> None:
-        """Events about what is not served, once for each change of it."""
-        problems: dict[str, tuple[str, ...]] = {}
-        for ingress, one in found:
-            reported = set(self._problems.get(ingress.uid, ()))
-            for problem in one.problems:
-                if problem not in reported:
-                    self._events.record(reference(ingress), "Warning", "NotServed", problem)
-            problems[ingress.uid] = one.problems
-        self._problems = problems
+    def _record(self, warnings: Iterable[reports.Report]) -> None:
+        """Record an event for each warning that is new."""
+        reported = set()
+        for obj, reason, message in warnings:
+            if (obj.uid, message) not in self._reported:
+                self._events.record(reference(obj), "Warning", reason, message)
+            reported.add((obj.uid, message))
+        self._reported = reported
 
-    def _address_writes(self, found: TranslatedIngresses, addresses: Iterable[str]) -> Iterator[pb.PatchRequest]:
-        wanted = [{"ip": address} for address in addresses]
-        status = {"status": {"loadBalancer": {"ingress": wanted}}}
+    def _address_writes(self, found: TranslatedIngresses, addresses: Sequence[str]) -> Iterator[pb.PatchRequest]:
+        """An Ingress of which nothing is served has no address."""
+        served_at = [{"ip": address} for address in addresses]
         for ingress, _ in found:
+            refusal = self._refusals.get((ingress.KIND, ingress.key))
+            wanted = [] if refusal is not None and refusal.whole else served_at
             if [{"ip": one.ip} for one in ingress.status.load_balancer.ingress] != wanted:
+                status = {"status": {"loadBalancer": {"ingress": wanted}}}
                 yield self._client.patch_request(Ingress, ingress.name, status, ingress.namespace, subresource="status")
 
     def _status_write(self, status: Status) -> pb.PatchRequest:

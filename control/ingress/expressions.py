@@ -6,12 +6,14 @@ and again for every proxy: `\pL{200}` is 240,000 instructions of RE2, and a typi
 
 from __future__ import annotations
 
+import os.path
 from functools import lru_cache
 from typing import Final
 
 MEMORY_LIMIT: Final = 256 << 10  # bytes that RE2 may use for one expression, which allows about 14,000 instructions
 REFUSED_SIZE: Final = 20_000  # instructions that an expression over that limit counts as
 OBJECT_LIMIT: Final = 200_000  # instructions of all expressions of one object: about 0.15 s to compile
+PREFIX_LIMIT: Final = 200  # bytes of a path that are compared with other namespaces' paths
 
 TOO_LARGE: Final = r"the regular expression is too large: avoid counted repetitions of large classes, such as \pL{200}"
 TOO_MANY: Final = f"the regular expressions compile to more than {OBJECT_LIMIT} instructions together: split the object"
@@ -32,10 +34,21 @@ class Expressions:
         return problem or (TOO_MANY if self._left < 0 else "")
 
 
+def literal_prefix(pattern: str) -> str:
+    """The text with which every match of an expression begins; "": it is not known."""
+    import re2  # type: ignore[import-untyped] # noqa: PLC0415 - in C++, and few use expressions
+
+    try:
+        lowest, highest = re2.compile(pattern).possiblematchrange(PREFIX_LIMIT)
+    except re2.error:
+        return ""
+    return bytes(os.path.commonprefix([lowest, highest])).decode(errors="ignore")  # noqa: RUF071 - by characters
+
+
 @lru_cache(4096)
 def _compile(pattern: str) -> tuple[int, str]:
     """An expression's size, and what is wrong with it."""
-    import re2  # type: ignore[import-untyped] # noqa: PLC0415 - in C++, and few use expressions
+    import re2  # noqa: PLC0415 - as above
 
     options = re2.Options()
     options.log_errors = False

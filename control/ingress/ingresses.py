@@ -20,6 +20,7 @@ from typing import Final
 from msgspec.structs import replace as changed
 
 from control.ingress.annotations import Canary, Settings, settings_of
+from control.ingress.claims import CANARY, CERTIFICATE, PASSTHROUGH, ROUTE, Claim, Source
 from control.ingress.expressions import TOO_LARGE, TOO_MANY, Expressions
 from control.ingress.rules import (
     ALL,
@@ -27,6 +28,7 @@ from control.ingress.rules import (
     FIRST,
     HEADERS,
     LAST,
+    TIE_BREAKERS,
     USUAL,
     Rule,
     covering,
@@ -47,6 +49,7 @@ from steersman.types.proxy import (
 
 HTTP, HTTPS = "http-80", "https-443"  # the tables of the two ports
 HTTP_PORT, HTTPS_PORT = 80, 443
+PORTS: Final = {HTTP_PORT: "http", HTTPS_PORT: "tls"}  # what they carry
 ROUTE_LIMIT: Final = 20_000  # of one Ingress
 CHALLENGES: Final = "/.well-known/acme-challenge"  # a certificate's issuer asks here, before there is one
 PLAIN, UNNAMED = "plain", "unnamed"  # chains: without TLS; of clients that name no server, or one without a certificate
@@ -71,6 +74,7 @@ class TranslatedIngress:
         certificates: domain and Secret ("namespace/name", or "" for the proxy's own certificate).
         passed: domains whose TLS connections go to the backend as they are.
         problems: what of it is not served, and why.
+        claims: for all of its routes, certificates and passed domains.
     """
 
     routes: tuple[IngressRoute, ...]
@@ -78,6 +82,7 @@ class TranslatedIngress:
     passed: tuple[tuple[str, Backend], ...]
     canary: Canary | None
     problems: tuple[str, ...]
+    claims: tuple[Claim, ...] = ()
 
 
 def translate(ingress: Ingress) -> TranslatedIngress:
@@ -99,7 +104,13 @@ def translate(ingress: Ingress) -> TranslatedIngress:
     if settings.ssl_passthrough:
         first = {one.rule.domain: one.rule.route.backends for one in reversed(routes)}
         passed = tuple((domain, backends[0]) for domain, backends in first.items() if domain != ALL and backends)
-    return TranslatedIngress(routes, certificates, passed, settings.canary, tuple(dict.fromkeys(problems)))
+    source = Source(ingress)
+    claims = (
+        *(route.rule.claim for route in routes if route.rule.claim is not None),
+        *(Claim(source, CERTIFICATE, (HTTPS,), entry[0], entry) for entry in certificates),
+        *(Claim(source, PASSTHROUGH, (HTTPS,), entry[0], entry) for entry in passed),
+    )
+    return TranslatedIngress(routes, certificates, passed, settings.canary, tuple(dict.fromkeys(problems)), claims)
 
 
 def size_problem(ingress: Ingress, settings: Settings) -> str:
@@ -157,18 +168,23 @@ class _RouteTables:
     def __init__(self, ingress: Ingress, settings: Settings) -> None:
         self._created, self._key = ingress.metadata.creation_timestamp, ingress.key
         self._settings = settings
+        self._source = Source(ingress)
         self._count = 0
 
     def __call__(self, domain: str, route: Route, tier: int = USUAL, *, length: int | None = None) -> IngressRoute:
         place = rank(route.match, self._created, self._key, self._count, tier, length)
         self._count += 1
+        kind = ROUTE if self._settings.canary is None else CANARY
+        claim = Claim(self._source, kind, (HTTP, HTTPS), domain, match=route.match, precedence=place[:TIE_BREAKERS])
         if domain.startswith("*."):  # Envoy's wildcards stand for any number of labels, an Ingress' for one
             label = TextMatch(name=":authority", value=rf"[^.]+{re.escape(domain[1:])}(:\d+)?", kind="regex")
             route = changed(route, match=changed(route.match, headers=(*route.match.headers, label)))
         plain = not self._settings.ssl_redirect or route.match.path.value.startswith(CHALLENGES)
         secure = Redirect(scheme="https", code=308)
         upgraded = route if plain else Route(name=route.name, match=route.match, redirect=secure)
-        return IngressRoute(Rule(domain, route, place), upgraded, self._settings.force_ssl_redirect)
+        return IngressRoute(
+            Rule(domain, route, place, self._source.obj, claim), upgraded, self._settings.force_ssl_redirect
+        )
 
 
 def _other_name(host: str) -> str:
@@ -305,6 +321,6 @@ def _with_header(one: IngressRoute, route: Route, header: TextMatch, urgency: in
     """A route for the requests with a header, before those of lower precedence."""
     match = changed(route.match, headers=(*route.match.headers, header))
     place = (*one.rule.rank[:HEADERS], int(one.rule.rank[HEADERS]) - urgency, *one.rule.rank[HEADERS + 1 :])
-    rule = Rule(one.rule.domain, changed(route, match=match), place)
+    rule = replace(one.rule, route=changed(route, match=match), rank=place)
     upgraded = rule.route if one.upgraded is one.rule.route else changed(one.upgraded, match=match)
     return IngressRoute(rule, upgraded, one.forced)

@@ -9,27 +9,40 @@ Whatever comes after a route that matches everything is left out.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from typing import Final
 
+from control.ingress.claims import Claim
+from steersman.types import KubeObject
 from steersman.types.proxy import Backend, RequestMatch, Route
 
 ALL: Final = "*"
 EVERYTHING: Final = RequestMatch()
 FIRST, USUAL, LAST = 0, 1, 2  # tiers: what must come first, ordinary rules, default backends
 HEADERS: Final = 4  # where a rank has the number of headers
+TIE_BREAKERS: Final = 6  # where a rank has the object's age and name, and the rule's place in the object
 
 Rank = tuple[int | str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A route for a domain ("a.example", "*.example", "*"), and its place among the domain's others."""
+    """A route for a domain ("a.example", "*.example", "*"), and its place among the domain's others.
+
+    Attributes:
+        owner: the object that it comes from.
+        claim: what it asks of a host that namespaces share. A rule of the mesh has no claim.
+    """
 
     domain: str
     route: Route
     rank: Rank
+    owner: KubeObject | None = field(default=None, compare=False)
+    claim: Claim | None = field(default=None, compare=False)
+
+
+Inherits = Callable[[str, Rule], bool]  # whether a domain's requests go on to a rule of a domain that covers it
 
 
 def rank(match: RequestMatch, created: str, key: str, index: int, tier: int = USUAL, length: int | None = None) -> Rank:
@@ -67,22 +80,26 @@ def covering(domain: str) -> Iterator[str]:
         yield ALL
 
 
-def table(rules: Iterable[Rule]) -> dict[str, tuple[Route, ...]]:
-    """The routes of each domain, in the order in which they are tried."""
-    own: dict[str, list[Rule]] = {}
+def table(
+    rules: Iterable[Rule], inherits: Inherits = lambda _domain, _rule: True, reserved: Iterable[str] = ()
+) -> dict[str, tuple[Route, ...]]:
+    """The routes of each domain, and of the `reserved` ones, in the order in which they are tried."""
+    own: dict[str, list[Rule]] = {domain: [] for domain in reserved}
     for rule in rules:
         own.setdefault(rule.domain, []).append(rule)
     for held in own.values():
         if len(held) > 1:
             held.sort(key=lambda rule: rule.rank)
-    return {domain: tuple(_routes_in_order(domain, own)) for domain in own}
+    return {domain: tuple(_routes_in_order(domain, own, inherits)) for domain in own}
 
 
-def _routes_in_order(domain: str, own: Mapping[str, list[Rule]]) -> Iterator[Route]:
+def _routes_in_order(domain: str, own: Mapping[str, list[Rule]], inherits: Inherits) -> Iterator[Route]:
     """A domain's routes: default backends after the rules of all that cover it."""
     last: list[Rule] = []
     for name in covering(domain):
         for rule in own.get(name, ()):
+            if name != domain and not inherits(domain, rule):
+                continue
             if rule.rank[0] == LAST:
                 last.append(rule)
                 continue

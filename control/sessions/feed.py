@@ -208,7 +208,7 @@ class Feeds:
         return self._caches[kind].list()
 
     def on_change(self, changed: Changed) -> None:
-        """Call `changed(kind, key)` when a Service, Namespace, ConfigMap or Secret changes.
+        """Call `changed(kind, key)` when a Service, Namespace, NetworkPolicy, ConfigMap or Secret changes.
 
         A key of None means that any object of the kind may have changed.
         """
@@ -219,7 +219,7 @@ class Feeds:
             assert obj is not None
             changed(obj.KIND, obj.key)
 
-        for kind in ("Namespace", "Service"):
+        for kind in ("Namespace", "Service", "NetworkPolicy"):
             self._caches[kind].subscribe(notify)
 
     def need_for_proxies(self, edge: Iterable[Mark], mesh: Iterable[Mark]) -> None:

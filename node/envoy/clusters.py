@@ -48,6 +48,8 @@ def plain_of(backend: Backend) -> Backend:
         connect_timeout=backend.connect_timeout,
         sticky=backend.sticky,
         near=backend.near,
+        origin=backend.origin,
+        egress=backend.egress,
     )
 
 
@@ -59,7 +61,26 @@ def port_of(service: Service | None, port: str) -> ServicePort | None:
 
 def endpoints_name(backend: Backend) -> str:
     """The name of the resource that lists a cluster's endpoints."""
-    return f"{backend.service}:{backend.port}" + ("/near" if backend.near else "")
+    target = Backend(
+        service=backend.service,
+        port=backend.port,
+        address=backend.address,
+        origin=backend.origin,
+        egress=backend.egress,
+    )
+    return cluster_name(target) + ("/near" if backend.near else "")
+
+
+def external_target(backend: Backend, service: Service | None) -> tuple[str, int] | None:
+    """The host and port of an address or an ExternalName. None: the backend has the endpoints of a Service."""
+    if backend.address:
+        host, _, number = backend.address.rpartition(":")
+        return host.strip("[]"), int(number)
+    if service is None or service.spec.type != "ExternalName":
+        return None
+    if (port := port_of(service, backend.port)) is not None:
+        return service.spec.external_name, port.port
+    return (service.spec.external_name, int(backend.port)) if backend.port.isdigit() else None
 
 
 def cluster(backend: Backend, service: Service | None) -> cluster_pb2.Cluster:
@@ -80,17 +101,9 @@ def cluster(backend: Backend, service: Service | None) -> cluster_pb2.Cluster:
         },
         transport_socket=_tls(tls, backend, two=two) if tls is not None else None,
     )
-    elsewhere = backend.address
-    if service is not None and service.spec.type == "ExternalName":
-        elsewhere = f"{service.spec.external_name}:{port.port if port is not None else backend.port}"
-    if elsewhere:
-        host, _, number = elsewhere.rpartition(":")
-        made.type, made.dns_lookup_family = cluster_pb2.Cluster.STRICT_DNS, cluster_pb2.Cluster.V4_PREFERRED
-        made.load_assignment.CopyFrom(assignment(made.name, [(host.strip("[]"), int(number))]))
-    else:
-        made.type = cluster_pb2.Cluster.EDS
-        made.eds_cluster_config.eds_config.CopyFrom(from_agent())
-        made.eds_cluster_config.service_name = endpoints_name(backend)
+    made.type = cluster_pb2.Cluster.EDS
+    made.eds_cluster_config.eds_config.CopyFrom(from_agent())
+    made.eds_cluster_config.service_name = endpoints_name(backend)
     return made
 
 

@@ -36,6 +36,7 @@ class Inputs:
         slices: the EndpointSlices of a Service, by its key.
         member: this node in the mesh; None: it takes no part.
         traces: the collectors that receive request traces.
+        resolve: the allowed addresses for a backend's host and port.
     """
 
     ports: ProxyPorts
@@ -46,6 +47,7 @@ class Inputs:
     config_maps: Mapping[str, ConfigMap] = field(default_factory=dict)
     member: Member | None = None
     traces: Collectors = field(default_factory=Collectors)
+    resolve: Callable[[Backend, str, int], Iterable[str]] = lambda _backend, _host, _port: ()
 
 
 class Memo:
@@ -224,10 +226,11 @@ class Configuration:
 
     def _endpoints(self, backends: Iterable[Backend], inputs: Inputs) -> Iterator[tuple[str, Resource | None]]:
         member = inputs.member
-        for name, one in {clusters.endpoints_name(one): one for one in backends if one.service}.items():
+        for name, one in {clusters.endpoints_name(one): one for one in backends}.items():
             service, pieces = inputs.services.get(one.service), tuple(inputs.slices(one.service))
-            if service is not None and service.spec.type == "ExternalName":
-                continue  # Envoy asks DNS
+            if (target := clusters.external_target(one, service)) is not None:
+                yield name, self._external_endpoints(name, inputs.resolve(one, *target), target[1])
+                continue
             secured = member.secured if member is not None and one.service in member.modes else NO_RANGES
 
             def make(
@@ -245,6 +248,10 @@ class Configuration:
                 return resource(clusters.assignment(name, found, secured))
 
             yield name, self._memo.get(("endpoints", name), (service, secured, *pieces), make)
+
+    def _external_endpoints(self, name: str, addresses: Iterable[str], port: int) -> Resource | None:
+        places = [(address, port) for address in addresses]
+        return self._memo.get(("external", name, *places), (), lambda: resource(clusters.assignment(name, places)))
 
     def _listener(self, port: Port, traces: Tracing | None) -> Resource | None:
         return self._memo.get(

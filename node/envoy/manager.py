@@ -85,7 +85,7 @@ class EnvoyManager:
 
     def changed(self, difference: Difference) -> None:
         """Look again if this may matter to the proxy."""
-        if difference.proxy or difference.network or difference.secrets or difference.config_maps:
+        if difference.proxy or difference.pods or difference.network or difference.secrets or difference.config_maps:
             self._outdated.set()
 
     def outdated(self) -> None:
@@ -126,15 +126,16 @@ class EnvoyManager:
             self._assignments,
             self._ports,
             self._clock,
-            self._refused,
+            self._report_problem,
             self.outdated,
             self.member,
             self._joined,
         )
-        await serving.start()
-        look = asyncio.create_task(self._supervise(), name="envoy")
-        follow = asyncio.create_task(self._follow_listeners(), name="envoy-ports")
+        tasks: list[asyncio.Task[None]] = []
         try:
+            await serving.start()
+            tasks.append(asyncio.create_task(self._supervise(), name="envoy"))
+            tasks.append(asyncio.create_task(self._follow_listeners(), name="envoy-ports"))
             while (proxy_ports := self._ports()) is None or proxy_ports.ports or self.member() is not None:
                 self._outdated.clear()
                 serving.publish()
@@ -142,8 +143,8 @@ class EnvoyManager:
                 await self._outdated.wait()
                 await self._sleep(BATCH_WINDOW_S)
         finally:
-            look.cancel()
-            follow.cancel()
+            for task in tasks:
+                task.cancel()
             await serving.stop()
 
     async def _supervise(self) -> None:
@@ -199,9 +200,6 @@ class EnvoyManager:
             else:
                 self._mark.unlink(missing_ok=True)
             self.on_mesh()
-
-    def _refused(self, names: str, reason: str) -> None:
-        self._report_problem("ProxyRefused", f"Envoy rejected {names} and keeps the previous configuration: {reason}")
 
     def _report_problem(self, reason: str, message: str) -> None:
         if message != self._problem:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -12,17 +13,21 @@ from net.view import NetworkView
 from node.envoy import mesh, tracing
 from node.envoy.basicauth import BasicAuthServer
 from node.envoy.configuration import Configuration, Inputs
+from node.envoy.destinations import Destinations, origin_of
 from node.envoy.mesh import Member
+from node.envoy.resolver import Resolver
 from node.envoy.resources import LISTENERS, ROUTES, Snapshot
 from node.envoy.secrets import Pair, self_signed
 from node.envoy.server import DiscoveryServer
 from node.state.assignments import Assignments
+from steersman._shared.destinations import remedy
 from steersman._shared.files import write_atomically
 from steersman.clock import Clock
-from steersman.types.proxy import ProxyHost, ProxyPorts
+from steersman.types.proxy import Backend, ProxyHost, ProxyPorts
 
 SOCKET: Final = "agent.sock"
 REJECTED_RETRY_S: Final = 10.0  # until a rejected listener is offered once more: its port may be free by then
+RESOLVE_TIMEOUT_S: Final = 5.0  # how long a new agent waits for DNS, while Envoy keeps the addresses that it has
 IPV6: Final = Path("/proc/net/if_inet6")
 
 
@@ -32,7 +37,7 @@ class ConfigurationServer:
     Args:
         ports: returns the ports and hosts that this node serves.
         member: this node in the mesh.
-        refused: is called with what Envoy refuses, and why.
+        report: is called with the reason and message of a problem.
         outdated: is called when Envoy needs a new snapshot.
         joined: is called when Envoy starts or stops serving the mesh.
     """
@@ -43,7 +48,7 @@ class ConfigurationServer:
         assignments: Assignments,
         ports: Callable[[], ProxyPorts | None],
         clock: Clock,
-        refused: Callable[[str, str], None],
+        report: Callable[[str, str], None],
         outdated: Callable[[], None],
         member: Callable[[], Member | None] = lambda: None,
         joined: Callable[[bool], None] = lambda _joined: None,
@@ -56,24 +61,42 @@ class ConfigurationServer:
         self._passwords = BasicAuthServer(assignments.secrets.get)
         self._folder = folder
         self._assignments = assignments
-        self._refused = refused
+        self._report = report
+        self._resolver = Resolver(outdated)
+        self._forbidden: set[str] = set()  # the messages about addresses that the last snapshot left out
         self._outdated = outdated
         self._slices = EndpointSliceCache()
         listen = "::" if IPV6.exists() and IPV6.read_text() else "0.0.0.0"
-        self._configuration = Configuration(_own(folder, clock), folder, refused, listen)
+        self._configuration = Configuration(_own(folder, clock), folder, self._rejected, listen)
 
     async def start(self) -> None:
         """Start the servers. Raises OSError, RuntimeError."""
         await self._passwords.start(self._folder)
+        self._snapshot()  # starts resolving the names
+        await self._resolver.wait(RESOLVE_TIMEOUT_S)
         await self.server.start(self._folder / SOCKET, self._snapshot())
 
     async def stop(self) -> None:
+        self._resolver.close()
         await self.server.stop()
         await self._passwords.stop()
 
     def publish(self) -> None:
         """Send Envoy the current configuration."""
         self.server.publish(self._snapshot())
+
+    def _rejected(self, names: str, reason: str) -> None:
+        self._report("ProxyRefused", f"Envoy rejected {names} and keeps the previous configuration: {reason}")
+
+    def _allowed_addresses(self, destinations: Destinations, backend: Backend, host: str, port: int) -> Iterator[str]:
+        origin = origin_of(backend)
+        for address in self._resolver.addresses(origin, host) or ():
+            if why := destinations.refusal(backend, address, port):
+                self._forbidden.add(
+                    f"a route of namespace {origin} cannot reach {host}:{port}: {address} is {why}. {remedy(origin)}"
+                )
+            else:
+                yield address
 
     def _answered(self, kind: str, sent: Mapping[str, str], reason: str) -> None:
         """Envoy took what it was sent, or refused it."""
@@ -89,7 +112,7 @@ class ConfigurationServer:
             if taken and len(self._listening) == 2:
                 self._joined(True)
         if reason:
-            self._refused(", ".join(sent), reason)
+            self._rejected(", ".join(sent), reason)
         if reason and kind == LISTENERS:
             asyncio.get_running_loop().call_later(REJECTED_RETRY_S, self.server.offer_again, kind, tuple(sent))
 
@@ -100,7 +123,8 @@ class ConfigurationServer:
         if member is None and self._listening:
             self._listening = set()
             self._joined(False)
-        return self._configuration.snapshot(
+        reported, self._forbidden = self._forbidden, set()
+        snapshot = self._configuration.snapshot(
             Inputs(
                 ports=self._ports() or ProxyPorts(),
                 hosts=objects[ProxyHost.KIND],
@@ -110,8 +134,13 @@ class ConfigurationServer:
                 config_maps=objects["ConfigMap"],
                 member=member,
                 traces=tracing.collectors(objects["Service"].values(), objects["Namespace"]),
+                resolve=partial(self._allowed_addresses, Destinations(objects)),
             )
         )
+        self._resolver.forget()
+        for message in sorted(self._forbidden - reported):
+            self._report("BackendRefused", message)
+        return snapshot
 
 
 def _own(folder: Path, clock: Clock) -> Pair:

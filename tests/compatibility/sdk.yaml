@@ -485,6 +485,7 @@ steersman.mesh.USUAL_EJECT_AFTER: value
 steersman.mesh.carries_http: (port)
 steersman.mesh.count: '(service, annotation, default)'
 steersman.mesh.identity: '(domain, namespace, account)'
+steersman.mesh.is_table: (name)
 steersman.mesh.mode: '(service, labels)'
 steersman.mesh.table: '(service, port)'
 steersman.networkpolicies: module
@@ -1113,7 +1114,8 @@ steersman.types.policy.PodDisruptionBudget.KIND: value
 steersman.types.policy.PodDisruptionBudget.PLURAL: value
 steersman.types.policy.View: steersman.types.meta.View
 steersman.types.proxy: module
-steersman.types.proxy.Backend: 'class View (service='''', port='''', address='''', weight=1, protocol='''', tls=None, connect_timeout=5.0, sticky=False, request_headers=None, response_headers=None, near=False)'
+steersman.types.proxy.AddressBlock: 'class View (cidr, excepted=())'
+steersman.types.proxy.Backend: 'class View (service='''', port='''', address='''', weight=1, protocol='''', tls=None, connect_timeout=5.0, sticky=False, request_headers=None, response_headers=None, near=False, origin='''', egress=None)'
 steersman.types.proxy.BackendTLS: 'class View (hostname='''', verified=False, authorities=(), names=(), certificate='''')'
 steersman.types.proxy.BasicAuth: 'class View (secret, realm='''', by_user=False)'
 steersman.types.proxy.Chain: 'class View (name, server_names=(), tls=False, certificates=(), table='''', backends=())'

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from control.ingress.claims import Source
 from control.ingress.gateway.conditions import condition
 from control.ingress.gateway.references import Problem, References
 from control.ingress.gateway.views import GROUP, Condition, Gateway, Listener, ListenerSet, RouteNamespaces
@@ -29,8 +30,8 @@ PORT_PROTOCOLS: Final = {
     "TCP": "tcp",
     "UDP": "udp",
 }  # what a port is then for
-# Ports that the cluster itself needs on its hosts: SSH, DNS, the control plane's, the agent's.
-RESERVED: Final = frozenset((22, 53, 6443, 7443, 7444, 7445, 8472, 9100, 10250))
+# Ports that the cluster itself needs on its hosts: SSH, DNS, the control plane's, the agent's, the mesh's.
+RESERVED: Final = frozenset((22, 53, 6443, 7443, 7444, 7445, 8472, 9100, 10250, 15001, 15006))
 
 Claims = dict[tuple[str, int], str]  # transport and port -> what it carries
 Labels = Mapping[str, Mapping[str, str]]  # of namespaces
@@ -60,6 +61,20 @@ class ListenerState:
     @property
     def transport(self) -> str:
         return "UDP" if self.listener.protocol == "UDP" else "TCP"
+
+    @property
+    def port_name(self) -> str:
+        return f"{self.transport}/{self.listener.port}"
+
+    @property
+    def port_user(self) -> str:
+        """Who can share the port: all who use it for "http" or "tls", or else one namespace."""
+        carries = PORT_PROTOCOLS.get(self.listener.protocol, "")
+        return carries if carries in ("http", "tls") else f"{carries}/{self.owner.namespace}"
+
+    @property
+    def source(self) -> Source:
+        return Source(self.owner, frozenset((self.gateway.namespace, self.owner.namespace)))
 
     @property
     def terminates(self) -> bool:
@@ -107,10 +122,8 @@ def _resolved(problem: Problem | None) -> Condition:
     return condition("ResolvedRefs", False, problem.reason, problem.message)
 
 
-def examine(
-    gateway: Gateway, sets: Iterable[ListenerSet], references: References, claims: Claims
-) -> list[ListenerState]:
-    """The listeners of a Gateway and of its ListenerSets. What they need of the ports is added to `claims`."""
+def examine(gateway: Gateway, sets: Iterable[ListenerSet], references: References) -> list[ListenerState]:
+    """The listeners of a Gateway and of its ListenerSets."""
     everybody: list[Gateway | ListenerSet] = [gateway, *sets]
     entries = [ListenerState(owner, gateway, one) for owner in everybody for one in owner.spec.listeners]
     for number, entry in enumerate(entries):
@@ -121,10 +134,14 @@ def examine(
                 entry.conflict = entry.conflict or problem
                 if earlier.owner is entry.owner is gateway:  # neither of them is preferred
                     earlier.conflict = earlier.conflict or problem
-    for entry in entries:
-        if entry.conflict is None and entry.refused is None:
-            _claim(entry, claims)
     return entries
+
+
+def assign_ports(entries: Iterable[ListenerState], claims: Claims, previous_users: Mapping[str, str]) -> None:
+    """Add the listeners' ports to `claims`, or refuse the listeners. A port stays with its `previous_users`."""
+    valid = [entry for entry in entries if entry.conflict is None and entry.refused is None]
+    for entry in sorted(valid, key=lambda entry: previous_users.get(entry.port_name) != entry.port_user):
+        _claim(entry, claims)
 
 
 def _validate(entry: ListenerState, references: References) -> None:

@@ -55,7 +55,7 @@ def rules_of(route: HTTPRoute | GRPCRoute, routes: list[Route]) -> Iterator[Rule
     """Its rules, for whatever name a client has for the Service."""
     for index, one in enumerate(routes):
         made = replace(one, backends=tuple(map(_as_the_client_speaks, one.backends)))
-        yield Rule(ALL, made, rank(made.match, route.metadata.creation_timestamp, route.key, index))
+        yield Rule(ALL, made, rank(made.match, route.metadata.creation_timestamp, route.key, index), route)
 
 
 def _as_the_client_speaks(backend: Backend) -> Backend:

@@ -128,12 +128,12 @@ def class_status() -> dict[str, Any]:
 # --- the statuses of what attaches ----------------------------------------------------------------------------------
 
 
-def route_status(attached: Iterable[RouteAttachment], rules: Rules) -> dict[str, Any]:
+def route_status(attached: Iterable[RouteAttachment], rules: Rules, all_refused: bool = False) -> dict[str, Any]:
     """Our entries of `parents`; `changed` joins them with others'."""
     parents = []
     for one in attached:
         problem = one.problem
-        if problem is None and rules.refused and not rules.routes:
+        if problem is None and rules.refused and (all_refused or not rules.routes):
             problem = rules.refused[0]
         conditions = [
             condition("Accepted", True, "Accepted")

@@ -3,15 +3,25 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from msgspec.structs import replace
 
+from control.ingress.claims import CERTIFICATE, PASSTHROUGH, ROUTE, Claim, Source
 from control.ingress.gateway import routes, services
 from control.ingress.gateway.attachment import Owner, RouteAttachment, attach
-from control.ingress.gateway.listeners import Claims, Labels, ListenerState, admits, by_gateway, examine, ordered
+from control.ingress.gateway.listeners import (
+    Claims,
+    Labels,
+    ListenerState,
+    admits,
+    assign_ports,
+    by_gateway,
+    examine,
+    ordered,
+)
 from control.ingress.gateway.references import Lookup, Problem, References, by_service
 from control.ingress.gateway.statuses import (
     CONTROLLER,
@@ -37,10 +47,18 @@ from control.ingress.gateway.views import (
     TLSRoute,
     UDPRoute,
 )
-from control.ingress.rules import ALL, Rule, rank
+from control.ingress.rules import ALL, TIE_BREAKERS, Rule, rank
 from steersman.types.proxy import Backend, Chain, Port, Route
 
 log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """Why an object's claims were refused, by "table/domain". `whole`: none of its claims was granted."""
+
+    messages: Mapping[str, str]
+    whole: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +71,8 @@ class GatewayInputs:
         labels: of the namespaces.
         addresses: where the proxies are reached.
         claims: ports that Ingresses have, and what they carry.
+        port_users: `Outcome.port_users` of the previous translation.
+        refusals: what is not served of each object, by kind and key, because of another namespace's claims.
     """
 
     objects: Mapping[type[GatewayObject], Sequence[Any]]
@@ -60,6 +80,8 @@ class GatewayInputs:
     labels: Labels = field(default_factory=dict)
     addresses: tuple[str, ...] = ()
     claims: Claims = field(default_factory=dict)
+    port_users: Mapping[str, str] = field(default_factory=dict)
+    refusals: Mapping[tuple[str, str], Refusal] = field(default_factory=dict)
 
     def all(self, kind: type[GatewayObject]) -> Sequence[Any]:
         """The objects of a kind, the older first."""
@@ -71,13 +93,21 @@ class Outcome:
     """The result of a translation.
 
     Attributes:
-    tables: rules by the table that they belong to.
-    statuses: those that are to be written, whole.
+        tables: rules by the table that they belong to.
+        statuses: those that are to be written, whole.
+        claims: for the rules, and for the ports that have certificates or pass connections through.
+        port_users: who has each port, such as "TCP/443" (`ListenerState.port_user`).
+        port_holders: the first listener on each port.
+        port_conflicts: listeners that did not get their port, each with a listener of another namespace that has it.
     """
 
     tables: dict[str, list[Rule]] = field(default_factory=dict)
     ports: list[Port] = field(default_factory=list)
     statuses: list[Status] = field(default_factory=list)
+    claims: list[Claim] = field(default_factory=list)
+    port_users: dict[str, str] = field(default_factory=dict)
+    port_holders: dict[str, ListenerState] = field(default_factory=dict)
+    port_conflicts: list[tuple[ListenerState, ListenerState]] = field(default_factory=list)
 
 
 class Translator:
@@ -94,6 +124,8 @@ class Translator:
         grants = tuple(world.all(ReferenceGrant))
         references = References(world.lookup, grants, by_service(world.all(BackendTLSPolicy)))
         owners, sets = _owners(gateways, world, references)
+        listeners = [entry for entries in owners.values() for entry in entries]
+        _assign_ports(listeners, world, outcome)
         users: dict[str, set[str]] = {}  # Service -> Gateways whose routes lead there
         statuses: list[Status] = [(one, class_status()) for one in world.all(GatewayClass) if one.name in classes]
         kept = {}
@@ -116,7 +148,7 @@ class Translator:
                     for table in tables:
                         outcome.tables.setdefault(table, []).extend(services.rules_of(route, made.rules.routes))
                 _note_users(route, attached, users)
-                statuses.append((route, route_status(attached, made.rules)))
+                statuses.append((route, _route_status(route, attached, made.rules, world)))
         self._rules = kept
         plain = _PassthroughRoutes(references, outcome)
         for plain_kind in (TLSRoute, TCPRoute, UDPRoute):
@@ -124,8 +156,9 @@ class Translator:
                 attached = list(attach(route, owners, world.labels))
                 rules = plain.place(route, attached)
                 _note_users(route, attached, users)
-                statuses.append((route, route_status(attached, rules)))
-        outcome.ports += [port for entries in owners.values() for one in entries for port in _http_ports(one)]
+                statuses.append((route, _route_status(route, attached, rules, world)))
+        for entry in listeners:
+            _open_http(entry, world, outcome)
         statuses += [(one, gateway_status(one, owners["Gateway", one.key], sets, world.addresses)) for one in gateways]
         statuses += [(one, set_status(owners.get(("ListenerSet", one.key)), problem)) for one, problem in sets]
         statuses += [(one, policy_status(one, references, users)) for one in world.all(BackendTLSPolicy)]
@@ -165,18 +198,32 @@ def _place(
 ) -> None:
     """Put a route's rules into the tables of the listeners that it reaches, once in each."""
     places = {
-        (f"{'https' if entry.terminates else 'http'}-{entry.listener.port}", domain): None
+        (f"{'https' if entry.terminates else 'http'}-{entry.listener.port}", domain): entry.source.gateways
         for one in attached
         for entry, domains in one.listeners
         if entry.serves
         for domain in domains
     }
-    for table, domain in places:
+    for (table, domain), gateways in places.items():
+        source = Source(route, gateways)
         held = outcome.tables.setdefault(table, [])
         for index, one in enumerate(rules.routes):
             made = _at_port(one, int(table.rpartition("-")[2]))
             place = rank(made.match, route.metadata.creation_timestamp, route.key, index)
-            held.append(Rule(domain, made, place))
+            claim = Claim(source, ROUTE, (table,), domain, match=made.match, precedence=place[:TIE_BREAKERS])
+            held.append(Rule(domain, made, place, route, claim))
+            outcome.claims.append(claim)
+
+
+def _route_status(
+    route: AnyRoute, attached: Iterable[RouteAttachment], rules: routes.Rules, world: GatewayInputs
+) -> dict[str, Any]:
+    if (refusal := world.refusals.get((route.KIND, route.key))) is None:
+        return route_status(attached, rules)
+    problem = Problem("HostnameConflict", next(iter(refusal.messages.values())))
+    return route_status(
+        attached, routes.Rules(rules.routes, rules.unresolved, [problem, *rules.refused]), refusal.whole
+    )
 
 
 def _at_port(route: Route, port: int) -> Route:
@@ -196,12 +243,11 @@ def _note_users(route: AnyRoute, attached: Iterable[RouteAttachment], users: dic
 
 
 class _PassthroughRoutes:
-    """Routes for connections that are passed through: each listener has one for each host name, that of the older route."""
+    """Routes for connections that are passed through: of several for one host name, the first is used."""
 
     def __init__(self, references: References, outcome: Outcome) -> None:
         self._references = references
         self._outcome = outcome
-        self._taken: set[tuple[str, int, str]] = set()
 
     def place(self, route: TLSRoute | TCPRoute | UDPRoute, attached: Iterable[RouteAttachment]) -> routes.Rules:
         found = routes.Rules()
@@ -215,32 +261,31 @@ class _PassthroughRoutes:
         for one in attached if served else ():
             for entry, domains in one.listeners:
                 if entry.serves:
-                    self._open(entry, domains, served)
+                    self._open(route, entry, domains, served)
         return found
 
-    def _open(self, entry: ListenerState, domains: Iterable[str], backends: tuple[Backend, ...]) -> None:
-        chains = []
+    def _open(
+        self, route: AnyRoute, entry: ListenerState, domains: Iterable[str], backends: tuple[Backend, ...]
+    ) -> None:
+        listener = entry.listener
+        table = f"{'https' if listener.protocol == 'TLS' else entry.transport.lower()}-{listener.port}"
         for domain in domains:
-            place = entry.transport, entry.listener.port, domain
-            if place in self._taken:
-                continue
-            self._taken.add(place)
-            names = () if domain == ALL else (domain,)
-            chains.append(
-                Chain(
-                    name=f"{entry.owner.key}/{entry.listener.name}/{domain}",
-                    server_names=names,
-                    tls=entry.terminates,
-                    certificates=entry.certificates,
-                    backends=backends,
-                )
+            chain = Chain(
+                name=f"{entry.owner.key}/{listener.name}/{domain}",
+                server_names=() if domain == ALL else (domain,),
+                tls=entry.terminates,
+                certificates=entry.certificates,
+                backends=backends,
             )
-        if chains:
-            port = Port(number=entry.listener.port, protocol=entry.transport, chains=tuple(chains))
+            port = Port(number=listener.port, protocol=entry.transport, chains=(chain,))
             self._outcome.ports.append(port)
+            self._outcome.claims.append(
+                Claim(Source(route, entry.source.gateways), PASSTHROUGH, (table,), domain, port)
+            )
 
 
-def _http_ports(entry: ListenerState) -> Iterator[Port]:
+def _open_http(entry: ListenerState, world: GatewayInputs, outcome: Outcome) -> None:
+    """Add the port of an HTTP or HTTPS listener. If its certificate was refused, its status says so."""
     listener = entry.listener
     if not entry.serves or listener.protocol not in ("HTTP", "HTTPS"):
         return
@@ -252,7 +297,27 @@ def _http_ports(entry: ListenerState) -> Iterator[Port]:
         certificates=entry.certificates,
         table=f"{'https' if entry.terminates else 'http'}-{listener.port}",
     )
-    yield Port(number=listener.port, chains=(chain,))
+    port = Port(number=listener.port, chains=(chain,))
+    outcome.ports.append(port)
+    if entry.terminates:
+        domain = listener.hostname or ALL
+        outcome.claims.append(Claim(entry.source, CERTIFICATE, (chain.table,), domain, port))
+        refusal = world.refusals.get((entry.owner.KIND, entry.owner.key))
+        if refusal is not None and (message := refusal.messages.get(f"{chain.table}/{domain}")):
+            entry.conflict = Problem("HostnameConflict", message)
+
+
+def _assign_ports(listeners: Sequence[ListenerState], world: GatewayInputs, outcome: Outcome) -> None:
+    assign_ports(listeners, world.claims, world.port_users)
+    for entry in listeners:
+        if entry.conflict is None and entry.refused is None:
+            outcome.port_holders.setdefault(entry.port_name, entry)
+    outcome.port_users = {name: entry.port_user for name, entry in outcome.port_holders.items()}
+    for entry in listeners:
+        holder = outcome.port_holders.get(entry.port_name)
+        refused = entry.refused is not None and entry.refused.reason == "PortUnavailable"
+        if refused and holder is not None and holder.owner.namespace != entry.owner.namespace:
+            outcome.port_conflicts.append((entry, holder))
 
 
 # --- Gateways and ListenerSets --------------------------------------------------------------------------------------
@@ -278,6 +343,6 @@ def _owners(
         owners["Gateway", gateway.key] = []
         for one in allowed:
             owners["ListenerSet", one.key] = []
-        for entry in examine(gateway, allowed, references, world.claims):
+        for entry in examine(gateway, allowed, references):
             owners[entry.owner.KIND, entry.owner.key].append(entry)
     return owners, found

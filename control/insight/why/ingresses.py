@@ -63,13 +63,17 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
         one.get("ip") or one.get("hostname")
         for one in (ingress.get("status") or {}).get("loadBalancer", {}).get("ingress") or ()
     ]
+    about = PartialObject.from_dict(ingress)
     if not addresses:
-        about = PartialObject.from_dict(ingress)
         yield Explanation(grade=Grade.WAITING, state="has no address yet", findings=warnings(view, about))
     yield Explanation(
         grade=Grade.FINE,
         state=f"is served at {listed(map(str, addresses))}",
-        findings=(Finding(text="; ".join(routes) or f"Ingress {name} has no rules"), *([hint] if hint else [])),
+        findings=(
+            Finding(text="; ".join(routes) or f"Ingress {name} has no rules"),
+            *([hint] if hint else []),
+            *warnings(view, about),
+        ),
     )
 
 

@@ -25,7 +25,7 @@ API: Final = "default/kubernetes"  # pods must reach it whatever becomes of prox
 MAX_REQUESTS: Final = "steersman.io/max-requests"
 EJECT_AFTER: Final = "steersman.io/eject-after"
 USUAL_EJECT_AFTER: Final = 5
-MAX_DIGITS: Final = 9  # of both numbers, which have 32 bits in Envoy
+_MAX_DIGITS: Final = 9  # of both numbers, which have 32 bits in Envoy
 
 # What a port says that it speaks, by its appProtocol or by how its name begins.
 HTTP: Final = frozenset(("http", "http2", "h2c", "grpc", "ws", "kubernetes.io/h2c", "kubernetes.io/ws"))
@@ -63,7 +63,7 @@ def is_table(name: str) -> bool:
 def count(service: Service, annotation: str, default: int) -> int:
     """What an annotation says; the default, if that is not a number that Envoy accepts."""
     text = service.metadata.annotations.get(annotation, "")
-    return int(text) if text.isascii() and text.isdigit() and len(text) <= MAX_DIGITS else default
+    return int(text) if text.isascii() and text.isdigit() and len(text) <= _MAX_DIGITS else default
 
 
 def identity(domain: str, namespace: str, account: str) -> str:

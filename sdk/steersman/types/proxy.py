@@ -75,6 +75,13 @@ class BackendTLS(View, frozen=True):
     certificate: str = ""
 
 
+class AddressBlock(View, frozen=True):
+    """The addresses of a CIDR, except for those of some CIDRs within it."""
+
+    cidr: str
+    excepted: tuple[str, ...] = ()
+
+
 class Backend(View, frozen=True):
     """The endpoints of a Service's port, or another server.
 
@@ -86,6 +93,8 @@ class Backend(View, frozen=True):
         protocol: "http1", "http2"; "client": what the client speaks; "": as the port's appProtocol says, else HTTP/1.1.
         sticky: whether `Route.hash_by` chooses the endpoint.
         near: only endpoints that are meant for this node's clients, as behind the Service's own address.
+        origin: the namespace on whose behalf an `address` or an ExternalName is reached.
+        egress: the addresses that the origin's NetworkPolicies allow for it; None: all.
     """
 
     service: str = ""
@@ -99,6 +108,8 @@ class Backend(View, frozen=True):
     request_headers: HeaderChanges | None = None
     response_headers: HeaderChanges | None = None
     near: bool = False
+    origin: str = ""
+    egress: tuple[AddressBlock, ...] | None = None
 
 
 class Redirect(View, frozen=True):

@@ -99,7 +99,8 @@ async def test_another_server_is_asked_who_may(node: Node, session: aiohttp.Clie
         return web.Response(status=200 if known else 401, headers={"x-user": "ann"} if known else {})
 
     node.service("web", await node.backend(echo))
-    url = f"http://127.0.0.1:{await node.backend(guard)}/check"
+    node.service("guard", await node.backend(guard))
+    url = "http://guard.default.svc/check"
     signin = "http://login.example/start"
     node.serve(ingress(rule("/"), auth_url=url, auth_signin=signin, auth_response_headers="x-user"))
     known = {"cookie": "who=ann", "x-user": "root"}

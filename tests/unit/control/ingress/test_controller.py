@@ -8,12 +8,14 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
+import yaml
 
 from control.ingress.controller import IngressController
 from control.sessions.feed import Feed
 from steersman.errors import ApiError
 from steersman.types.proxy import ProxyHost, ProxyPorts
-from tests.unit.control.sessions.plane import Plane
+from tests.unit.control.ingress.asking import rule
+from tests.unit.control.sessions.plane import Plane, running_plane
 
 PATHS = [{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}]
 
@@ -153,3 +155,45 @@ async def test_what_is_not_served_is_an_event(plane: Plane) -> None:
         return any(b"mirror-target is not supported" in kv.value for kv in plane.store.present("/core/events/").kvs)
 
     await comes(has_arrived, expected=True)
+
+
+async def on_shop(plane: Plane, namespace: str, name: str, path: str) -> None:
+    spec = {"ingressClassName": "steersman", **yaml.safe_load(rule(path, host="shop.example"))}
+    metadata = {"name": name, "namespace": namespace}
+    await plane.client.apply(
+        {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec}
+    )
+
+
+async def test_an_upgrade_keeps_what_was_served_and_each_leader_decides_alike() -> None:
+    async with running_plane() as plane:
+        for namespace in ("kube-system", "a", "b"):
+            await plane.create("Namespace", namespace)
+        await plane.create("Node", "node-1", status={"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}]})
+
+        async def elect() -> None:
+            plane.tasks.append(asyncio.create_task(IngressController(plane.client, plane.feeds, plane.clock).run()))
+
+        async def depose() -> None:
+            leader = plane.tasks.pop()
+            leader.cancel()
+            await asyncio.gather(leader, return_exceptions=True)
+
+        async def routes_after(marker: str) -> set[str]:
+            await make(plane, marker)
+            await comes(lambda: reached_at(plane, marker))
+            host = ProxyHost.decode(plane.feeds.get("ProxyHost", "http-80/shop.example").raw)
+            return {f"{route.name} {route.match.path.value}" for route in host.routes}
+
+        await on_shop(plane, "b", "shop", "/")
+        await on_shop(plane, "a", "api", "/api")
+        await elect()
+        served = {"ingress/b/shop /", "ingress/a/api /api"}
+        assert await routes_after("upgraded") == served
+        await on_shop(plane, "a", "login", "/login")
+        await plane.client.patch("ingresses", "shop", {"metadata": {"labels": {"changed": "last"}}}, "b")
+        assert await routes_after("refused") == served
+        assert not (await plane.client.get("ingresses", "login", "a"))["status"]["loadBalancer"].get("ingress")
+        await depose()
+        await elect()
+        assert await routes_after("elected") == served

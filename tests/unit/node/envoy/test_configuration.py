@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import datetime as dt
 from base64 import b64encode
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -78,8 +79,13 @@ def test_how_a_service_is_spoken_to(configuration):
     assert cluster(port={"appProtocol": "https"}).HasField("transport_socket")
     plain, grpc = cluster(), cluster(port={"appProtocol": "kubernetes.io/h2c"})
     assert plain.typed_extension_protocol_options != grpc.typed_extension_protocol_options
-    external = cluster(type="ExternalName", externalName="db.example")
-    assert external.type == cluster_pb2.Cluster.STRICT_DNS
+
+
+def test_envoy_gets_the_addresses_of_an_external_name_and_never_the_name(configuration):
+    external = inputs(service=service(type="ExternalName", externalName="db.example"))
+    snapshot = configuration.snapshot(replace(external, resolve=lambda _backend, _host, _port: ["192.0.2.7"]))
+    assert addresses(snapshot) == ["192.0.2.7:80"]
+    assert b"db.example" not in snapshot[CLUSTERS]["default/web:http"].body.value
 
 
 def test_a_certificate_that_is_missing_or_wrong_is_replaced(configuration):

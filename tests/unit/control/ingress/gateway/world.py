@@ -68,6 +68,7 @@ class Cluster:
         labels = {"default": {"team": "a"}, "elsewhere": {"team": "b"}}
         gateway = {kind: objects for kind, objects in self.objects.items() if issubclass(kind, GatewayObject)}
         world = GatewayInputs(gateway, lambda kind, key: held.get((kind, key)), labels, addresses, claims or {})
+        self.inputs = world
         self.outcome = Translator().translate(world, "2026-02-02T00:00:00Z")
         self.ports = {(port.protocol, port.number): port for port in merged(self.outcome.ports)}
         self.tables = {name: rules.table(members) for name, members in self.outcome.tables.items()}

@@ -1,0 +1,66 @@
+"""Joins the translations of all Ingresses and Gateway API objects, without the claims that were refused. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+
+from control.ingress import ingresses, rules
+from control.ingress.gateway.translation import Outcome
+from control.ingress.ingresses import TranslatedIngress
+from control.ingress.ownership import Ownership
+from control.ingress.ports import merged
+from steersman._shared import mesh
+from steersman.types.proxy import Port, Route
+
+Tables = dict[str, list[rules.Rule]]
+
+
+def join(
+    translated: Sequence[TranslatedIngress], gateways: Outcome, ownership: Ownership
+) -> tuple[Tables, tuple[Port, ...]]:
+    """The rules of each table, and the ports. The older Ingresses come first."""
+    if ownership.conflicts:
+        translated = [_granted(ingress, ownership) for ingress in translated]
+    tables, ingress_ports = ingresses.join(translated)
+    for name, members in gateways.tables.items():
+        tables.setdefault(name, []).extend(rule for rule in members if ownership.serves(rule.claim))
+    taken = ports_taken_from_ingresses(gateways)
+    ports = [port for port in ingress_ports if port.number not in taken]
+    return tables, merged([*ports, *filter(ownership.serves, gateways.ports)])
+
+
+def ports_taken_from_ingresses(gateways: Outcome) -> list[int]:
+    """Those of the ports 80 and 443 that a Gateway uses for another protocol."""
+    return [
+        number
+        for number, carries in ingresses.PORTS.items()
+        if gateways.port_users.get(f"TCP/{number}", carries) != carries
+    ]
+
+
+def hosts(
+    tables: Mapping[str, list[rules.Rule]], ownership: Ownership, reserved: Iterable[str]
+) -> dict[str, tuple[Route, ...]]:
+    """The routes of each host, by "table/domain". A reserved host is there even if it has no rules."""
+
+    def inherits(table: str, domain: str, rule: rules.Rule) -> bool:
+        return rule.claim is None or ownership.inherits(table, domain, rule.claim)
+
+    return {
+        f"{name}/{domain}": routes
+        for name, members in tables.items()
+        for domain, routes in rules.table(
+            members, partial(inherits, name), () if mesh.is_table(name) else reserved
+        ).items()
+    }
+
+
+def _granted(ingress: TranslatedIngress, ownership: Ownership) -> TranslatedIngress:
+    return replace(
+        ingress,
+        routes=tuple(route for route in ingress.routes if ownership.serves(route.rule.claim)),
+        certificates=tuple(filter(ownership.serves, ingress.certificates)),
+        passed=tuple(filter(ownership.serves, ingress.passed)),
+    )

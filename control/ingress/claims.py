@@ -1,0 +1,156 @@
+"""Claims: what Ingresses and Gateway API objects ask of the shared proxies, and whether two of them overlap. Pure.
+
+`control.ingress.ownership` decides between the claims of different namespaces.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+import msgspec
+
+from control.ingress.expressions import literal_prefix
+from steersman.types import KubeObject
+from steersman.types.proxy import PathMatch, RequestMatch
+
+SHARE_WITH: Final = "steersman.io/share-hosts-with"  # an annotation: namespaces, or "*"
+ROUTE, CANARY, CERTIFICATE, PASSTHROUGH = "route", "canary", "certificate", "passthrough"  # kinds of claims
+# How ingress-nginx's documentation writes a prefix for `rewrite-target`: /shop(/|$)(.*)
+PREFIX_IDIOM: Final = re.compile(r"\(\?:\^?([-/\w]+)\(/\|\$\)(?:\(\.\*\))?\)\.\*")
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """The object that makes a claim.
+
+    Attributes:
+        gateways: the namespaces of the Gateways and ListenerSets that it is attached to.
+    """
+
+    obj: KubeObject
+    gateways: frozenset[str] = frozenset()
+
+    @property
+    def namespace(self) -> str:
+        return self.obj.namespace
+
+    def trusts(self, other: Source) -> bool:
+        """Whether another object may change how this object's requests are served.
+
+        A Gateway's namespace and the routes that it admits trust each other. Two such routes do not.
+        """
+        if self.namespace == other.namespace or other.namespace in self.gateways:
+            return True
+        if self.gateways and self.namespace in other.gateways:
+            return True
+        shared_with = listed(self.obj.metadata.annotations.get(SHARE_WITH, ""))
+        return "*" in shared_with or other.namespace in shared_with
+
+
+@dataclass(slots=True, eq=False)
+class Claim:
+    """A route, a canary, a certificate or the TLS passthrough of one domain.
+
+    Attributes:
+        tables: where it applies. A port's TLS connections count as its table "https-PORT".
+        subject: the translated certificate or port that is left out if the claim is refused. A rule has its claim.
+        precedence: a route's rank, without the parts that only break ties.
+        key: identifies the claim across changes of its object, and across objects of one namespace.
+    """
+
+    source: Source
+    kind: str
+    tables: tuple[str, ...]
+    domain: str
+    subject: object = None
+    match: RequestMatch = field(default_factory=RequestMatch)
+    precedence: tuple[int | str, ...] = ()
+    key: str = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.key = digest(self.namespace, self.kind, self.tables, self.domain, self.match, self.precedence)
+
+    @property
+    def namespace(self) -> str:
+        return self.source.namespace
+
+    @property
+    def of_ingress(self) -> bool:
+        return self.source.obj.KIND == "Ingress"
+
+    def matches_domain(self, domain: str) -> bool:
+        """Whether it applies to a domain that its own covers. An Ingress's wildcard stands for one label."""
+        one_label = self.of_ingress and self.domain.startswith("*.")
+        return not one_label or domain.partition(".")[2] == self.domain[2:]
+
+    def __str__(self) -> str:
+        host = "all hosts" if self.domain == "*" else f"host {self.domain}"
+        if self.kind in (ROUTE, CANARY):
+            return f"the {self.kind} for path {self.match.path.value[:100]!r} of {host}"
+        return f"the {self.kind} for {host}"
+
+
+def listed(annotation: str) -> list[str]:
+    """The items of an annotation that lists namespaces, hosts or CIDRs."""
+    return annotation.replace(",", " ").lower().split()
+
+
+@lru_cache(1 << 15)
+def digest(*parts: object) -> str:
+    """A short name that is the same on every member."""
+    return hashlib.blake2b(msgspec.json.encode(parts), digest_size=10).hexdigest()
+
+
+class _Paths(NamedTuple):
+    """A set of paths: `stem` itself, and all paths that begin with `below`, unless that is None."""
+
+    stem: str
+    below: str | None
+    ignore_case: bool = False
+
+
+def overlap(first: RequestMatch, second: RequestMatch) -> bool:
+    """Whether a request may match both. A regular expression counts as matching all that begins as it does."""
+    a, b = _paths(first.path), _paths(second.path)
+    if a.ignore_case or b.ignore_case:
+        a, b = (_Paths(paths.stem.lower(), paths.below and paths.below.lower()) for paths in (a, b))
+    if a.stem != b.stem and not _contains(a, b.stem) and not _contains(b, a.stem):
+        return False
+    if first.method and second.method and first.method != second.method:
+        return False
+    return not any(
+        mine.name == theirs.name and mine.kind == theirs.kind == "exact" and mine.value != theirs.value
+        for own, other in ((first.headers, second.headers), (first.query, second.query))
+        for mine in own
+        for theirs in other
+    )
+
+
+def includes(outer: RequestMatch, inner: RequestMatch) -> bool:
+    """Whether it is certain that every request that matches `inner` also matches `outer`."""
+    if outer.path.kind != "prefix" or outer.method or outer.headers or outer.query:
+        return False
+    wide, narrow = _paths(outer.path), _paths(inner.path)
+    if outer.path.value == "/":
+        return True
+    return not narrow.ignore_case and _contains(wide, narrow.below or f"{narrow.stem}/")
+
+
+def _contains(paths: _Paths, path: str) -> bool:
+    return paths.below is not None and path.startswith(paths.below)
+
+
+@lru_cache(1 << 15)
+def _paths(match: PathMatch) -> _Paths:
+    if match.kind == "exact":
+        return _Paths(match.value, None, match.ignore_case)
+    if match.kind == "prefix":
+        return _Paths(match.value, f"{match.value.rstrip('/')}/", match.ignore_case)
+    if idiom := PREFIX_IDIOM.fullmatch(match.value):
+        return _Paths(idiom[1], f"{idiom[1]}/", match.ignore_case)
+    stem = literal_prefix(match.value)
+    return _Paths(stem, stem, match.ignore_case)

@@ -1,0 +1,77 @@
+"""Stores who was first on each contested host and port, so that the next leader decides as this one did.
+
+The ledger is a ConfigMap, created with the first Ingress or Gateway. If those exist without it, an earlier version has
+served them, and everything that it served stays served.
+"""
+
+from __future__ import annotations
+
+import logging
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from steersman import ApiError, AsyncClient
+
+log = logging.getLogger(__name__)
+
+NAMESPACE, NAME, KEY = "kube-system", "ingress-claims", "claims.json"
+MAX_CLAIMS: Final = 25_000  # the earliest ones; a ConfigMap holds 1 MiB
+
+
+class Ledger(msgspec.Struct, frozen=True):
+    """What the next leader needs.
+
+    Attributes:
+        seniority: of contested claims (`control.ingress.ownership`).
+        ports: what each port of a Gateway carries, and for whom (`control.ingress.gateway.listeners`).
+        legacy_backends: backends that NetworkPolicies would have cut off at the upgrade (`control.ingress.reach`).
+    """
+
+    seniority: dict[str, int] = {}
+    ports: dict[str, str] = {}
+    legacy_backends: frozenset[str] = frozenset()
+
+
+class LedgerStore:
+    """Reads the ledger, and writes it when it changes."""
+
+    def __init__(self, client: AsyncClient) -> None:
+        self._client = client
+        self._stored: Ledger | None = None
+
+    @property
+    def exists(self) -> bool:
+        return self._stored is not None
+
+    async def load(self) -> Ledger | None:
+        """None: the cluster has never had a ledger. Raises ApiError."""
+        try:
+            config_map = await self._client.get("v1/ConfigMap", NAME, NAMESPACE)
+        except ApiError as error:
+            if error.reason == "NotFound":
+                return None
+            raise
+        try:
+            self._stored = msgspec.json.decode(config_map.get("data", {}).get(KEY, ""), type=Ledger)
+        except msgspec.DecodeError as error:
+            log.warning("ignoring the damaged ConfigMap %s/%s: %s", NAMESPACE, NAME, error)
+        return self._stored or Ledger()
+
+    async def save(self, ledger: Ledger) -> None:
+        """A failure is logged, and the next call tries again."""
+        ledger = msgspec.structs.replace(ledger, seniority=dict(islice(ledger.seniority.items(), MAX_CLAIMS)))
+        if ledger == self._stored:
+            return
+        config_map = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"name": NAME, "namespace": NAMESPACE},
+            "data": {KEY: msgspec.json.encode(ledger, order="deterministic").decode()},
+        }
+        [result] = await self._client.apply([config_map], force=True)
+        if result.error is None:
+            self._stored = ledger
+        else:
+            log.warning("cannot write the ConfigMap %s/%s: %s", NAMESPACE, NAME, result.error)

@@ -1,0 +1,285 @@
+"""Decides between namespaces that claim the same hosts. Pure.
+
+A claim is refused if it would change how an earlier claim of another namespace is served, unless that claim's object
+trusts it. An administrator's reservation comes before all claims.
+
+"Earlier" is the order in which claims were first served, which `Seniority` numbers. Creation times would not do: an old
+object can be edited to name somebody else's host. Claims with the number 0 were served by a version without these
+rules. They remain served beside each other, so that an upgrade interrupts nothing.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from control.ingress.claims import (
+    CANARY,
+    CERTIFICATE,
+    PASSTHROUGH,
+    ROUTE,
+    SHARE_WITH,
+    Claim,
+    digest,
+    includes,
+    listed,
+    overlap,
+)
+from control.ingress.rules import ALL, LAST, covering
+from steersman.types import KubeObject
+
+RESERVED_HOSTS: Final = "steersman.io/reserved-hosts"  # an annotation of a Namespace: hosts and wildcards
+DOMAIN: Final = re.compile(r"\*|(\*\.)?[-a-z0-9]+(\.[-a-z0-9]+)*")
+LEGACY: Final = 0
+
+Seniority = Mapping[str, int]  # by the key of a claim, or of a namespace's first claim on a domain; smaller is earlier
+Reservations = Mapping[str, frozenset[str]]  # the namespaces that a domain is reserved for
+Index = dict[tuple[str, str], dict[str, list[Claim]]]  # served claims by table and domain, then by namespace
+
+
+def reservations(namespaces: Iterable[KubeObject]) -> Reservations:
+    reserved: dict[str, frozenset[str]] = {}
+    for namespace in namespaces:
+        for domain in filter(DOMAIN.fullmatch, listed(namespace.metadata.annotations.get(RESERVED_HOSTS, ""))):
+            reserved[domain] = reserved.get(domain, frozenset()) | {namespace.name}
+    return reserved
+
+
+@dataclass(frozen=True, slots=True)
+class Conflict:
+    """A claim that collides with an `earlier` one or, if that is None, with a reservation.
+
+    Attributes:
+        tolerated: both were served before the upgrade, and still are.
+    """
+
+    claim: Claim
+    earlier: Claim | None
+    tolerated: bool = False
+
+    def for_claimant(self) -> str:
+        if self.earlier is None:
+            return (
+                f"{self.claim} is not served: it affects a host that is reserved for another namespace. An "
+                f"administrator can list the host in this namespace's annotation {RESERVED_HOSTS}"
+            )
+        other = f"{self.earlier} in namespace {self.earlier.namespace}"
+        remedy = f"ask that namespace to annotate its {self.earlier.source.obj.KIND} with {SHARE_WITH}={self.claim.namespace}"
+        if self.tolerated:
+            return f"{self.claim} overlaps {other}. It is served only because both predate the upgrade: {remedy}"
+        return f"{self.claim} is not served: it conflicts with {other}. Use another host or path, or {remedy}"
+
+    def for_earlier(self) -> str:
+        outcome = "It is served because both predate the upgrade" if self.tolerated else "It is refused"
+        return (
+            f"{self.claim} in namespace {self.claim.namespace} conflicts with {self.earlier}. {outcome}. To allow it, "
+            f"add that namespace to this object's annotation {SHARE_WITH}"
+        )
+
+
+class Ownership:
+    """The decision about all claims, made when it is created.
+
+    Args:
+        previous: the seniority of the last decision. None: there has never been one, so all claims are legacy.
+
+    Attributes:
+        seniority: for the next decision.
+    """
+
+    def __init__(self, claims: Sequence[Claim], reserved: Reservations, previous: Seniority | None) -> None:
+        self.conflicts: list[Conflict] = []
+        self.seniority: dict[str, int] = {}
+        self._reserved = reserved
+        self._previous = previous
+        self._routes: Index = {}
+        self._chains: Index = {}  # certificates and passthroughs
+        self._refused: set[int] = set()  # the ids of claims and of their subjects
+        self._contested = _contested(claims)
+        self._contested_keys: set[str] = set()
+        number = max((previous or {}).values(), default=LEGACY)
+        for claim in sorted(claims, key=self._turn):
+            since = LEGACY if previous is None else previous.get(claim.key, self.seniority.get(claim.key))
+            if since is None:
+                since = number = number + 1
+            self._decide(claim, since)
+
+    def serves(self, subject: object) -> bool:
+        """Whether a claim was granted, or the claim for a certificate or port."""
+        return id(subject) not in self._refused
+
+    def contested_seniority(self) -> dict[str, int]:
+        """The part of `seniority` that another leader needs to decide alike, the earliest first."""
+        return {
+            key: self.seniority[key] for key in sorted(self._contested_keys, key=lambda key: (self.seniority[key], key))
+        }
+
+    def inherits(self, table: str, domain: str, wider: Claim) -> bool:
+        """Whether a domain's unmatched requests go on to the claim of a wildcard, or to one without a host."""
+        if not self._may_use(wider, domain):
+            return False
+        tenants = self._routes.get((table, domain))
+        if not tenants:
+            return True
+        since = self.seniority.get(wider.key, LEGACY)
+        first = min(tenants, key=lambda namespace: self.seniority[digest(namespace, domain)])
+        tenure = self.seniority[digest(first, domain)]
+        if since == tenure == LEGACY:
+            return True
+        for claim in (claim for claims in tenants.values() for claim in claims if claim.precedence[0] == LAST):
+            if self.seniority[claim.key] < since and not self._trusts(claim, wider):
+                return False  # it would come before that default backend
+        return (wider.domain != ALL and since < tenure) or any(self._trusts(claim, wider) for claim in tenants[first])
+
+    # --- deciding ---
+
+    def _turn(self, claim: Claim) -> tuple[int | float | str, ...]:
+        """Served claims come first, then new ones of the namespaces that are on the host already. Canaries are last."""
+        metadata, known, never = claim.source.obj.metadata, self._previous or {}, float("inf")
+        since = LEGACY if self._previous is None else known.get(claim.key, never)
+        if since != never:
+            return claim.kind == CANARY, since, 0, 0, metadata.creation_timestamp
+        tenure = known.get(digest(claim.namespace, claim.domain), never)
+        return claim.kind == CANARY, since, tenure, int(metadata.resource_version or 0), metadata.creation_timestamp
+
+    def _decide(self, claim: Claim, since: int) -> None:
+        contested = claim.domain in self._contested
+        if self._reserved and self._violates_reservation(claim):
+            self._refuse(Conflict(claim, None))
+            return
+        tolerated = None
+        for earlier in self._affected(claim) if contested else ():
+            if self._trusts(earlier, claim):
+                continue
+            if since != LEGACY or self.seniority[earlier.key] != LEGACY:
+                self._refuse(Conflict(claim, earlier))
+                return
+            tolerated = tolerated or Conflict(claim, earlier, tolerated=True)
+        if tolerated is not None:
+            self.conflicts.append(tolerated)
+        tenure = digest(claim.namespace, claim.domain)
+        self.seniority[claim.key] = since
+        self.seniority.setdefault(tenure, (self._previous or {}).get(tenure, since))
+        if contested:
+            self._contested_keys |= {claim.key, tenure}
+        index = self._routes if claim.kind == ROUTE else self._chains
+        for table in claim.tables if claim.kind != CANARY else ():
+            index.setdefault((table, claim.domain), {}).setdefault(claim.namespace, []).append(claim)
+
+    def _refuse(self, conflict: Conflict) -> None:
+        self.conflicts.append(conflict)
+        self._refused.add(id(conflict.claim))
+        if conflict.claim.subject is not None:
+            self._refused.add(id(conflict.claim.subject))
+
+    def _trusts(self, earlier: Claim, claim: Claim) -> bool:
+        return earlier.source.trusts(claim.source) or {earlier.namespace, claim.namespace} <= self._holders(
+            claim.domain
+        )
+
+    # --- reservations ---
+
+    def _holders(self, domain: str) -> frozenset[str]:
+        """The namespaces of the most specific reservation that covers a domain."""
+        names = covering(domain) if self._reserved else ()
+        return next((self._reserved[name] for name in names if name in self._reserved), frozenset())
+
+    def _may_use(self, claim: Claim, domain: str) -> bool:
+        holders = self._holders(domain)
+        return not holders or claim.namespace in holders or not holders.isdisjoint(claim.source.gateways)
+
+    def _violates_reservation(self, claim: Claim) -> bool:
+        if not claim.tables[0].startswith("http"):  # TCP and UDP have no hosts
+            return False
+        if claim.kind == PASSTHROUGH and claim.domain.startswith("*"):  # it cannot leave out the hosts that it covers
+            covered = (domain for domain in self._reserved if claim.domain in covering(domain))
+            if not all(self._may_use(claim, domain) for domain in covered):
+                return True
+        return not self._may_use(claim, claim.domain)
+
+    # --- what a claim would change ---
+
+    def _affected(self, claim: Claim) -> Iterator[Claim]:
+        """The served claims of other namespaces whose requests would be served differently."""
+        for table in claim.tables:
+            same_domain = _foreign(self._routes, table, claim.domain, claim)
+            if claim.kind == CANARY:
+                yield from (route for route in same_domain if route.match == claim.match)
+            elif claim.kind == ROUTE:
+                outranked = [route for route in same_domain if claim.precedence <= route.precedence]
+                for route in self._inherited(self._routes, table, claim):
+                    if claim.precedence[0] != LAST or route.precedence[0] == LAST:
+                        outranked.append(route)
+                overlapping = (route for route in outranked if overlap(claim.match, route.match))
+                yield from (route for route in overlapping if not self._already_ahead(table, claim, route, claim))
+            else:
+                yield from _foreign(self._chains, table, claim.domain, claim)
+                yield from (chain for chain in self._inherited(self._chains, table, claim) if chain.kind == PASSTHROUGH)
+                inherited = self._inherited(self._routes, table, claim)
+                yield from (route for route in inherited if not self._already_ahead(table, claim, route, route))
+                yield from self._under_chain(table, claim)
+
+    def _already_ahead(self, table: str, claim: Claim, other: Claim, requests: Claim) -> bool:
+        """Whether the claim's namespace already serves all that `requests` matches, ahead of the `other` route."""
+        return any(
+            includes(own.match, requests.match)
+            and (own.precedence < other.precedence if other.domain == claim.domain else own.precedence[0] != LAST)
+            for own in self._routes.get((table, claim.domain), {}).get(claim.namespace, ())
+        )
+
+    def _inherited(self, index: Index, table: str, claim: Claim) -> Iterator[Claim]:
+        """Other namespaces' claims on wider domains that serve the claim's domain now.
+
+        A claim without a host gives way when a host is first named. Otherwise it would own all hosts.
+        """
+        named = (table, claim.domain) in self._routes
+        # A namespace that replaces all of its routes on a host keeps the host.
+        tenure = None if named else (self._previous or {}).get(digest(claim.namespace, claim.domain))
+        for domain in covering(claim.domain):
+            if domain != claim.domain and (domain != ALL or (named and claim.kind == ROUTE)):
+                for wider in _foreign(index, table, domain, claim):
+                    if tenure is not None and tenure <= self.seniority[wider.key]:
+                        continue
+                    if wider.matches_domain(claim.domain) and self.inherits(table, claim.domain, wider):
+                        yield wider
+
+    def _under_chain(self, table: str, claim: Claim) -> Iterator[Claim]:
+        """The routes whose TLS connections a new certificate or passthrough would take.
+
+        A wildcard or default certificate may replace the proxy's self-signed one, if that redirects no request.
+        """
+        if not claim.domain.startswith("*"):
+            yield from _foreign(self._routes, table, claim.domain, claim)
+            return
+        replaces_certificate = any((table, domain) in self._chains for domain in covering(claim.domain))
+        for domain in [domain for name, domain in self._routes if name == table]:
+            wider = list(covering(domain))
+            if claim.domain not in wider or any(
+                (table, name) in self._chains for name in wider[: wider.index(claim.domain)]
+            ):
+                continue
+            redirects = claim.of_ingress and claim.domain in (domain, f"*.{domain.partition('.')[2]}")
+            if claim.kind != CERTIFICATE or redirects or replaces_certificate:
+                yield from _foreign(self._routes, table, domain, claim)
+
+
+def _foreign(index: Index, table: str, domain: str, claim: Claim) -> Iterator[Claim]:
+    for namespace, claims in index.get((table, domain), {}).items():
+        if namespace != claim.namespace:
+            yield from claims
+
+
+def _contested(claims: Iterable[Claim]) -> set[str]:
+    """The domains that several namespaces claim, directly or by wildcards, together with those wildcards."""
+    namespaces: dict[str, set[str]] = {}
+    for claim in claims:
+        namespaces.setdefault(claim.domain, set()).add(claim.namespace)
+    wildcards = any(domain.startswith("*") for domain in namespaces)
+    contested: set[str] = set()
+    for domain in namespaces:
+        claimed = [name for name in covering(domain) if name in namespaces] if wildcards else [domain]
+        if len(set().union(*(namespaces[name] for name in claimed))) > 1:
+            contested.update(claimed)
+    return contested

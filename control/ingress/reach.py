@@ -1,0 +1,235 @@
+"""Limits a route's backends to what the pods of its namespace may reach.
+
+Envoy connects from the host's network, where NetworkPolicies do not stop it. That is right for a namespace's own
+Services, and for those that a ReferenceGrant opens. An ExternalName Service or an `auth-url` can name anything else:
+
+- Another namespace's Service is checked here, against the policies of both namespaces.
+- Any other name is resolved by each node, which checks the addresses (`node.envoy.destinations`). The namespace's egress
+  policies are sent along, as address blocks.
+
+A team chooses its pods' labels, so a namespace may reach whatever a pod with any labels may reach.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from control.ingress.annotations import REFUSED, SERVICE_HOST
+from control.ingress.claims import PASSTHROUGH, Claim, digest
+from control.ingress.gateway.references import INVALID_BACKEND, Lookup
+from control.ingress.rules import ALL, Rule
+from steersman._shared import destinations, networkpolicies
+from steersman._shared.networkpolicies import EGRESS, INGRESS, Block, Group, ParsedNetworkPolicy, Party
+from steersman.selectors import EVERYTHING
+from steersman.types import KubeObject, ObjectMeta, Service
+from steersman.types.networking import PodPeer
+from steersman.types.proxy import AddressBlock, Backend, Chain, Port, Route
+
+MAX_ALIASES: Final = 4  # ExternalName Services that name each other
+NO_ADDRESS: Final = "0.0.0.0"  # of a pod that does not exist yet
+
+
+class UnreachableError(Exception):
+    """A backend that the namespace may not reach. The message says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class Network:
+    """The state that decides. `policies` and `pods` are by namespace."""
+
+    lookup: Lookup
+    namespaces: Mapping[str, ObjectMeta]
+    policies: Mapping[str, Sequence[ParsedNetworkPolicy]]
+    pods: Callable[[str], Iterable[PodPeer]]
+
+    def labels_of(self, namespace: str) -> Mapping[str, str]:
+        return self.namespaces.get(namespace, ObjectMeta()).labels
+
+
+class Reach:
+    """Checks the backends of one configuration.
+
+    Args:
+        legacy: the backends that policies do not cut off, because they were served before the upgrade. None: this is
+            the upgrade.
+
+    Attributes:
+        legacy: the same for the next configuration.
+        problems: objects with a backend that is refused or only tolerated, and why.
+    """
+
+    def __init__(self, network: Network, legacy: Collection[str] | None) -> None:
+        self.legacy: set[str] = set()
+        self.problems: list[tuple[KubeObject, str]] = []
+        self._network = network
+        self._previous = legacy
+        self._checked: dict[tuple[str, Backend], tuple[Backend | None, str]] = {}
+
+    def rule(self, rule: Rule) -> Rule:
+        """A rule without the backends that it may not reach. Without its auth server, it rejects all requests."""
+        route, owner = rule.route, rule.owner
+        if owner is None or (
+            route.external_auth is None and not route.mirrors and not any(map(self._is_alias, route.backends))
+        ):
+            return rule
+        backends = self._backends(route.backends, owner)
+        mirrors = tuple(
+            replace(mirror, backend=target)
+            for mirror in route.mirrors
+            if (target := self._backend(mirror.backend, owner))
+        )
+        route = replace(route, backends=backends, mirrors=mirrors)
+        refused = backends != rule.route.backends and not any(backend.service for backend in backends)
+        if (auth := route.external_auth) is not None and (
+            auth.host or auth.backend.address not in destinations.OWN_LISTENERS
+        ):
+            server = self._check(auth.backend, owner.namespace, owner)
+            refused |= server is None
+            route = replace(route, external_auth=replace(auth, backend=server or INVALID_BACKEND))
+        return dataclasses.replace(
+            rule, route=Route(name=route.name, match=route.match, status=REFUSED) if refused else route
+        )
+
+    def ports(self, ports: Sequence[Port], claims: Iterable[Claim]) -> tuple[Port, ...]:
+        """Ports without the backends of passed-through connections that they may not reach."""
+        owners = {(claim.namespace, claim.domain): claim.source.obj for claim in claims if claim.kind == PASSTHROUGH}
+
+        def checked(chain: Chain) -> Chain:
+            if not any(map(self._is_alias, chain.backends)):
+                return chain
+            owner = owners.get((chain.backends[0].service.partition("/")[0], next(iter(chain.server_names), ALL)))
+            return replace(chain, backends=self._backends(chain.backends, owner))
+
+        return tuple(replace(port, chains=tuple(map(checked, port.chains))) for port in ports)
+
+    def _backends(self, backends: Iterable[Backend], owner: KubeObject | None) -> tuple[Backend, ...]:
+        return tuple(
+            self._backend(backend, owner) or replace(INVALID_BACKEND, weight=backend.weight) for backend in backends
+        )
+
+    def _is_alias(self, backend: Backend) -> bool:
+        service: Service | None = self._network.lookup("Service", backend.service) if backend.service else None
+        return service is not None and service.spec.type == "ExternalName"
+
+    def _backend(self, backend: Backend, owner: KubeObject | None) -> Backend | None:
+        """A Service that a route may use. If it is an ExternalName, its own namespace chose the target."""
+        return self._check(backend, backend.service.partition("/")[0], owner) if self._is_alias(backend) else backend
+
+    def _check(self, backend: Backend, origin: str, owner: KubeObject | None) -> Backend | None:
+        if (origin, backend) not in self._checked:
+            self._checked[origin, backend] = self._decide(backend, origin)
+        checked, problem = self._checked[origin, backend]
+        if problem and owner is not None:
+            self.problems.append((owner, problem))
+        return checked
+
+    def _decide(self, backend: Backend, origin: str) -> tuple[Backend | None, str]:
+        name = f"Service {backend.service}" if backend.service else backend.address
+        try:
+            target, host, port = self._follow(replace(backend, origin=origin))
+            if host:
+                self._check_address(host, origin)
+        except UnreachableError as error:
+            return None, f"the backend {name} is refused: {error}"
+        egress = self._egress_blocks(origin, port) if host else None
+        denial = "" if host else self._denial(origin, target)
+        key = digest(origin, host or target.service, port)
+        if (denial or egress is not None) and (self._previous is None or key in self._previous):
+            self.legacy.add(key)
+            why = denial or f"the egress policies of namespace {origin} are not applied to it"
+            return target, f"the backend {name} is served only because it predates the upgrade: {why}"
+        if egress is not None and not egress:
+            denial = f"no egress policy of namespace {origin} allows TCP port {port} outside the cluster"
+        return (None, f"the backend {name} is refused: {denial}") if denial else (replace(target, egress=egress), "")
+
+    def _follow(self, backend: Backend) -> tuple[Backend, str, int]:
+        """The backend that ExternalNames lead to, and its host and port. The host is "" for an ordinary Service."""
+        if backend.address:
+            host, _, number = backend.address.rpartition(":")
+            return backend, host, int(number)
+        for _ in range(MAX_ALIASES):
+            service: Service | None = self._network.lookup("Service", backend.service)
+            ports = service.spec.ports if service is not None else ()
+            number = next((str(port.port) for port in ports if port.name == backend.port), backend.port)
+            if not number.isdigit():
+                raise UnreachableError(f"it has no port named {backend.port}")
+            if service is None or service.spec.type != "ExternalName":
+                return backend, "", int(number)
+            in_cluster = SERVICE_HOST.fullmatch(service.spec.external_name)
+            if in_cluster is None:
+                return backend, service.spec.external_name, int(number)
+            backend = replace(backend, service=f"{in_cluster[2]}/{in_cluster[1]}", port=number)
+        raise UnreachableError("its ExternalName Services form a loop")
+
+    def _check_address(self, host: str, origin: str) -> None:
+        """Refuse what the nodes would refuse, if that is known without DNS, so that the author gets an event."""
+        address = destinations.parse("127.0.0.1" if host.rstrip(".") == "localhost" else host)
+        if address is None or destinations.is_exempt(
+            address, self._network.namespaces.get(origin, ObjectMeta()).annotations
+        ):
+            return
+        if kind := destinations.special_purpose(address):
+            raise UnreachableError(f"{host} is {kind} of the node. {destinations.remedy(origin)}")
+
+    # --- NetworkPolicies ---
+
+    def _egress_policies(self, origin: str) -> list[ParsedNetworkPolicy]:
+        """A namespace's egress policies, each applied to all pods. None count unless one isolates all of its pods."""
+        policies = [policy for policy in self._network.policies.get(origin, ()) if EGRESS in policy.rules]
+        if all(policy.subjects.pods != EVERYTHING for policy in policies):
+            return []
+        all_pods = Group(EVERYTHING, origin)
+        return [ParsedNetworkPolicy(policy.key, all_pods, {EGRESS: policy.rules[EGRESS]}) for policy in policies]
+
+    def _egress_blocks(self, origin: str, port: int) -> tuple[AddressBlock, ...] | None:
+        """The addresses outside the cluster that a namespace may reach at a port. None: all."""
+        policies = self._egress_policies(origin)
+        rules = [rule for policy in policies for rule in policy.rules[EGRESS]]
+        rules = [rule for rule in rules if networkpolicies.opens(rule, "TCP", port, Party(NO_ADDRESS))]
+        if not policies or any(rule.peers is None for rule in rules):
+            return None
+        blocks = (peer for rule in rules for peer in rule.peers or () if isinstance(peer, Block))
+        return tuple(AddressBlock(cidr=block.cidr, excepted=block.excepted) for block in blocks)
+
+    def _denial(self, origin: str, backend: Backend) -> str:
+        """Why no pod of a namespace may reach a Service's pods; "": one may."""
+        service: Service | None = self._network.lookup("Service", backend.service)
+        if service is None or service.namespace == origin:
+            return ""
+        guarding = (policy for policy in self._network.policies.get(service.namespace, ()) if INGRESS in policy.rules)
+        policies = [*self._egress_policies(origin), *map(_for_any_client_labels, guarding)]
+        port = next((port for port in service.spec.ports if backend.port in (str(port.port), port.name)), None)
+        if not policies or port is None:
+            return ""
+        selector, target_port = service.spec.selector, port.target_port or port.port
+        pods = [pod for pod in self._network.pods(service.namespace) if selector.items() <= pod.metadata.labels.items()]
+        for pod in pods or [PodPeer(metadata=ObjectMeta(labels=selector))]:
+            named = {(port.protocol, port.name): (port.container_port,) for port in pod.ports}
+            number = target_port if isinstance(target_port, int) else named.get(("TCP", target_port), (0,))[0]
+            server = Party(pod.address or NO_ADDRESS, "server", service.namespace, pod.metadata.labels, named)
+            client = Party(server.address, "client", origin)  # an ipBlock sees some address of the pod network
+            decision = networkpolicies.decide(policies, client, server, "TCP", number, self._network.labels_of)
+            if not decision.allowed:
+                whose = origin if decision.direction == EGRESS else service.namespace
+                return (
+                    f"the NetworkPolicies of namespace {whose} do not allow connections from namespace {origin} to "
+                    f"Service {service.key}"
+                )
+        return ""
+
+
+def _for_any_client_labels(policy: ParsedNetworkPolicy) -> ParsedNetworkPolicy:
+    """A policy's ingress rules, with peers that are selected by their namespace alone."""
+
+    def widen(peer: Group | Block) -> Group | Block:
+        return dataclasses.replace(peer, pods=EVERYTHING) if isinstance(peer, Group) else peer
+
+    rules = (
+        dataclasses.replace(rule, peers=rule.peers and tuple(map(widen, rule.peers))) for rule in policy.rules[INGRESS]
+    )
+    return dataclasses.replace(policy, rules={INGRESS: tuple(rules)})

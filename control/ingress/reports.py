@@ -1,0 +1,85 @@
+"""Collects what the authors of Ingresses and Gateway API objects must be told. A conflict is told to both sides. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from control.ingress.assembly import ports_taken_from_ingresses
+from control.ingress.claims import Claim
+from control.ingress.gateway.translation import Outcome, Refusal
+from control.ingress.ingresses import TranslatedIngress
+from control.ingress.ownership import Ownership
+from control.ingress.reach import Reach
+from steersman.types import KubeObject
+
+HOST_CONFLICT, PORT_CONFLICT, BACKEND_REFUSED, NOT_SERVED = (
+    "HostConflict",
+    "PortConflict",
+    "BackendRefused",
+    "NotServed",
+)
+MAX_CONFLICTS: Final = 5  # reported for each claimant, so that one large object cannot flood another with events
+
+Translated = Sequence[tuple[KubeObject, TranslatedIngress]]
+
+
+class Report(NamedTuple):
+    """A warning event."""
+
+    obj: KubeObject
+    reason: str
+    message: str
+
+
+def warnings(translated: Translated, gateways: Outcome, ownership: Ownership, reach: Reach) -> list[Report]:
+    """All warnings, each once."""
+    reports = [
+        *(Report(obj, NOT_SERVED, problem) for obj, ingress in translated for problem in ingress.problems),
+        *_host_conflicts(ownership),
+        *_port_conflicts(translated, gateways),
+        *(Report(obj, BACKEND_REFUSED, problem) for obj, problem in reach.problems),
+    ]
+    return list({(report.obj.uid, report.message): report for report in reports}.values())
+
+
+def refusals(claims: Iterable[Claim], ownership: Ownership) -> dict[tuple[str, str], Refusal]:
+    """What is not served of each object, by kind and key, for its status."""
+    messages: dict[tuple[str, str], dict[str, str]] = {}
+    for conflict in ownership.conflicts:
+        if not conflict.tolerated:
+            claim = conflict.claim
+            messages.setdefault(_name(claim), {})[f"{claim.tables[0]}/{claim.domain}"] = conflict.for_claimant()
+    served = {_name(claim) for claim in claims if ownership.serves(claim)} if messages else set()
+    return {name: Refusal(by_host, whole=name not in served) for name, by_host in messages.items()}
+
+
+def _name(claim: Claim) -> tuple[str, str]:
+    return claim.source.obj.KIND, claim.source.obj.key
+
+
+def _host_conflicts(ownership: Ownership) -> Iterator[Report]:
+    counts = Counter[tuple[str, str]]()
+    for conflict in ownership.conflicts:
+        counts[_name(conflict.claim)] += 1
+        if counts[_name(conflict.claim)] <= MAX_CONFLICTS:
+            yield Report(conflict.claim.source.obj, HOST_CONFLICT, conflict.for_claimant())
+            if conflict.earlier is not None:
+                yield Report(conflict.earlier.source.obj, HOST_CONFLICT, conflict.for_earlier())
+
+
+def _port_conflicts(translated: Translated, gateways: Outcome) -> Iterator[Report]:
+    conflicts: list[tuple[KubeObject, str]] = [(entry.owner, entry.port_name) for entry, _ in gateways.port_conflicts]
+    conflicts += [(obj, f"TCP/{number}") for number in ports_taken_from_ingresses(gateways) for obj, _ in translated]
+    for obj, port in conflicts:
+        holder = gateways.port_holders[port]
+        owner = holder.owner
+        yield Report(
+            obj,
+            PORT_CONFLICT,
+            f"port {port} is not served: a {owner.KIND} in namespace {owner.namespace} uses it for {holder.listener.protocol}",
+        )
+        yield Report(
+            owner, PORT_CONFLICT, f"namespace {obj.namespace} asks for port {port}, which this {owner.KIND} uses"
+        )

@@ -1,0 +1,112 @@
+"""Decides which of a name's addresses Envoy may connect to for an ExternalName Service or an `auth-url`.
+
+The host is exempt from the NetworkPolicies of its own pods, and from the strict mesh. So a route must not reach another
+namespace's protected pods by any of their addresses. It can name their Service, which the control plane then checks
+against the policies (`control.ingress.reach`). Pods on other nodes are protected by those nodes.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import cached_property
+from typing import Any, Final
+
+from node.envoy.mesh import Ranges
+from steersman._shared import destinations, mesh
+from steersman._shared.networkpolicies import Block
+from steersman.types import ObjectMeta, Service
+from steersman.types.proxy import Backend
+
+ANY_NODE: Final = ""  # in the place of an address: a node port or a host port
+
+
+def is_own_address(address: str) -> bool:
+    """Whether an address belongs to this host. Nothing is sent."""
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            probe.bind((address, 0))
+    except OSError:
+        return False
+    return True
+
+
+class Destinations:
+    """The decisions for one state of a node's objects, which are by kind and key."""
+
+    def __init__(
+        self, objects: Mapping[str, Mapping[str, Any]], is_own: Callable[[str], bool] = is_own_address
+    ) -> None:
+        self._objects = objects
+        self._is_own = is_own
+
+    def refusal(self, backend: Backend, text: str, port: int) -> str:
+        """Why a backend may not use an address, to follow "is"; "": it may."""
+        origin, address = origin_of(backend), destinations.parse(text)
+        if address is None:
+            return "not an IP address"
+        if not origin and backend.address in destinations.OWN_LISTENERS:
+            return ""
+        if destinations.is_exempt(address, self._namespace(origin).annotations):
+            return ""
+        if kind := destinations.special_purpose(address):
+            return kind
+        text = str(address)
+        if text in self._pod_ranges:
+            return "an address in the pod network"
+        owners = self._protected.get((text, port), set())
+        if (on_nodes := self._protected.get((ANY_NODE, port))) and (text in self._node_addresses or self._is_own(text)):
+            owners = owners | on_nodes
+        if owners - {origin}:
+            return "an address of another namespace's pods, which a NetworkPolicy or the strict mesh protects"
+        if backend.egress is not None and not any(
+            Block(block.cidr, block.excepted).holds(text) for block in backend.egress
+        ):
+            return f"an address that the egress policies of namespace {origin} do not allow"
+        return ""
+
+    def _namespace(self, name: str) -> ObjectMeta:
+        namespace = self._objects["Namespace"].get(name)
+        return namespace.metadata if namespace is not None else ObjectMeta()
+
+    @cached_property
+    def _pod_ranges(self) -> Ranges:
+        return Ranges(node.spec.pod_cidr for node in self._objects["Node"].values() if "." in node.spec.pod_cidr)
+
+    @cached_property
+    def _node_addresses(self) -> Collection[str]:
+        return {address.address for node in self._objects["Node"].values() for address in node.status.addresses}
+
+    @cached_property
+    def _protected(self) -> dict[tuple[str, int], set[str]]:
+        """The namespaces whose protected pods an address and port lead to."""
+        isolated = {policy.namespace for policy in self._objects["NetworkPolicy"].values()}
+        strict = set()
+        protected: dict[tuple[str, int], set[str]] = {}
+        for service in self._objects["Service"].values():
+            if mesh.mode(service, self._namespace(service.namespace).labels) == mesh.STRICT:
+                strict.add(service.namespace)
+        for service in self._objects["Service"].values():
+            if service.spec.selector and (service.namespace in isolated or service.namespace in strict):
+                for place in _places(service):
+                    protected.setdefault(place, set()).add(service.namespace)
+        for pod in self._objects["Pod"].values():
+            if not pod.spec.host_network and (pod.namespace in isolated or pod.namespace in strict):
+                for container in (*pod.spec.init_containers, *pod.spec.containers):
+                    for port in container.ports:
+                        protected.setdefault((ANY_NODE, port.host_port), set()).add(pod.namespace)
+        return protected
+
+
+def origin_of(backend: Backend) -> str:
+    """The namespace on whose behalf a backend is reached. A control plane of version 0.2 does not send it."""
+    return backend.origin or backend.service.partition("/")[0]
+
+
+def _places(service: Service) -> Iterator[tuple[str, int]]:
+    spec = service.spec
+    balancers = (ingress.ip for ingress in service.status.load_balancer.ingress)
+    addresses = [*filter(None, (spec.cluster_ip, *spec.cluster_ips, *spec.external_ips, *balancers))]
+    for port in spec.ports:
+        yield from ((address, port.port) for address in addresses)
+        yield ANY_NODE, port.node_port

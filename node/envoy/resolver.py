@@ -1,0 +1,79 @@
+"""Resolves the names of ExternalName Services and of `auth-url`.
+
+Envoy could resolve them itself, but it would connect to whatever DNS answers. It gets only the addresses that
+`destinations` allows. While no agent runs, it keeps the last ones.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections import defaultdict
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from node.host.isolation import in_thread
+
+REFRESH_S: Final = 5.0  # Envoy's own default
+PARALLEL_LOOKUPS: Final = 4  # for each namespace, so that one namespace's slow names do not delay another's
+
+
+def look_up(host: str) -> tuple[str, ...] | None:
+    """A name's IPv4 addresses, or else its IPv6 addresses. None: DNS does not answer at the moment."""
+    try:
+        answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except socket.gaierror as error:
+        return None if error.errno == socket.EAI_AGAIN else ()
+    except UnicodeError:
+        return ()
+    preferred = [answer for answer in answers if answer[0] == socket.AF_INET] or answers
+    return tuple(sorted({str(answer[4][0]) for answer in preferred}))
+
+
+class Resolver:
+    """Keeps the addresses of the names that are asked for current. It calls `changed` when they change."""
+
+    def __init__(self, changed: Callable[[], None]) -> None:
+        self._changed = changed
+        self._addresses: dict[str, tuple[str, ...]] = {}
+        self._tasks: dict[tuple[str, str], asyncio.Task[None]] = {}  # by namespace and name
+        self._asked: set[tuple[str, str]] = set()
+        self._slots: dict[str, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(PARALLEL_LOOKUPS))
+        self._answered = asyncio.Event()
+
+    def addresses(self, namespace: str, host: str) -> tuple[str, ...] | None:
+        """None: the first answer has not arrived yet."""
+        self._asked.add((namespace, host))
+        if (namespace, host) not in self._tasks:
+            self._tasks[namespace, host] = asyncio.create_task(self._follow(namespace, host), name="envoy-resolver")
+        return self._addresses.get(host)
+
+    def forget(self) -> None:
+        """Stop resolving the names that were not asked for since the last call."""
+        for key in self._tasks.keys() - self._asked:
+            self._tasks.pop(key).cancel()
+        self._addresses = {host: self._addresses[host] for _, host in self._asked if host in self._addresses}
+        self._asked = set()
+
+    async def wait(self, timeout_s: float) -> None:
+        """Wait until every name has an answer, or for the timeout."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                while any(host not in self._addresses for _, host in self._tasks):
+                    self._answered.clear()
+                    await self._answered.wait()
+
+    def close(self) -> None:
+        self._asked = set()
+        self.forget()
+
+    async def _follow(self, namespace: str, host: str) -> None:
+        while True:
+            async with self._slots[namespace]:
+                addresses = await in_thread(look_up, host)
+            if addresses is not None and addresses != self._addresses.get(host):
+                self._addresses[host] = addresses
+                self._answered.set()
+                self._changed()
+            await asyncio.sleep(REFRESH_S)

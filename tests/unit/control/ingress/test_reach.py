@@ -1,0 +1,93 @@
+"""Which backends a namespace's routes may use. Nothing here opens a connection."""
+
+from __future__ import annotations
+
+import pytest
+import yaml
+
+from control.ingress import ingresses
+from control.ingress.reach import Network, Reach
+from steersman._shared.networkpolicies import read
+from steersman.types import ObjectMeta, Service
+from steersman.types.networking import NetworkPolicy, PodPeer
+from steersman.types.proxy import AddressBlock, Route
+from tests.unit.control.ingress.asking import ingress, rule
+
+AUTH = Service.from_dict(
+    {
+        "metadata": {"name": "auth", "namespace": "b"},
+        "spec": {"selector": {"app": "auth"}, "ports": [{"port": 80, "targetPort": 4180}]},
+    }
+)
+POD = PodPeer(metadata=ObjectMeta(labels={"app": "auth", "tier": "inner"}), address="10.244.1.5")
+NO_EGRESS = "{podSelector: {}, policyTypes: [Egress]}"
+
+
+def checked(url: str, legacy=(), **policies: str) -> tuple[Route, Reach]:
+    """The route of an Ingress in `default` with this auth-url, given a policy's spec for some namespaces."""
+    parsed = {
+        namespace: [
+            read(
+                NetworkPolicy.from_dict(
+                    {"metadata": {"name": "p", "namespace": namespace}, "spec": yaml.safe_load(spec)}
+                )
+            )
+        ]
+        for namespace, spec in policies.items()
+    }
+    namespaces = {"default": ObjectMeta(labels={"team": "a"})}
+    reach = Reach(
+        Network(lambda _kind, key: AUTH if key == "b/auth" else None, namespaces, parsed, lambda _: [POD]), legacy
+    )
+    [translated] = ingresses.translate(ingress(rule("/"), auth_url=url)).routes
+    return reach.rule(translated.rule).route, reach
+
+
+@pytest.mark.parametrize(
+    "host", ["127.0.0.1", "localhost", "0.0.0.0", "[::1]", "[::ffff:127.0.0.1]", "169.254.0.7", "[fe80::1]", "$host:81"]
+)
+def test_the_nodes_own_addresses_are_refused(host):
+    assert checked(f"http://{host}/")[0].status == 503
+
+
+def test_the_proxy_may_ask_itself():
+    assert checked("https://$host/auth", default=NO_EGRESS)[0].external_auth.backend.address == "127.0.0.1:443"
+
+
+@pytest.mark.parametrize(
+    ("policy", "allowed"),
+    [
+        ("{podSelector: {}}", False),
+        ("{podSelector: {matchLabels: {tier: inner}}}", False),
+        ("{podSelector: {matchLabels: {app: other}}}", True),
+        ("{podSelector: {}, ingress: [{from: [{podSelector: {}}]}]}", False),
+        ("{podSelector: {}, ingress: [{from: [{namespaceSelector: {matchLabels: {team: c}}}]}]}", False),
+        (
+            "{podSelector: {}, ingress: [{from: [{namespaceSelector: {}, podSelector: {matchLabels: {x: z}}}]}]}",
+            True,
+        ),
+        ("{podSelector: {}, ingress: [{ports: [{port: 4180}]}]}", True),
+        ("{podSelector: {}, ingress: [{ports: [{port: 80}]}]}", False),
+    ],
+)
+def test_another_namespaces_service_is_reached_as_its_policies_say(policy, allowed):
+    assert checked("http://auth.b.svc/", b=policy)[0].status == (0 if allowed else 503)
+
+
+def test_the_proxy_is_no_way_around_egress_policies():
+    """As reported in kubernetes/ingress-nginx#4661."""
+    for url in ("http://auth.b.svc/", "https://outside.example/"):
+        assert checked(url, default=NO_EGRESS)[0].status == 503
+    one_block = "{podSelector: {}, egress: [{to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 443}]}]}"
+    assert checked("https://outside.example/", default=one_block)[0].external_auth.backend.egress == (
+        AddressBlock(cidr="192.0.2.0/24"),
+    )
+    assert checked("http://outside.example/", default=one_block)[0].status == 503
+
+
+def test_a_backend_that_policies_would_cut_off_at_the_upgrade_stays_with_a_warning():
+    _, upgrade = checked("http://auth.b.svc/", None, b="{podSelector: {}}")
+    route, later = checked("http://auth.b.svc/", upgrade.legacy, b="{podSelector: {}}")
+    assert route.external_auth.backend.service == "b/auth"
+    assert "predates the upgrade" in later.problems[0][1]
+    assert checked("http://127.0.0.1:8080/", None)[0].status == 503
