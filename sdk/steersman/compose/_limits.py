@@ -1,15 +1,19 @@
 """Refuses Compose files that expand to far more than was written: nested aliases, and huge port ranges.
 
 docker-compose writes every alias and every port of a range out, which can take minutes and gigabytes. So the files are
-checked before it runs. Its result is checked too, because variables and included files can also hold ranges.
+checked before it runs. Its result is checked too, because variables can also hold ranges. Some files are known only to
+docker-compose, such as remote includes and paths from an .env file, so its memory is limited as well.
 """
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Iterator, Mapping
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import yaml
 
@@ -19,31 +23,87 @@ VALUE_LIMIT: Final = 200_000  # keys and values of a file with its aliases writt
 TEXT_LIMIT: Final = 32 << 20  # characters in them
 PORT_LIMIT: Final = 12_000  # ports of one service; a Service with more does not fit into the store
 PROJECT_PORT_LIMIT: Final = 50_000
+MEMORY_LIMIT: Final = 1 << 30  # bytes for docker-compose
 
 _RANGE: Final = re.compile(r"(?:^|:)(\d{1,5})-(\d{1,5})(?:/\w+)?$")  # the container's side, which comes last
 
 
-def check_file(file: Path) -> None:
-    """Raise ValueError if a file expands beyond the limits. Other mistakes are left to docker-compose to report."""
-    try:
-        loader = goyaml.Loader(file.read_text(encoding="utf-8-sig")) if file.is_file() else None
-    except (OSError, ValueError, yaml.YAMLError):
-        return
-    while loader is not None:
+class _Source(NamedTuple):
+    file: Path
+    directory: Path  # against which the file's relative paths are resolved
+    whole: bool  # False for `extends`, which takes single services from the file
+
+
+def check_files(files: Sequence[Path]) -> None:
+    """Raise ValueError if one of a project's files, or a file that they include or extend, expands beyond the limits.
+
+    Other mistakes are left to docker-compose to report.
+    """
+    pending = [_Source(file, files[0].parent, whole=True) for file in files]
+    seen = set()
+    while pending:
+        source = pending.pop()
+        identity = os.path.realpath(source.file), os.path.realpath(source.directory), source.whole
+        if identity in seen:
+            continue
+        seen.add(identity)
         try:
-            if not loader.check_node():
-                return
-            root = loader.get_node()
-        except yaml.YAMLError:
-            return
-        _expanded_size(root, {})
-        services = (pair for node in _values(root, "services") for pair in _pairs(node))
-        _check_ports({name: _port_count(service) for name, service in services})
+            for root in _documents(source.file):
+                _expanded_size(root, {})
+                services = dict(pair for node in _values(root, "services") for pair in _pairs(node))
+                pending += _extended(services.values(), source.directory)
+                if source.whole:
+                    _check_ports({name: _port_count(service) for name, service in services.items()})
+                    pending += _included(root, source.directory)
+        except ValueError as error:
+            raise ValueError(f"{source.file}: {error}") from None
+
+
+def limit_memory(pid: int) -> None:
+    """Limit the memory of a docker-compose process, where the operating system can."""
+    if sys.platform == "linux":
+        import resource  # noqa: PLC0415 - Windows has no such module
+
+        with suppress(OSError, ValueError):  # the process has exited, or its limit is lower already
+            resource.prlimit(pid, resource.RLIMIT_DATA, (MEMORY_LIMIT, MEMORY_LIMIT))
 
 
 def check_project(document: Mapping[str, Any]) -> None:
     """Raise ValueError if the resolved project publishes too many ports."""
     _check_ports({name: len(service.get("ports") or ()) for name, service in (document.get("services") or {}).items()})
+
+
+def _documents(file: Path) -> Iterator[Any]:
+    """The YAML documents of a file, up to the first that cannot be read."""
+    with suppress(OSError, ValueError, yaml.YAMLError):
+        if file.is_file():
+            loader = goyaml.Loader(file.read_text(encoding="utf-8-sig"))
+            while loader.check_node():
+                yield loader.get_node()
+
+
+def _included(root: Any, directory: Path) -> Iterator[_Source]:
+    """The files of `include`. An entry is a path, or a mapping with one or several paths."""
+    for entry in (entry for include in _values(root, "include") for entry in _items(include)):
+        files = _paths(_values(entry, "path") or [entry], directory)
+        project_directory = _paths(_values(entry, "project_directory"), directory)
+        for file in files:
+            yield _Source(file, project_directory[0] if project_directory else files[0].parent, whole=True)
+
+
+def _extended(services: Iterable[Any], directory: Path) -> Iterator[_Source]:
+    for extends in (extends for service in services for extends in _values(service, "extends")):
+        for file in _paths(_values(extends, "file"), directory):
+            yield _Source(file, file.parent, whole=False)
+
+
+def _paths(nodes: Iterable[Any], directory: Path) -> list[Path]:
+    scalars = (item for node in nodes for item in _items(node) if isinstance(item, yaml.ScalarNode))
+    return [directory / os.path.expandvars(scalar.value) for scalar in scalars if "\0" not in scalar.value]
+
+
+def _items(node: Any) -> list[Any]:
+    return node.value if isinstance(node, yaml.SequenceNode) else [node]
 
 
 def _check_ports(counts: Mapping[str, int]) -> None:
