@@ -12,7 +12,6 @@ made by another version, or by what is not in the log: measurements of pods, ans
 from __future__ import annotations
 
 import asyncio
-import gzip
 import hashlib
 import sys
 from collections import Counter
@@ -20,7 +19,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
-from typing import IO, Any, Final, cast
+from typing import IO, Any, Final
 
 import msgspec
 
@@ -38,6 +37,7 @@ from control.store.mvcc import to_datetime
 from steersman.cli.common.output import print_json, print_line
 from steersman.clock import ManualClock
 from steersman.frames import read_frame
+from steersman.images.packing import unpacked
 from steersman.transport import DEFAULT_TIMEOUT_S
 from steersman.v1 import objects_pb2 as pb
 
@@ -45,6 +45,7 @@ WRITES: Final = {"create": "Create", "update": "Update", "patch": "Patch", "dele
 STEP_S: Final = 1e-5  # on the replay's clock: time for all controllers to make their decisions
 AFTER_S: Final = 1.0  # after the last write
 EVENTS: Final = "/core/events/"
+ALWAYS_ALLOWED_BYTES: Final = 64 << 20  # to which any report may expand; its records are held in memory
 WRITES_SHOWN: Final = 20  # writes that are not decided again
 
 
@@ -91,12 +92,11 @@ class Replay:
     """One report, and what is decided about it."""
 
     def __init__(self, file: Path) -> None:
-        """Raises ValueError: it is no report, or damaged."""
+        """Raises ValueError: it is no report, is damaged, or expands too much."""
         self.decisions: list[Decision] = []
         self.written: list[Written] = []
         try:
-            with gzip.open(file) as unpacked:
-                stream = cast(IO[bytes], unpacked)
+            with file.open("rb") as packed, unpacked(packed, ALWAYS_ALLOWED_BYTES) as stream:
                 self.header = msgspec.json.decode(read_frame(stream), type=Header)
                 if self.header.format != FORMAT:
                     raise ValueError(
@@ -107,6 +107,8 @@ class Replay:
                 found = list(records)
         except (OSError, EOFError, StoreError, msgspec.DecodeError) as error:
             raise ValueError(f"{file} is not a report from `steer report`, or is truncated: {error}") from None
+        except ValueError as error:
+            raise ValueError(f"cannot read {file}: {error}") from None
         self._base, self._history = found[: state.base], found[state.base :]
         self.revision = state.revision
         self._began = max((record[7] for record in self._base), default=found[0][7] if found else state.time)

@@ -16,9 +16,12 @@ class ExpansionError(ValueError):
     """An archive expands beyond the size limit."""
 
 
-def copy_expanded(source: IO[bytes], target: IO[bytes], compressed_size: int) -> None:
-    """Copy a decompressing stream to a temporary file. Raises ExpansionError, and what reading the stream raises."""
-    limit, directory = max(ALWAYS_ALLOWED, RATIO_LIMIT * compressed_size), tempfile.gettempdir()
+def copy_expanded(source: IO[bytes], target: IO[bytes], compressed_size: int, allowed: int = 0) -> None:
+    """Copy a decompressing stream to a temporary file. Raises ExpansionError, and what reading the stream raises.
+
+    `allowed` replaces ALWAYS_ALLOWED.
+    """
+    limit, directory = max(allowed or ALWAYS_ALLOWED, RATIO_LIMIT * compressed_size), tempfile.gettempdir()
     free = shutil.disk_usage(directory).free - DISK_RESERVE
     written = 0
     while piece := source.read(_PIECE):

@@ -343,7 +343,7 @@ steersman.images.cluster_registry.StoredImage: 'class (name, tag, digest, size, 
 steersman.images.cluster_registry.server_of: steersman.kubeconfig.server_of
 steersman.images.packing: module
 steersman.images.packing.IO: typing.IO
-steersman.images.packing.unpacked: (file)
+steersman.images.packing.unpacked: '(file, allowed=0)'
 steersman.images.reference: module
 steersman.images.reference.DEFAULT_DOMAIN: value
 steersman.images.reference.ImageNameError: callable

@@ -7,6 +7,7 @@ import gzip
 import lzma
 import os
 import tempfile
+import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any, Final
@@ -24,9 +25,9 @@ _OPENERS: Final[dict[bytes, Callable[[Any], Any]]] = {
 
 
 @contextmanager
-def unpacked(file: IO[bytes]) -> Iterator[IO[bytes]]:
+def unpacked(file: IO[bytes], allowed: int = 0) -> Iterator[IO[bytes]]:
     """A seekable file with the contents of another, which may be compressed. Raises ValueError: it is damaged, or
-    expands too much.
+    expands too much. `allowed` is the size to which any file may expand, if that is not the usual 1 GiB.
     """
     start = file.read(6)
     size = file.seek(0, os.SEEK_END)
@@ -38,8 +39,8 @@ def unpacked(file: IO[bytes]) -> Iterator[IO[bytes]]:
     with tempfile.TemporaryFile() as plain:
         try:
             with opener(file) as stream:
-                _expansion.copy_expanded(stream, plain, size)
-        except (OSError, EOFError, lzma.LZMAError, zstandard.ZstdError) as error:
+                _expansion.copy_expanded(stream, plain, size, allowed)
+        except (OSError, EOFError, zlib.error, lzma.LZMAError, zstandard.ZstdError) as error:
             raise ValueError(f"it cannot be decompressed and may be truncated: {error}") from None
         plain.seek(0)
         yield plain

@@ -7,6 +7,8 @@ import gzip
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from control.api.reports import Reports
 from control.api.simulations import Settings
 from control.simulation.cluster import SimulatedCluster
@@ -63,3 +65,11 @@ def test_decisions_of_a_report_are_made_again_and_come_out_the_same(tmp_path: Pa
         transcripts.append(replay.transcript())
     assert transcripts[0] == transcripts[1]
     assert '"bind"' in transcripts[0]
+    file.write_bytes(gzip.decompress(file.read_bytes()))  # as the error for a report that expands too much advises
+    assert Replay(file).revision == replay.revision
+
+
+def test_a_report_that_expands_too_much_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "report.gz").write_bytes(gzip.compress(b"\xff" * (1 << 20)) * 65)
+    with pytest.raises(ValueError, match=r"report\.gz: its \d+ bytes expand to more than \d+ MiB"):
+        Replay(tmp_path / "report.gz")
