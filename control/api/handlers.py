@@ -17,6 +17,7 @@ from control import registry
 from control.api.cluster.component_status import ComponentStatuses
 from control.api.context import ApiContext, mode_of
 from control.api.messages import uid_of
+from control.api.reads.guard import guarded, guarded_stream
 from control.api.reads.objects import ObjectReader, check_namespace, unknown_subresource, virtual_of
 from control.api.reads.reasons import ReasonReader
 from control.api.reads.watches import WatchReader
@@ -72,43 +73,43 @@ class Handlers:
 
     async def get(self, request: pb.GetRequest, caller: Caller) -> pb.ObjectResponse:
         """Read one object."""
-        return await self.reads.get(request, caller)
+        return await guarded(self.reads.get(request, caller))
 
     async def list(self, request: pb.ListRequest, caller: Caller) -> pb.ListResponse:
         """Read many objects of one kind at one revision."""
-        return await self.reads.list(request, caller)
+        return await guarded(self.reads.list(request, caller))
 
     def watch(self, request: pb.WatchRequest, caller: Caller) -> AsyncGenerator[pb.WatchResponse, None]:
         """Follow one kind."""
-        return self.watching.watch(request, caller)
+        return guarded_stream(self.watching.watch(request, caller))
 
     async def kinds(self, request: pb.KindsRequest, caller: Caller) -> pb.KindsResponse:
         """What is served."""
-        return await self.reads.kinds(request, caller)
+        return await guarded(self.reads.kinds(request, caller))
 
     async def schema(self, request: pb.SchemaRequest, caller: Caller) -> pb.SchemaResponse:
         """What the fields of a kind are."""
-        return await self.reads.schema(request, caller)
+        return await guarded(self.reads.schema(request, caller))
 
     async def history(self, request: pb.HistoryRequest, caller: Caller) -> pb.HistoryResponse:
         """What became of one object."""
-        return await self.reads.history.history(request, caller)
+        return await guarded(self.reads.history.history(request, caller))
 
     async def moment(self, request: pb.MomentRequest, caller: Caller) -> pb.MomentResponse:
         """Which revision was the newest at a point in time."""
-        return await self.reads.history.moment(request, caller)
+        return await guarded(self.reads.history.moment(request, caller))
 
     async def why(self, request: pb.WhyRequest, caller: Caller) -> pb.WhyResponse:
         """Why an object is as it is."""
-        return await self.reasons.why(request, caller)
+        return await guarded(self.reasons.why(request, caller))
 
     async def changes(self, request: pb.ChangesRequest, caller: Caller) -> pb.ChangesResponse:
         """What people changed lately."""
-        return await self.reasons.changes(request, caller)
+        return await guarded(self.reasons.changes(request, caller))
 
     async def trace(self, request: pb.TraceRequest, caller: Caller) -> pb.TraceResponse:
         """What a change led to."""
-        return await self.reasons.trace(request, caller)
+        return await guarded(self.reasons.trace(request, caller))
 
     # --- writes ---
 
@@ -163,7 +164,7 @@ class Handlers:
             raise ApiError(
                 "MethodNotAllowed", f"{resource.qualified} do not support deletecollection: delete them by name"
             )
-        response, found = await self.reads.listed(listing, caller, "deletecollection")
+        response, found = await guarded(self.reads.listed(listing, caller, "deletecollection"))
         for start in range(0, len(found), CHUNK):
             deletions = []
             for kv in found[start : start + CHUNK]:

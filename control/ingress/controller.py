@@ -31,6 +31,7 @@ from control.sessions.follower import Sleep
 from control.sessions.published import ProxyHostDocument, ProxyPortsDocument, document
 from control.sessions.shared import Mark
 from control.watchdog import SET_ASIDE, WATCHDOG, Attempt, SetAsideError, StalledError
+from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
 from steersman._shared import mesh
 from steersman._shared.cancellation import is_cancelled
@@ -78,8 +79,8 @@ class IngressController:
         self._events = EventRecorder(client, ACTOR, clock)
         self._changed = asyncio.Event()
         self._nodes_changed = EarliestTimer(self._changed.set)
-        self._ingresses: Cache[Ingress] = Cache(client, Ingress)
-        self._classes: Cache[IngressClass] = Cache(client, IngressClass)
+        self._ingresses: Cache[Ingress] = GuardedCache(client, Ingress)
+        self._classes: Cache[IngressClass] = GuardedCache(client, IngressClass)
         self._gateways = GatewayObjects(client, self._changed.set, sleep)
         self._look = Lookup(feeds)
         self._translator = Translator()

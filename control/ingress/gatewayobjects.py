@@ -12,6 +12,7 @@ from typing import Any, Final
 from control.ingress.gateway.views import API_VERSION, GROUP, KINDS, GatewayObject
 from control.sessions.feed import Feeds
 from control.sessions.follower import Sleep
+from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
 from steersman.types import ConfigMap, KubeObject, Secret, Service
 
@@ -74,7 +75,7 @@ class GatewayObjects:
         return {kind: _newest(found[kind.KIND]) for kind in KINDS if kind.KIND in found}
 
     async def _follow(self, kind: type[GatewayObject]) -> None:
-        cache = self._caches[kind] = Cache(self._client, kind, resource=self.resource(kind))
+        cache = self._caches[kind] = GuardedCache(self._client, kind, resource=self.resource(kind))
         cache.subscribe(lambda _old, _new: self._changed())
         try:
             await cache.run()

@@ -53,6 +53,7 @@ from control.sessions.published import PodPeerDocument, ProxyHostDocument, Proxy
 from control.sessions.shared import Mark, Part, SharedState, deleted, watch_event
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
+from control.watchdog.cache import GuardedCache
 from steersman.cache import Cache, Index
 from steersman.client import AsyncClient
 from steersman.v1 import node_pb2
@@ -103,7 +104,7 @@ class Feeds:
     def __init__(self, client: AsyncClient, store: Store, sleep: Sleep = asyncio.sleep) -> None:
         self._store = store
         self._followers = [Follower(store, kind, self._config_changed, sleep) for kind in NAMED.values()]
-        self.pods: Cache[PodDocument] = Cache(
+        self.pods: Cache[PodDocument] = GuardedCache(
             client,
             PodDocument,
             indexes={
@@ -112,8 +113,8 @@ class Feeds:
             },
             by_pages=True,
         )
-        self.claims: Cache[ClaimDocument] = Cache(client, ClaimDocument)
-        self.volumes: Cache[VolumeDocument] = Cache(
+        self.claims: Cache[ClaimDocument] = GuardedCache(client, ClaimDocument)
+        self.volumes: Cache[VolumeDocument] = GuardedCache(
             client,
             VolumeDocument,
             indexes={
@@ -121,10 +122,10 @@ class Feeds:
                 "Secret": lambda volume: volume.secrets,
             },
         )
-        self.attachments: Cache[VolumeAttachmentDocument] = Cache(
+        self.attachments: Cache[VolumeAttachmentDocument] = GuardedCache(
             client, VolumeAttachmentDocument, indexes={"node": lambda attachment: (attachment.node_name,)}
         )
-        self.nodes: Cache[NodeDocument] = Cache(client, NodeDocument, by_pages=True)
+        self.nodes: Cache[NodeDocument] = GuardedCache(client, NodeDocument, by_pages=True)
         self._caches: dict[str, Cache[Any]] = {
             "Pod": self.pods,
             "Node": self.nodes,
@@ -134,7 +135,7 @@ class Feeds:
         }
         for kind in KINDS:
             if kind.KIND not in self._caches and kind.KIND not in (*NAMED, *PUBLISHED, PodPeerDocument.KIND):
-                self._caches[kind.KIND] = Cache(client, kind, by_pages=True)
+                self._caches[kind.KIND] = GuardedCache(client, kind, by_pages=True)
         self._watched_caches = tuple(self._caches.values())
         self.published = {kind: Published() for kind in PUBLISHED}
         self._caches.update(self.published)  # type: ignore[arg-type] # Published reads like a Cache

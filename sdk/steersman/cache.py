@@ -146,7 +146,7 @@ class Cache(Generic[K]):
         """
         self._subscribers.append(subscriber)
         for obj in list(self._objects.values()):
-            subscriber(None, obj)
+            self._call_subscriber(len(self._subscribers) - 1, None, obj)
 
     @renamed_parameters(teller="callback")
     def on_gap(self, callback: Callable[[], None]) -> None:
@@ -247,7 +247,7 @@ class Cache(Generic[K]):
     def _put(self, key: str, old: K | None, obj: K) -> bool:
         """Keep an object; False when it cannot be found by its indexes, and is left out."""
         try:
-            found = [(name, tuple(function(obj))) for name, function in self._functions.items()]
+            found = self._index_values(obj)
         except Exception:
             log.exception("skipping %s %s: it cannot be indexed", self.kind.KIND, key)
             return False
@@ -261,6 +261,9 @@ class Cache(Generic[K]):
             for value in values:
                 index.setdefault(value, {})[key] = obj
         return True
+
+    def _index_values(self, obj: K) -> builtins.list[tuple[str, tuple[str, ...]]]:
+        return [(name, tuple(function(obj))) for name, function in self._functions.items()]
 
     def _remove(self, key: str) -> K:
         obj = self._objects.pop(key)
@@ -283,12 +286,15 @@ class Cache(Generic[K]):
 
     def _notify(self, changes: builtins.list[tuple[K | None, K | None]]) -> None:
         for old, new in changes:
-            for subscriber in self._subscribers:
+            for number in range(len(self._subscribers)):
                 try:
-                    subscriber(old, new)
+                    self._call_subscriber(number, old, new)
                 except Exception:
                     key = (new or old).key  # type: ignore[union-attr]
                     log.exception("a subscriber failed to handle a change to %s %s", self.kind.KIND, key)
+
+    def _call_subscriber(self, number: int, old: K | None, new: K | None) -> None:
+        self._subscribers[number](old, new)
 
 
 def _labelled(namespace: str, labels: Mapping[str, str]) -> list[str]:

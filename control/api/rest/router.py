@@ -26,6 +26,7 @@ from control.api.authorization import Access, require
 from control.api.flowcontrol import Flow, FlowControl
 from control.api.grpc.forwarding import LeaderClient
 from control.api.handlers import Handlers
+from control.api.reads.guard import guarded
 from control.api.reads.objects import unknown_subresource
 from control.api.requestinfo import METHODS, RequestInfo, Target, is_plain, request_info, unknown_path
 from control.api.rest import health, images, openapi, protobuf, query, responses, ui
@@ -230,7 +231,8 @@ class Router:
         )
         self._metrics.begin(request, counting.of_place(verb, found, dry_run="dryRun" in parameters))
         await self._take_seat(request, self._flows.of_place(caller, verb, found))
-        response: web.StreamResponse | Response = await handler(request, target, parameters, representation)
+        work = handler(request, target, parameters, representation)
+        response: web.StreamResponse | Response = await (guarded(work) if verb in ("get", "list") else work)
         if resource.deprecation and isinstance(response, Response):  # a watch has already sent the warning
             responses.add_warnings(response.headers, [resource.deprecation])
         return response

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import partial as bound
 from typing import Any, Final
 from weakref import WeakValueDictionary
@@ -24,8 +24,9 @@ from weakref import WeakValueDictionary
 import msgspec
 from aiohttp import HttpVersion11, web
 
-from control import metrics
+from control import metrics, watchdog
 from control.api.handlers import Handlers
+from control.api.reads.guard import guarded
 from control.api.reads.objects import Listing
 from control.api.reads.watches import ADDED, DELETED, MODIFIED, Batch, Change, WatchStream, changes_of
 from control.api.requestinfo import Target
@@ -139,12 +140,16 @@ class WatchHandlers:
         write: Callable[[bytes], Awaitable[None]],
     ) -> None:
         """Write events until the time is up, or until an error, which is sent too."""
+
+        async def send() -> None:
+            async for batch in stream:
+                for data in encoder.of(batch):
+                    await write(data)
+
         seconds = options.timeout_s or MIN_TIMEOUT_S * (1 + self._entropy.jitter())
         try:
             async with asyncio.timeout(seconds):
-                async for batch in stream:
-                    for data in encoder.of(batch):
-                        await write(data)
+                await guarded(send())
         except TimeoutError:
             pass
         except ApiError as error:
@@ -190,7 +195,10 @@ class SharedChunks:
         """Send the events of whole revisions; False when that takes waiting, because they are many or the client is slow."""
         revisions = events[0].revision, events[-1].revision
         if revisions != self._revisions:
-            self._chunk, self._revisions = self._encoded(events), revisions
+            self._revisions = revisions
+            self._chunk = None  # if the watchdog interrupts, each watch tries for itself and fails alone
+            with suppress(watchdog.StalledError):
+                self._chunk = watchdog.WATCHDOG.call(None, self._encoded, events)
         if self._chunk is None or transport.get_write_buffer_size() or transport.is_closing():
             return False
         if self._chunk:

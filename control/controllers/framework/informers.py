@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, ClassVar, Final, TypeVar
 
+from control.watchdog.cache import GuardedCache
 from steersman import ApiError, AsyncClient, Cache
 from steersman.cache import Index
 from steersman.clock import Entropy
@@ -176,7 +177,7 @@ class Informers:
         def skip(obj: pb.Object) -> bool:
             return _collectable(obj.json) is None and not any(keep(obj) for keep in kept)
 
-        cache: Cache[Any] = Cache(
+        cache: Cache[Any] = GuardedCache(
             self._client,
             view or _metadata_view(info),
             indexes={"owners": _owners},

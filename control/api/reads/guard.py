@@ -1,0 +1,34 @@
+"""Runs reads under the watchdog, so that a read that stalls the event loop fails alone."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Coroutine
+from contextlib import aclosing
+from typing import Any, TypeVar
+
+from control.watchdog import WATCHDOG, StalledError
+from steersman.errors import ApiError, too_large
+
+T = TypeVar("T")
+
+
+async def guarded(read: Coroutine[Any, Any, T]) -> T:
+    """The result of a read. Raises ApiError 413 if the watchdog interrupted it."""
+    try:
+        return await WATCHDOG.run(None, read)
+    except StalledError as error:
+        raise too_large(f"the request is too expensive: {error}") from None
+
+
+async def guarded_stream(stream: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:
+    """The messages of a watch. Raises ApiError 500 if the watchdog interrupted it: caches retry after that error."""
+
+    async def next_message() -> T | None:
+        return await anext(stream, None)
+
+    async with aclosing(stream):
+        try:
+            while (message := await WATCHDOG.run(None, next_message())) is not None:
+                yield message
+        except StalledError as error:
+            raise ApiError("InternalError", f"the watch is too expensive: {error}") from None
