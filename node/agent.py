@@ -115,6 +115,7 @@ class Agent:
             "event reports": parts.reporter.run_events,
             "fencing": parts.fencer.run,
             "eviction manager": parts.evictions.run,
+            **({"shutdown manager": parts.shutdown.run} if parts.shutdown else {}),
             "node status": parts.status.run,
             "runtime outages": parts.status.report_runtime_outages,
             "housekeeping": parts.housekeeping.run,

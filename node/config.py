@@ -67,6 +67,8 @@ def kubelet_configuration(config: AgentConfig, cluster: ClusterFacts, ranges: Ne
         "evictionHard": {signal: threshold.text for signal, threshold in pressure.hard.items()},
         "evictionSoft": {signal: threshold.text for signal, threshold in pressure.soft.items()},
         "podPidsLimit": pressure.pod_max_pids,
+        "shutdownGracePeriod": f"{pressure.shutdown.total_s:g}s",
+        "shutdownGracePeriodCriticalPods": f"{pressure.shutdown.critical_s:g}s",
         "imageGCHighThresholdPercent": round(HIGH_THRESHOLD * 100),
         "imageGCLowThresholdPercent": round(LOW_THRESHOLD * 100),
         "enableServer": False,

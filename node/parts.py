@@ -36,6 +36,7 @@ from node.pods.fencer import Fencer
 from node.pods.host import NodeFacts, PodHost
 from node.pods.podworkers import PodWorkers
 from node.pressure.eviction import EvictionManager
+from node.pressure.shutdown import ShutdownManager
 from node.pressure.signals import Signals
 from node.pressure.usage import PodUsage
 from node.runtime.interface import Runtime
@@ -83,6 +84,7 @@ class Parts:
         self._build_volumes()
         self._build_pods()
         self._build_reclaiming()
+        self._build_shutdown()
         self._build_status()
         self._build_endpoints()
 
@@ -204,6 +206,17 @@ class Parts:
             self.images.remove_unused,
             self.status_changed,
         )
+
+    def _build_shutdown(self) -> None:
+        """Graceful node shutdown, if it is enabled."""
+        self.shutdown: ShutdownManager | None = None
+        periods = self.config.pressure.shutdown
+        if periods.total_s:
+            from node.pressure.logind import Logind  # noqa: PLC0415 - other agents need no D-Bus library in memory
+
+            self.shutdown = ShutdownManager(
+                periods, self.pod_host, self.workers, Logind.connect, self.status_changed, self.reporter.is_idle
+            )
 
     def _build_status(self) -> None:
         """The reports about the node itself: its status and its resource usage."""

@@ -60,6 +60,8 @@ class StatusUpdater:
 
     def problem(self) -> str:
         """Why the node cannot run pods, or "" if it can."""
+        if self._host.shutting_down:
+            return "node is shutting down"
         if not self._host.exits.connected and self._runtime_grace_left_s() <= 0:
             return "container runtime is down"
         if network_problem := self._data_plane.network.problem:

@@ -103,6 +103,10 @@ class Reporter:
         self._dirty.pop(uid, None)
         self._acknowledged.pop(uid, None)
 
+    def is_idle(self) -> bool:
+        """Whether no status waits to be sent or acknowledged."""
+        return not self._any.is_set() and self._free.is_set()
+
     # --- sessions ---
 
     def begin(self, uids: list[str]) -> None:

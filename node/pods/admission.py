@@ -11,10 +11,11 @@ from steersman.types.core import Pod
 
 CRITICAL_PRIORITY = 2_000_000_000  # of system-cluster-critical
 MEMORY_TAINT = "node.kubernetes.io/memory-pressure"
+SHUTTING_DOWN = "Pod was rejected as the node is shutting down."
 
 
 def is_critical(pod: Pod) -> bool:
-    """Whether a pod is exempt from node-pressure eviction."""
+    """Whether a pod is exempt from node-pressure eviction, and is stopped last at a shutdown."""
     return pod.spec.priority >= CRITICAL_PRIORITY
 
 
@@ -34,6 +35,8 @@ def rejection(host: PodHost, pod: Pod, *, adopted: bool) -> tuple[str, str] | No
         return "SysctlForbidden", message
     if adopted:
         return None
+    if host.shutting_down:
+        return "NodeShutdown", SHUTTING_DOWN
     if not _admitted_under(host.pressure, pod):
         return "Evicted", f"The node had condition: [{' '.join(sorted(host.pressure))}]. "
     if not host.ports.free_for(pod):

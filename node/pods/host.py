@@ -106,6 +106,7 @@ class PodHost:
     allocations: Allocations = field(default_factory=Allocations)
     ports: HostPorts = field(default_factory=HostPorts)
     pressure: set[str] = field(default_factory=set)  # the pressure conditions that the node has now
+    shutting_down: bool = False
 
     def surroundings(self, ip: str, uid: str = "") -> Surroundings:
         """What the containers of the pod with this address may refer to; with `uid`, also its volumes."""

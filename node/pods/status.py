@@ -20,6 +20,7 @@ INITIALIZED, READY, CONTAINERS_READY = "Initialized", "Ready", "ContainersReady"
 RESIZE_PENDING, RESIZE_IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
 OWN_CONDITIONS = (READY_TO_START, INITIALIZED, READY, CONTAINERS_READY, RESIZE_PENDING, RESIZE_IN_PROGRESS)
 LOW_ON_RESOURCE = "The node was low on resource"  # starts the message of a node-pressure eviction
+NODE_SHUTDOWN = "Pod was terminated in response to imminent node shutdown."
 RUNTIME_PREFIX = "containerd://"
 
 Document = dict[str, Any]
@@ -47,7 +48,7 @@ def _uninitialized(pod: Pod, local: PodLocal) -> list[str]:
 
 def phase(pod: Pod, local: PodLocal) -> str:
     """Pending, Running, Succeeded or Failed by what the containers did and the pod's restart policy."""
-    if local.ended is not None:
+    if local.ended is not None and not _has_running_containers(local):
         return "Failed"
     plain = [local.init.get(c.name) for c in pod.spec.init_containers if not is_sidecar(c)]
     if any(state is not None and state.done and not state.succeeded for state in plain):
@@ -58,9 +59,18 @@ def phase(pod: Pod, local: PodLocal) -> str:
     if any(state is None or not _ran(state) for state in states):
         return "Pending"
     known = [state for state in states if state is not None]
-    if not all(state.done for state in known):
+    if local.ended is not None or not all(state.done for state in known):
         return "Running"
     return "Succeeded" if all(state.succeeded for state in known) else "Failed"
+
+
+def _has_running_containers(local: PodLocal) -> bool:
+    """A pod that the agent ends is not Failed while this holds, as with the kubelet.
+
+    Controllers delete a Failed pod without a grace period, which would cut its preStop hooks and its shutdown short.
+    """
+    states = (*local.init.values(), *local.containers.values())
+    return local.sandbox_ready and any(isinstance(container.state, Running) for container in states)
 
 
 def _ran(state: ContainerLocal) -> bool:
@@ -79,7 +89,7 @@ def _verdicts(pod: Pod, local: PodLocal, now_phase: str) -> dict[str, Verdict]:
         if waiting and now_phase != "Running"
         else (True, "", "")
     )
-    if now_phase == "Failed":
+    if now_phase == "Failed" or local.ended is not None:
         failed = (False, "PodFailed", "")
         return verdicts | {READY: failed, CONTAINERS_READY: failed}
     unready = [name for name, state in _counted(pod, local) if state is None or not state.ready]
@@ -204,7 +214,7 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
         conditions.append(condition)
     conditions += [_resize_condition(kind, resize) for kind, resize in sorted(local.resizes.items())]
     conditions += [c.to_dict() for c in pod.status.conditions if c.type not in OWN_CONDITIONS]
-    if local.ended is not None and local.ended[1].startswith(LOW_ON_RESOURCE):
+    if local.ended is not None and local.ended[1].startswith((LOW_ON_RESOURCE, NODE_SHUTDOWN)):
         conditions = [condition for condition in conditions if condition["type"] != "DisruptionTarget"]
         details = {"reason": "TerminationByKubelet", "message": local.ended[1]}
         since = local.conditions[READY].since
@@ -220,7 +230,7 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
     }
     if pod.metadata.generation:
         status_document["observedGeneration"] = pod.metadata.generation
-    if local.ended is not None:
+    if local.ended is not None and now_phase == "Failed":
         status_document["reason"], status_document["message"] = local.ended
     address = host_ip if pod.spec.host_network else local.ip
     if address:

@@ -1,4 +1,4 @@
-"""The options of `steer-node run` for eviction and reservations. They have the kubelet's names."""
+"""The options of `steer-node run` for eviction, reservations and shutdown. They have the kubelet's names."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Final
 import click
 
 from node.pressure import settings
-from node.pressure.settings import PressureSettings
+from node.pressure.settings import PressureSettings, ShutdownPeriods
 from steersman._shared.durations import parse_duration
 
 # The kubelet's defaults, and a threshold for PIDs.
@@ -93,6 +93,19 @@ _OPTIONS: Final = (
         show_default=True,
         help="Maximum number of processes and threads in one pod. Use -1 for no limit.",
     ),
+    _option(
+        "--shutdown-grace-period",
+        settings.shutdown_period,
+        "0s",
+        "How long to delay the host's shutdown so that pods can terminate, such as 30s. Needs systemd-logind. "
+        "0s disables graceful node shutdown.",
+    ),
+    _option(
+        "--shutdown-grace-period-critical-pods",
+        settings.shutdown_period,
+        "0s",
+        "The part of --shutdown-grace-period that is reserved for critical pods, which are stopped last.",
+    ),
     click.option(
         "--containerd-root",
         type=click.Path(path_type=Path),
@@ -117,6 +130,11 @@ def pop_settings(options: dict[str, Any]) -> PressureSettings:
         raise click.UsageError(
             f"a soft threshold needs a grace period: add --eviction-soft-grace-period {missing[0]}=1m"
         )
+    shutdown = ShutdownPeriods(options.pop("shutdown_grace_period"), options.pop("shutdown_grace_period_critical_pods"))
+    if shutdown.critical_s > shutdown.total_s:
+        raise click.UsageError(
+            "--shutdown-grace-period-critical-pods is a part of --shutdown-grace-period, and must not be longer"
+        )
     system, kube = options.pop("system_reserved"), options.pop("kube_reserved")
     return PressureSettings(
         hard=options.pop("eviction_hard"),
@@ -128,4 +146,5 @@ def pop_settings(options: dict[str, Any]) -> PressureSettings:
         reserved={name: system.get(name, 0) + kube.get(name, 0) for name in system | kube},
         pod_max_pids=options.pop("pod_max_pids"),
         containerd_root=options.pop("containerd_root"),
+        shutdown=shutdown,
     )

@@ -48,6 +48,19 @@ class Threshold:
 
 
 @dataclass(frozen=True, slots=True)
+class ShutdownPeriods:
+    """The time for stopping pods at a node's shutdown, and the part of it for critical pods. A total of 0 disables it."""
+
+    total_s: float = 0.0
+    critical_s: float = 0.0
+
+    def shortened(self, total_s: float) -> ShutdownPeriods:
+        """The same proportions within at most `total_s`."""
+        factor = min(1.0, total_s / self.total_s)
+        return ShutdownPeriods(self.total_s * factor, self.critical_s * factor)
+
+
+@dataclass(frozen=True, slots=True)
 class PressureSettings:
     """Thresholds by signal and reservations by resource. The defaults evict and reserve nothing."""
 
@@ -60,6 +73,7 @@ class PressureSettings:
     reserved: Mapping[str, int] = field(default_factory=dict)  # millicores and bytes
     pod_max_pids: int = -1
     containerd_root: Path | None = None
+    shutdown: ShutdownPeriods = ShutdownPeriods()
 
     def withheld(self, resource: str, capacity: int) -> int:
         """The part of a capacity that is not allocatable: the reservation and the hard eviction threshold."""
@@ -94,3 +108,11 @@ def reservations(text: str) -> dict[str, int]:
 def grace_periods(text: str) -> dict[str, float]:
     """Parse "memory.available=1m30s". Raises ValueError."""
     return {signal: parse_duration(value) for signal, value in pairs(text, "=", SIGNALS).items()}
+
+
+def shutdown_period(text: str) -> float:
+    """Parse "30s", or "30". Raises ValueError."""
+    seconds = parse_duration(text, default_unit="s")
+    if seconds and seconds < 1:
+        raise ValueError(f"{text} is neither 0 nor at least 1s")
+    return seconds

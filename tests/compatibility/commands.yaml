@@ -2615,6 +2615,8 @@ steer-node run --registry-config-dir: {takes: directory, repeatable: true}
 steer-node run --registry-mirror: {takes: text, repeatable: true}
 steer-node run --resolv-conf: {takes: text, default: /etc/resolv.conf}
 steer-node run --server: {takes: text, repeatable: true, required: true}
+steer-node run --shutdown-grace-period: {takes: text, default: 0s}
+steer-node run --shutdown-grace-period-critical-pods: {takes: text, default: 0s}
 steer-node run --system-reserved: {takes: text}
 steer-node run --token: {takes: text}
 steer-node run --token-file: {takes: path}

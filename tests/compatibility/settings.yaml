@@ -7,6 +7,8 @@ inventory monitoring_new_certificate: false
 inventory node_flags: []
 inventory node_pods_cgroup: steersman.slice/steersman-pods.service
 inventory node_ready_s: 300
+inventory node_shutdown_grace_period: 0
+inventory node_shutdown_grace_period_critical_pods: 0
 inventory steersman_cluster: lab
 inventory steersman_cluster_cidr: 10.244.0.0/16
 inventory steersman_cluster_domain: cluster.local

@@ -21,7 +21,7 @@ DISRUPTIONS: Final = {
     "EvictionByEvictionAPI": "it was evicted through the Eviction API, for example by a drain",
     "DeletionByTaintManager": "its node got a NoExecute taint that it does not tolerate",
     "DeletionByPodGC": "its node no longer exists",
-    "TerminationByKubelet": "its node was low on resources",
+    "TerminationByKubelet": "its node was low on resources or was shut down",
 }
 
 
