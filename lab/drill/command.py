@@ -28,7 +28,7 @@ FAULTS = {
     "full-disk": "Fill the leader's disk. This also affects other programs that use the disk.",
     "clock-jump": "Move the leader's clock two hours ahead, then back.",
     "long-power-off": "Power off all hosts and let their certificates expire. Labs only; --for does not apply.",
-    "full-node": "Limit a node's memory and let a pod fill it. Labs only; --for does not apply.",
+    "full-node": "Let pods fill a node's memory, then its disk. Labs only; --for does not apply.",
     "lost-disk": "Restart a node without the data of the drill's volume. Labs only; --for does not apply.",
     "restore-backup": "Delete the drill's namespace and restore it from a backup. Labs only; --for does not apply.",
 }

@@ -1,6 +1,7 @@
 """The drill `full-node`: a pod fills a node's memory through a tmpfs volume, beside a pod that keeps data.
 
-The node's cgroup gets a memory limit for the duration of the drill, so the machine's own memory is never exhausted.
+The node's cgroup gets a memory limit meanwhile, so the machine's own memory is never exhausted.
+Afterwards another pod fills the node's disk (`filldisk`).
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from lab import hosts
+from lab.drill import filldisk
 from lab.drill.applications import Document
 from lab.drill.lostdisk import CLOCK, eventually
 from lab.drill.verdict import Promise, Verdict
@@ -29,7 +31,7 @@ DATABASE: Final = f"seq {ROWS} >/data/rows; while sleep 1; do wc -l </data/rows;
 HOG: Final = f"dd if=/dev/zero of=/data/$RANDOM bs=1M count={2 * MEMORY_HEADROOM_BYTES >> 20}; exec sleep 86400"
 
 
-def _pod(name: str, node: str, image: str, script: str, requests: dict[str, str]) -> Document:
+def _pod(name: str, node: str, image: str, script: str, requests: dict[str, str], medium: str = "Memory") -> Document:
     container = {
         "name": "c",
         "image": image,
@@ -41,28 +43,22 @@ def _pod(name: str, node: str, image: str, script: str, requests: dict[str, str]
         "nodeName": node,
         "terminationGracePeriodSeconds": 1,
         "containers": [container],
-        "volumes": [{"name": "data", "emptyDir": {"medium": "Memory"}}],
+        "volumes": [{"name": "data", "emptyDir": {"medium": medium}}],
     }
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
 
 
-def _is_evicted(pod: Pod) -> bool:
-    return pod.status.reason == "Evicted" and pod.condition("DisruptionTarget") is not None
-
-
 def _drill(topology: Topology, client: Client, namespace: str, image: str, progress: Progress) -> Verdict:
-    node = next(
-        (host for host in topology.hosts if host.role == "node" and hosts.state(topology, host) == "running"), None
-    )
-    if node is None:
+    nodes = [host for host in topology.hosts if host.role == "node" and hosts.state(topology, host) == "running"]
+    if not nodes:
         raise LabError("the drill needs a running node: see `steer lab status`")
+    node = min(nodes, key=lambda host: len(list(topology.host_directory(host).glob("state/volumes/*"))))
 
     def counts() -> list[bytes]:
         return b"".join(client.logs(pb.LogsRequest(namespace=namespace, pod="db"))).split()
 
     def has_pressure() -> bool:
-        conditions = client.get("nodes", node.name)["status"]["conditions"]
-        return any(condition["type"] == "MemoryPressure" and condition["status"] == "True" for condition in conditions)
+        return filldisk.has_condition(client, node.name, "MemoryPressure")
 
     client.apply([_pod("db", node.name, image, DATABASE, {"memory": "32Mi"})], namespace=namespace, check=True)
     if not eventually(counts):
@@ -83,7 +79,7 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
             )
         )
         client.apply([_pod("hog", node.name, image, HOG, {})], namespace=namespace, check=True)
-        evicted = eventually(lambda: _is_evicted(client.get(Pod, "hog", namespace)))
+        evicted = eventually(lambda: filldisk.is_evicted(client.get(Pod, "hog", namespace)))
         seconds = round(CLOCK.monotonic() - began, 1)
         recovered = evicted and eventually(has_pressure) and eventually(lambda: not has_pressure())
     finally:
@@ -94,7 +90,7 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
     restarted = sorted(name for name, _ in services.items() - hosts.services(topology, node).items())
     promises = (
         Promise(
-            "the pod that fills the node is evicted",
+            "the pod that fills the memory is evicted",
             evicted,
             f"{'' if evicted else 'not '}within {seconds} s",
             {"seconds": seconds},
@@ -113,7 +109,20 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
             {},
         ),
     )
-    return Verdict(NAME, topology.name, fault, round(CLOCK.monotonic() - began, 1), False, promises)
+    client.delete("pods", "db", namespace)
+    disk_promises = filldisk.run(
+        topology,
+        client,
+        namespace,
+        node,
+        image,
+        lambda script: _pod("disk-hog", node.name, image, script, {}, ""),
+        progress,
+    )
+    seconds = round(CLOCK.monotonic() - began, 1)
+    return Verdict(
+        NAME, topology.name, f"{fault}, and another pod fills its disk", seconds, False, promises + disk_promises
+    )
 
 
 def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:

@@ -372,9 +372,9 @@ def test_a_node_that_lost_a_volume_does_not_replace_it_with_an_empty_one(lab: La
     assert [promise["kept"] for promise in verdict["promises"]] == [True] * 3, verdict
 
 
-def test_a_pod_that_fills_a_nodes_memory_is_evicted_alone(lab: Lab) -> None:
+def test_a_pod_that_fills_a_nodes_memory_or_disk_is_evicted_alone(lab: Lab) -> None:
     verdict = json.loads(lab.steer("drill", "full-node", "--name", lab.topology.name, "-o", "json"))
-    assert [promise["kept"] for promise in verdict["promises"]] == [True] * 4, verdict
+    assert [promise["kept"] for promise in verdict["promises"]] == [True] * 8, verdict
 
 
 def test_nothing_was_left_by_all_this(lab: Lab) -> None:
