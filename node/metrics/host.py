@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from node.metrics import cgroups
 from node.metrics.cgroups import TICK_NS, Cgroup
@@ -110,6 +111,13 @@ def filesystem(path: Path) -> Filesystem:
     )
 
 
+class DeletedFile(NamedTuple):
+    """A file that is deleted but open. `device` is None for a file in the container's own root file system."""
+
+    device: int | None
+    size_bytes: int
+
+
 class Host:
     """Reads what the parsers parse. Everything here blocks for microseconds; a whole round belongs in a thread."""
 
@@ -169,6 +177,20 @@ class Host:
                 continue  # it ended, or closed one, just now
         return files, sockets
 
+    def deleted_files(self, path: str) -> list[DeletedFile]:
+        """The files that are deleted but still use disk space, because a process in or below a cgroup has them open."""
+        controller = "" if self.version == 2 else "pids/"
+        files = {}
+        for directory, _, _ in os.walk(f"{self._root}/{controller}{path.lstrip('/')}"):
+            for pid in _text(f"{directory}/cgroup.procs").split():
+                process = Path(self._proc, pid)
+                with suppress(OSError):  # the process has just ended
+                    root_device = (process / "root").stat().st_dev
+                    for file in _deleted(process / "fd"):
+                        device = None if file.st_dev == root_device else file.st_dev
+                        files[file.st_dev, file.st_ino] = DeletedFile(device, file.st_blocks * 512)
+        return list(files.values())
+
     def _namespace(self, pid: int) -> int:
         try:
             return os.stat(f"{self._proc}/{pid or 'self'}/ns/net").st_ino  # noqa: PTH116 - hundreds of these in a round
@@ -180,6 +202,14 @@ class Host:
         if self.version == 2:
             return {name: _text(f"{root}/{inner}/{name}") for _, name in names}
         return {name: text for controller, name in names if (text := _text(f"{root}/{controller}/{inner}/{name}"))}
+
+
+def _deleted(descriptors: Path) -> Iterator[os.stat_result]:
+    for descriptor in descriptors.iterdir():
+        with suppress(OSError):  # it has just been closed
+            # The link is read first, because `stat` on an arbitrary file could wait for an NFS server.
+            if descriptor.readlink().name.endswith(" (deleted)") and not (file := descriptor.stat()).st_nlink:
+                yield file
 
 
 def _text(path: str) -> str:

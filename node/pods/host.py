@@ -19,6 +19,7 @@ from node.pods.checkpoint import Checkpoint
 from node.pods.credentialproviders import CredentialProvider
 from node.pods.exits import ExitWatch
 from node.pods.hostports import HostPorts
+from node.pods.rejections import Rejections
 from node.podspec.environment import Surroundings
 from node.runtime.interface import Runtime
 from node.state.assignments import Assignments
@@ -105,6 +106,7 @@ class PodHost:
     in_thread: InThread = field(default=in_thread)  # for what waits for disks
     allocations: Allocations = field(default_factory=Allocations)
     ports: HostPorts = field(default_factory=HostPorts)
+    rejections: Rejections = field(default_factory=Rejections)
     pressure: set[str] = field(default_factory=set)  # the pressure conditions that the node has now
     shutting_down: bool = False
 

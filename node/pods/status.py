@@ -21,6 +21,7 @@ RESIZE_PENDING, RESIZE_IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
 OWN_CONDITIONS = (READY_TO_START, INITIALIZED, READY, CONTAINERS_READY, RESIZE_PENDING, RESIZE_IN_PROGRESS)
 LOW_ON_RESOURCE = "The node was low on resource"  # starts the message of a node-pressure eviction
 NODE_SHUTDOWN = "Pod was terminated in response to imminent node shutdown."
+REJECTED = "Pod was rejected: "  # starts the message of a pod that was not admitted
 RUNTIME_PREFIX = "containerd://"
 
 Document = dict[str, Any]
@@ -232,6 +233,8 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
         status_document["observedGeneration"] = pod.metadata.generation
     if local.ended is not None and now_phase == "Failed":
         status_document["reason"], status_document["message"] = local.ended
+        if local.ended[1].startswith(REJECTED):  # `get pods` would show a waiting container's reason instead
+            return status_document
     address = host_ip if pod.spec.host_network else local.ip
     if address:
         status_document |= {"podIP": address, "podIPs": [{"ip": address}]}

@@ -35,7 +35,7 @@ from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
 from node.pods.resize import Resize, amounts, with_amounts
 from node.pods.state import ContainerLocal, PodLocal, Waiting
-from node.pods.status import default_waiting_state, is_sidecar, pod_status
+from node.pods.status import REJECTED, default_waiting_state, is_sidecar, pod_status
 from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.state.tokens import TokenError, projected_tokens
@@ -48,6 +48,7 @@ log = logging.getLogger(__name__)
 T = TypeVar("T")
 
 VOLUME_WAIT_S = 20.0  # how long a pod waits for a volume before a FailedMount event is recorded
+READMISSION_S = 2.0  # between checks of a pod whose rejection is delayed
 TEARDOWN_RETRY_S = 1.0  # the delay between attempts to stop or clean up a pod, for example while containerd is down
 
 
@@ -152,7 +153,7 @@ class PodWorker:
     def _reject(self, reason: str, why: str) -> None:
         """Fail a pod that this node cannot run, without starting it."""
         self._record_warning(reason, why)
-        self.end(reason, f"Pod was rejected: {why}", 0.0)
+        self.end(reason, REJECTED + why, 0.0)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(work, name=f"pod {self.pod.key}")
@@ -223,9 +224,10 @@ class PodWorker:
         monitor_tasks: list[asyncio.Task[None]] = []
         try:
             if not self._has_ended():
+                rejection = await self._rejection()
                 self._resize.decide()
                 self.changed()
-                if rejection := admission.rejection(self.host, self.pod, adopted=self._adopted):
+                if rejection:
                     self._reject(*rejection)
                 elif not self.stopping:
                     self.host.ports.take(self.pod)
@@ -248,6 +250,19 @@ class PodWorker:
         states = self.local.containers
         ended = all(spec.name in states and states[spec.name].done for spec in self.pod.spec.containers)
         return self.local.ended is not None or ended or self._init_failed()
+
+    async def _rejection(self) -> tuple[str, str] | None:
+        """Why the pod must not start. If its controller's pods keep being rejected, the answer is delayed."""
+        host, now = self.host, self.host.clock.monotonic
+        rejection = admission.rejection(host, self.pod, adopted=self._adopted)
+        if rejection and (delay_s := host.rejections.count(self.pod, now())):
+            self._record_warning("BackOff", f"Back-off {delay_s:g}s before rejecting another pod: {rejection[1]}")
+            deadline = now() + delay_s
+            with suppress(Stopping):
+                while rejection and now() < deadline:
+                    await self.pause(READMISSION_S)
+                    rejection = admission.rejection(host, self.pod, adopted=self._adopted)
+        return rejection
 
     def _init_failed(self) -> bool:
         init_states = [

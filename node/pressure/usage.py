@@ -49,7 +49,11 @@ class PodUsage:
 
     def _files(self, pods: Sequence[Pod], reading: Reading) -> dict[str, int]:
         usage = dict.fromkeys((pod.uid for pod in pods), 0)
+        image_device = device_of(self._signals.image_dir)
         for pod in pods:
+            for file in self._host.deleted_files(pod_path(self._signals.pods_cgroup, pod.uid)):
+                if (image_device if file.device is None else file.device) == reading.device:
+                    usage[pod.uid] += 1 if SIGNALS[reading.signal] == INODES else file.size_bytes
             for directory in self._directories(pod):
                 if device_of(directory) == reading.device:
                     with suppress(OSError):  # one unreadable directory must not stop all eviction

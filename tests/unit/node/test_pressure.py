@@ -1,6 +1,7 @@
 """Node-pressure eviction: thresholds, the order of pods, disks, admission and the reservation."""
 
 import asyncio
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -62,6 +63,7 @@ async def test_only_the_pod_that_fills_the_disk_is_evicted(node, pod):
     assert neighbour.status()["phase"] == "Running"
     late = await node.start(pod("late"))
     assert late.status()["message"] == "Pod was rejected: The node had condition: [DiskPressure]. "
+    assert "containerStatuses" not in late.status()
     await node.time.advance(32)
     assert not node.host.pressure
 
@@ -146,3 +148,41 @@ def test_the_pid_limit_applies_to_new_pods_only(tmp_path, running, limit):
     write(tmp_path, {"cgroup.controllers": "pids", "pod/pids.max": "max", "pod/pids.current": running})
     Cgroups(tmp_path).limit_pids("/pod", 100)
     assert (tmp_path / "pod/pids.max").read_text() == limit
+
+
+async def test_replacements_that_keep_being_rejected_wait_and_start_once_the_pressure_ends(node, pod):
+    async def replica(number):
+        owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web", "uid": "web", "controller": True}
+        return await node.start(pod(f"web-{number}", metadata={"ownerReferences": [owner]}))
+
+    node.host.pressure = {"DiskPressure"}
+    assert [(await replica(number)).status()["phase"] for number in range(10)] == ["Failed"] * 10
+    delayed = await replica(10)
+    assert (delayed.status()["phase"], (await node.start(pod("other"))).status()["phase"]) == ("Pending", "Failed")
+    await node.time.advance(10)
+    assert delayed.status()["reason"] == "Evicted"
+    lucky = await replica(11)
+    await node.time.advance(15)
+    node.host.pressure = set()
+    await node.time.advance(2)
+    assert lucky.status()["phase"] == "Running"
+
+
+def test_files_that_are_deleted_but_open_count_as_disk_usage(tmp_path):
+    container = tmp_path / "cgroup" / "pods" / "pod" / "container"
+    container.mkdir(parents=True)
+    (tmp_path / "cgroup" / "cgroup.controllers").write_text("memory pids")
+    (tmp_path / "fill").write_bytes(b"x" * MI)
+    with (
+        (tmp_path / "fill").open() as file,
+        subprocess.Popen(["sleep", "600"], stdin=file, stdout=file, stderr=file) as process,
+    ):
+        try:
+            (container / "cgroup.procs").write_text(f"{process.pid}\n")
+            host = Host(root=tmp_path / "cgroup")
+            assert host.deleted_files("/pods/pod") == []
+            (tmp_path / "fill").unlink()
+            (deleted,) = host.deleted_files("/pods/pod")
+            assert deleted.size_bytes >= MI
+        finally:
+            process.kill()
