@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 
 import grpc.aio
 
-from control import metrics
+from control import bridged, metrics
 from control.identity import Caller, SubjectCache, forwarded_caller, from_auth_context
 from steersman.clock import Clock
 from steersman.errors import DETAILS_KEY, ApiError
@@ -86,17 +86,32 @@ class CallerResolver:
     async def admitted(self, context: Any) -> Caller:
         """The caller, or the user that it impersonates. Raises ApiError.
 
-        Every connection has a certificate; a call that also sends a bearer token counts as coming from the token's
-        holder.
+        On the gRPC port, every connection has a certificate, and a call that also sends a bearer token comes from the
+        token's holder. On the REST port, a certificate is optional and has precedence, as for REST requests.
         """
         metadata: Metadata = tuple(context.invocation_metadata() or ())
-        caller = await self._holder(context, metadata)
+        auth = context.auth_context()
+        direct = bool(auth and auth.get("x509_pem_cert"))
+        caller = await (self._holder(context, metadata) if direct else self._bridged_holder(context, metadata))
         if self._revocations is not None and not caller.via:  # the forwarding member has checked
             await self._revocations.admit(caller)
             _hold(self._revocations, caller)
         return caller if self._acting is None else self._acting(caller, metadata)
 
     async def _holder(self, context: Any, metadata: Metadata) -> Caller:
+        return await self._token_holder(metadata) or self._of_certificate(context)
+
+    async def _bridged_holder(self, context: Any, metadata: Metadata) -> Caller:
+        client = bridged.client_of(context)
+        caller: Caller | None = self._subjects.caller(client.certificate) if client and client.certificate else None
+        if caller is None or caller.is_anonymous:
+            caller = await self._token_holder(metadata)
+        if client is None or caller is None:
+            raise ApiError("Unauthorized", "Unauthorized")
+        client.authenticated = True
+        return caller
+
+    async def _token_holder(self, metadata: Metadata) -> Caller | None:
         if self._of_token is not None:
             for key, value in metadata:
                 if key == AUTHORIZATION_KEY:
@@ -104,7 +119,7 @@ class CallerResolver:
                     if scheme.lower() != "bearer":
                         raise ApiError("Unauthorized", "Unauthorized")
                     return await self._of_token(token.strip())
-        return self._of_certificate(context)
+        return None
 
 
 def _hold(revocations: RevocationChecks, caller: Caller) -> None:

@@ -26,6 +26,8 @@ def add(topology: Topology, cluster: ClusterConfig, invoker: Invoker, progress: 
     kubeconfig.write(topology.kubeconfig, kubeconfig.document(cluster))
     if invoker.used_sudo:
         cluster.ca.parent.chmod(0o711)  # the CA's key stays readable by root alone
+        assert cluster.certificate is not None
+        assert cluster.key is not None
         for file in (cluster.ca, cluster.certificate, cluster.key, topology.kubeconfig):
             os.chown(file, invoker.uid, invoker.gid)
         with invoker.permissions():

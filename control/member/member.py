@@ -40,7 +40,7 @@ from control.api.customresources.serving import CustomResources
 from control.api.flowcontrol import FlowControl, upkeep
 from control.api.grpc.forwarding import LeaderClient
 from control.api.grpc.forwarding_server import ForwardingServicer
-from control.api.grpc.server import GrpcServer
+from control.api.grpc.server import BridgedServer, GrpcServer, Register
 from control.api.grpc.servicers import ClusterServicer, EncryptionServicer, ObjectsServicer, SchedulingServicer
 from control.api.grpc.simulation import SimulationServicer
 from control.api.grpc.stream_access import StreamAccess
@@ -55,6 +55,7 @@ from control.api.pythonpolicies.extender import PolicyExtender
 from control.api.reports import Reports
 from control.api.rest import RestServer
 from control.api.rest.aggregation import Aggregation
+from control.api.rest.grpc_bridge import GrpcBridge
 from control.api.rest.images import ImageRoutes
 from control.api.rest.router import Router
 from control.api.rest.server import version_document
@@ -251,6 +252,7 @@ class Member:
         self.sessions.take_samples = self.metrics_cache.update
         self.sessions.admit = access.admit
         self._grpc: GrpcServer | None = None
+        self._bridged: BridgedServer | None = None
         self._bootstrap: GrpcServer | None = None
         self._forwarded: ForwardingServicer | None = None
         self._rest: RestServer | None = None
@@ -286,24 +288,24 @@ class Member:
         simulation = SimulationServicer(self._simulations, self._reports, callers, self._calls)
         if self._auditor is not None:
             objects.calls = cluster.calls = encryption.calls = self._calls
-        self._grpc = GrpcServer(
-            config.grpc_listen,
-            self._pki,
-            (
-                lambda server: objects_pb2_grpc.add_ObjectsServicer_to_server(objects, server),
-                lambda server: cluster_pb2_grpc.add_ClusterServicer_to_server(cluster, server),
-                self._forwarded.add_to,
-                lambda server: encryption_pb2_grpc.add_EncryptionServicer_to_server(encryption, server),
-                lambda server: scheduling_pb2_grpc.add_SchedulingServicer_to_server(scheduling, server),
-                lambda server: simulation_pb2_grpc.add_SimulationServicer_to_server(simulation, server),
-                self.sessions.add_to,
-            ),
+        for_users: tuple[Register, ...] = (
+            lambda server: objects_pb2_grpc.add_ObjectsServicer_to_server(objects, server),
+            lambda server: cluster_pb2_grpc.add_ClusterServicer_to_server(cluster, server),
+            lambda server: encryption_pb2_grpc.add_EncryptionServicer_to_server(encryption, server),
+            lambda server: scheduling_pb2_grpc.add_SchedulingServicer_to_server(scheduling, server),
+            lambda server: simulation_pb2_grpc.add_SimulationServicer_to_server(simulation, server),
         )
+        self._grpc = GrpcServer(
+            config.grpc_listen, self._pki, (*for_users, self._forwarded.add_to, self.sessions.add_to)
+        )
+        bridge = GrpcBridge(self.entropy)
+        self._bridged = BridgedServer(bridge.address, (*for_users, self.sessions.add_streams_to))
         self._bootstrap = GrpcServer(
             config.bootstrap_address, self._pki, (self.sessions.add_bootstrap_to,), client_certificates=False
         )
-        self._rest = RestServer(config.rest_listen, self._pki, self._router())
+        self._rest = RestServer(config.rest_listen, self._pki, self._router(), bridge)
         await self.store.start()
+        await self._bridged.start()
         await self._rest.start()
         await self._bootstrap.start()
         await self._grpc.start()
@@ -342,7 +344,7 @@ class Member:
         await asyncio.gather(*self._tasks, return_exceptions=True)
         if self._forwarded is not None:
             self._forwarded.close()
-        servers = [server for server in (self._grpc, self._bootstrap) if server is not None]
+        servers = [server for server in (self._grpc, self._bridged, self._bootstrap) if server is not None]
         stopping: list[Awaitable[None]] = [server.stop(STOP_GRACE_S) for server in servers]
         await asyncio.gather(self.store.stop(), *stopping, return_exceptions=True)
         if self._rest is not None:

@@ -165,6 +165,10 @@ class SessionService:
     def add_to(self, server: grpc.aio.Server) -> None:
         """Serve NodeGateway and Streams on a server that demands client certificates."""
         node_pb2_grpc.add_NodeGatewayServicer_to_server(_NodeGateway(self), server)
+        self.add_streams_to(server)
+
+    def add_streams_to(self, server: grpc.aio.Server) -> None:
+        """Serve only Streams, which users call."""
         streams_pb2_grpc.add_StreamsServicer_to_server(_Streams(self), server)
 
     def add_bootstrap_to(self, server: grpc.aio.Server) -> None:

@@ -9,6 +9,7 @@ import ssl
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from steersman._contexts import is_embedded
 from steersman.clock import SystemClock
 from steersman.config import ConfigError
 
@@ -21,8 +22,10 @@ class Validity(NamedTuple):
     not_after: dt.datetime
 
 
-def check_not_expired(certificate: Path) -> None:
+def check_not_expired(certificate: Path | None) -> None:
     """Raises ConfigError for an expired client certificate, which a server would refuse without saying why."""
+    if certificate is None:
+        return
     try:
         not_after = read(certificate).not_after
     except (OSError, ValueError):
@@ -33,6 +36,8 @@ def check_not_expired(certificate: Path) -> None:
 
 def how_to_renew(certificate: Path) -> str:
     """The command that renews a user's certificate, and where to run it."""
+    if is_embedded(certificate):
+        return "ask an administrator for a new kubeconfig from `steer user add`"
     if certificate.with_name("ca.key").exists():
         return f"renew it with `steer-control pki renew {shlex.quote(str(certificate))}`"
     return (

@@ -152,6 +152,8 @@ class AsyncClient:
     def connect(cls, cluster: str = "", *, path: Path | None = None) -> AsyncClient:
         """Create a client for a cluster in the configuration file (`steersman.config`), by default the current one.
 
+        `path` may also be a kubeconfig. `cluster` then names a context.
+
         Raises:
             ConfigError: there is none, or its files cannot be read.
         """

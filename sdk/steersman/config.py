@@ -11,6 +11,8 @@
         key: lab/admin.key
         namespace: default
         server: https://127.0.0.1:6443  # the REST interface, which Kubernetes' tools use
+
+A kubeconfig can be used in its place. Its contexts then count as the clusters.
 """
 
 from __future__ import annotations
@@ -22,8 +24,9 @@ from typing import Any
 
 import yaml
 
-from steersman import goyaml
+from steersman import _contexts, goyaml
 from steersman._shared.files import write_atomically
+from steersman._tokens import LoginError
 from steersman.texts import read_text
 
 
@@ -38,10 +41,11 @@ class ClusterConfig:
     name: str
     members: tuple[str, ...]
     ca: Path
-    certificate: Path
-    key: Path
+    certificate: Path | None  # None: the user has a token instead
+    key: Path | None
     namespace: str = "default"
     server: str = ""  # URL of the REST interface, for Kubernetes' tools; empty: the first member's host, port 6443
+    login: _contexts.Login | None = None  # a kubeconfig's token and other settings
 
 
 def default_path() -> Path:
@@ -55,12 +59,21 @@ def read(path: Path) -> dict[str, Any]:
     Raises:
         ConfigError: it is not YAML of the form above.
     """
+    return _checked(path, _parsed(path))
+
+
+def _parsed(path: Path) -> Any:
     try:
-        document = goyaml.load(read_text(path)) or {}
+        return goyaml.load(read_text(path)) or {}
     except FileNotFoundError:
-        return {"clusters": {}}
+        return {}
     except (OSError, ValueError) as error:
         raise ConfigError(f"cannot read {path}: {error}") from error
+
+
+def _checked(path: Path, document: Any) -> dict[str, Any]:
+    if _contexts.is_kubeconfig(document):
+        raise ConfigError(f"{path} is a kubeconfig: view and change it with `kubectl config`")
     if not isinstance(document, dict) or not isinstance(document.setdefault("clusters", {}), dict):
         raise ConfigError(f"{path}: expected a mapping with `current` and `clusters`")
     return document
@@ -69,11 +82,17 @@ def read(path: Path) -> dict[str, Any]:
 def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
     """Load the configuration of the named cluster, or of the current one.
 
+    `path` may also be a kubeconfig, or several in the format of $KUBECONFIG. `cluster` then names a context.
+
     Raises:
         ConfigError: there is none, or a field is missing.
     """
     path = path or default_path()
-    document = read(path)
+    paths = [path] if path.exists() else [Path(part) for part in str(path).split(os.pathsep) if part]
+    documents = {each: _parsed(each) for each in paths}
+    if kubeconfigs := {each: content for each, content in documents.items() if _contexts.is_kubeconfig(content)}:
+        return _of_kubeconfig(kubeconfigs, cluster)
+    document = _checked(path, documents.get(path, {}))
     name = cluster or document.get("current") or ""
     if not name:
         raise ConfigError(
@@ -99,6 +118,27 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
     )
 
 
+def _of_kubeconfig(documents: dict[Path, Any], context_name: str) -> ClusterConfig:
+    """GRPC calls go to the kubeconfig's server, because the REST port serves them too."""
+    files = os.pathsep.join(map(str, documents))
+    try:
+        context = _contexts.select(documents, context_name)
+    except LoginError as error:
+        raise ConfigError(f"{files}: {error}") from None
+    except (AttributeError, TypeError):
+        raise ConfigError(f"{files} is not a valid kubeconfig: `kubectl config view` shows the faulty field") from None
+    return ClusterConfig(
+        name=context.name,
+        members=(context.address,),
+        ca=context.ca,
+        certificate=context.certificate,
+        key=context.key,
+        namespace=context.namespace,
+        server=context.server,
+        login=context.login,
+    )
+
+
 def _write(path: Path, document: dict[str, Any]) -> None:
     path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     write_atomically(path, yaml.safe_dump(document, sort_keys=False), mode=None)
@@ -106,6 +146,8 @@ def _write(path: Path, document: dict[str, Any]) -> None:
 
 def save(cluster: ClusterConfig, path: Path | None = None, *, make_current: bool = True) -> None:
     """Add or replace a cluster. The file is replaced atomically."""
+    if cluster.login is not None:
+        raise ConfigError(f"{cluster.name} is a context of a kubeconfig: change it with `kubectl config`")
     path = path or default_path()
     document = read(path)
     document["clusters"][cluster.name] = {

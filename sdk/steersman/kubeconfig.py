@@ -41,8 +41,14 @@ def server_of(cluster: ClusterConfig) -> str:
 
 def document(cluster: ClusterConfig, server: str = "") -> Document:
     """The kubeconfig of one cluster. Raises ConfigError when a certificate cannot be read."""
-    credentials = {"client-certificate-data": _data(cluster.certificate), "client-key-data": _data(cluster.key)}
     endpoint = {"server": server or server_of(cluster), "certificate-authority-data": _data(cluster.ca)}
+    if cluster.login is not None:
+        if cluster.login.server_name:
+            endpoint["tls-server-name"] = cluster.login.server_name
+        return _assembled(cluster.name, cluster.name, endpoint, cluster.name, cluster.login.user, cluster.namespace)
+    if cluster.certificate is None or cluster.key is None:
+        raise ConfigError(f"cluster {cluster.name} has no credentials")
+    credentials = {"client-certificate-data": _data(cluster.certificate), "client-key-data": _data(cluster.key)}
     user = f"{cluster.name}-{cluster.certificate.stem}"
     return _assembled(cluster.name, cluster.name, endpoint, user, credentials, cluster.namespace)
 

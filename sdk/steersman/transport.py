@@ -13,8 +13,8 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -23,6 +23,8 @@ import grpc.aio
 from google.protobuf.message import Message
 
 from steersman import _validity
+from steersman._contexts import Login
+from steersman._tokens import LoginError
 from steersman.clock import Clock, Entropy, SystemClock, SystemEntropy
 from steersman.config import ClusterConfig, ConfigError
 from steersman.errors import DETAILS_KEY, ApiError
@@ -132,12 +134,13 @@ class Transport(Protocol):
 
 
 class GrpcTransport:
-    """A gRPC transport with mutual TLS that fails over between members.
+    """A gRPC transport with TLS that fails over between members.
 
     Args:
         members: gRPC addresses, host:port.
         credentials: see `credentials`.
         connect_timeout_s: how long a connection may take, with its TLS handshake, before another one is tried.
+        login: the token, impersonation and server name of a kubeconfig.
     """
 
     def __init__(
@@ -151,19 +154,25 @@ class GrpcTransport:
         limit_s: float = math.inf,
         patience_s: float = math.inf,
         connect_timeout_s: float = CONNECT_TIMEOUT_S,
+        login: Login | None = None,
     ) -> None:
         if not members:
             raise ValueError("at least one member address is needed")
         self._members = list(members)
         self._credentials = credentials
         self._metadata = tuple(metadata)
+        self._tokens = login.tokens if login else None
+        if login and not any(key.startswith("impersonate-") for key, _ in metadata):
+            self._metadata += login.impersonation
         self._clock = clock or SystemClock()
         self._entropy = entropy or SystemEntropy()
         self._limit_s = limit_s
         self._patience_s = patience_s
-        self._options = tuple(
+        self._options: tuple[tuple[str, Any], ...] = tuple(
             {**dict(CHANNEL_OPTIONS), "grpc.min_reconnect_backoff_ms": round(connect_timeout_s * 1000)}.items()
         )
+        if login and login.server_name:
+            self._options += (("grpc.ssl_target_name_override", login.server_name),)
         self._channels: dict[str, grpc.aio.Channel] = {}
         self._retired: list[grpc.aio.Channel] = []
         self._stubs: dict[tuple[str, str], Any] = {}
@@ -196,6 +205,7 @@ class GrpcTransport:
             limit_s=limit_s,
             patience_s=patience_s,
             connect_timeout_s=connect_timeout_s,
+            login=config.login,
         )
 
     @property
@@ -246,6 +256,28 @@ class GrpcTransport:
         if len(self._retired) > MAX_RETIRED:
             await self._retired.pop(0).close()
 
+    def _token_now(self) -> str:
+        """The bearer token, or "" if there is none. May block while an exec plug-in runs. Raises ApiError."""
+        try:
+            return self._tokens.current().token if self._tokens is not None else ""
+        except LoginError as error:
+            raise ApiError("Unauthorized", str(error)) from None
+
+    async def _token(self) -> str:
+        if self._tokens is None or self._tokens.is_cached:
+            return self._token_now()
+        return await asyncio.to_thread(self._token_now)
+
+    async def _has_newer_token(self, problem: ApiError, sent: str) -> bool:
+        """Whether a call was refused for its token, and can be repeated with another."""
+        if self._tokens is None or problem.reason != "Unauthorized":
+            return False
+        self._tokens.refused(sent)
+        return await self._token() != sent
+
+    def _metadata_with(self, token: str) -> tuple[tuple[str, str], ...]:
+        return (*self._metadata, ("authorization", f"Bearer {token}")) if token else self._metadata
+
     async def unary(
         self,
         service: str,
@@ -254,6 +286,17 @@ class GrpcTransport:
         *,
         timeout: float = DEFAULT_TIMEOUT_S,
         idempotent: bool = True,
+    ) -> Any:
+        token = await self._token()
+        try:
+            return await self._unary(service, method, request, token, timeout=timeout, idempotent=idempotent)
+        except ApiError as problem:
+            if not await self._has_newer_token(problem, token):
+                raise
+        return await self._unary(service, method, request, await self._token(), timeout=timeout, idempotent=idempotent)
+
+    async def _unary(
+        self, service: str, method: str, request: Message, token: str, *, timeout: float, idempotent: bool
     ) -> Any:
         timeout = min(timeout, self._limit_s)
         began = self._clock.monotonic()
@@ -269,7 +312,7 @@ class GrpcTransport:
             channel = self._channels.get(member)
             left = deadline - self._clock.monotonic()
             try:
-                return await call(request, timeout=max(left, 0.001), metadata=self._metadata)
+                return await call(request, timeout=max(left, 0.001), metadata=self._metadata_with(token))
             except grpc.aio.AioRpcError as error:
                 problem = ApiError.from_rpc(error)
                 refused = any(key == DETAILS_KEY for key, _ in error.trailing_metadata() or ())
@@ -295,8 +338,22 @@ class GrpcTransport:
                 await asyncio.sleep(pause)
 
     async def stream(self, service: str, method: str, request: Message) -> AsyncIterator[Any]:
+        token, started = await self._token(), False
+        try:
+            async with aclosing(self._stream(service, method, request, token)) as messages:
+                async for message in messages:
+                    started = True
+                    yield message
+        except ApiError as problem:
+            if started or not await self._has_newer_token(problem, token):
+                raise
+            async with aclosing(self._stream(service, method, request, await self._token())) as messages:
+                async for message in messages:
+                    yield message
+
+    async def _stream(self, service: str, method: str, request: Message, token: str) -> AsyncGenerator[Any, None]:
         member = self.member
-        call = getattr(self._stub(member, service), method)(request, metadata=self._metadata)
+        call = getattr(self._stub(member, service), method)(request, metadata=self._metadata_with(token))
         channel = self._channels.get(member)
         try:
             async for message in call:
@@ -312,7 +369,8 @@ class GrpcTransport:
             call.cancel()
 
     def duplex(self, service: str, method: str) -> Duplex:
-        return GrpcDuplex(getattr(self._stub(self.member, service), method)(metadata=self._metadata))
+        metadata = self._metadata_with(self._token_now())
+        return GrpcDuplex(getattr(self._stub(self.member, service), method)(metadata=metadata))
 
     async def close(self) -> None:
         """Close every channel; calls under way fail."""
@@ -337,6 +395,8 @@ def _connection_error(problem: ApiError, member: str, timeout: float) -> ApiErro
         why = problem.message.rpartition("last error: ")[2]
         if "CERTIFICATE_VERIFY_FAILED" in why:
             ask = "check that the configured CA certificate belongs to this cluster, and that the clock is correct."
+        elif "ALPN" in why:
+            ask = "with a kubeconfig, the members must run version 0.3.0 or later, and a load balancer must pass TLS through."
         elif "Socket closed" in why:  # how TLS 1.3 refuses a client looks the same as a server that ends
             ask = "check that the cluster is running, and that its CA signed the client certificate."
         else:
@@ -374,8 +434,8 @@ class GrpcDuplex:
         self._call.cancel()
 
 
-def credentials(ca: Path, certificate: Path, key: Path) -> grpc.ChannelCredentials:
-    """Load mutual TLS credentials from PEM files.
+def credentials(ca: Path, certificate: Path | None, key: Path | None) -> grpc.ChannelCredentials:
+    """Load TLS credentials from PEM files. Without a client certificate, calls need a token.
 
     Raises:
         ConfigError: a file cannot be read.
@@ -383,7 +443,7 @@ def credentials(ca: Path, certificate: Path, key: Path) -> grpc.ChannelCredentia
     contents = []
     for what, path in (("CA certificate", ca), ("client certificate", certificate), ("client key", key)):
         try:
-            contents.append(path.read_bytes())
+            contents.append(path.read_bytes() if path is not None else None)
         except OSError as error:
             raise ConfigError(f"cannot read the {what} {path}: {error.strerror}") from error
     return grpc.ssl_channel_credentials(contents[0], contents[2], contents[1])

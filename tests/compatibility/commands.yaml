@@ -4,6 +4,8 @@ steer --as-group: {takes: text, repeatable: true}
 steer --as-uid: {takes: text}
 steer --cluster: {takes: text}
 steer --config: {takes: path}
+steer --context: {takes: text}
+steer --kubeconfig: {takes: file}
 steer --namespace: {takes: text}
 steer --request-timeout: {takes: text, default: '30'}
 steer -n: {takes: text}

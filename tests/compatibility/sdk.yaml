@@ -204,8 +204,9 @@ steersman.compose.storage.object_name: (text)
 steersman.compose.storage.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.storage.replicas: steersman.compose.scheduling.replicas
 steersman.config: module
-steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''')'
+steersman.config.ClusterConfig: 'class (name, members, ca, certificate, key, namespace=''default'', server='''', login=None)'
 steersman.config.ConfigError: callable
+steersman.config.LoginError: steersman._tokens.LoginError
 steersman.config.default_path: ()
 steersman.config.forget: '(name, path=None)'
 steersman.config.load: '(path=None, cluster='''')'
@@ -325,7 +326,7 @@ steersman.images.buildah.server_of: steersman.kubeconfig.server_of
 steersman.images.cluster_registry: module
 steersman.images.cluster_registry.ApiError: steersman.errors.ApiError
 steersman.images.cluster_registry.ClusterConfig: steersman.config.ClusterConfig
-steersman.images.cluster_registry.ClusterRegistry: 'class (server, tls)'
+steersman.images.cluster_registry.ClusterRegistry: 'class (server, tls, headers=None, server_name='''')'
 steersman.images.cluster_registry.ClusterRegistry.__enter__: ()
 steersman.images.cluster_registry.ClusterRegistry.blob: '(image, digest)'
 steersman.images.cluster_registry.ClusterRegistry.has_blob: '(image, digest)'
@@ -355,7 +356,7 @@ steersman.images.reference.parse: (text)
 steersman.images.registry: module
 steersman.images.registry.ApiError: steersman.errors.ApiError
 steersman.images.registry.ClusterConfig: steersman.config.ClusterConfig
-steersman.images.registry.ClusterRegistry: 'class (server, tls)'
+steersman.images.registry.ClusterRegistry: 'class (server, tls, headers=None, server_name='''')'
 steersman.images.registry.ClusterRegistry.__enter__: ()
 steersman.images.registry.ClusterRegistry.blob: '(image, digest)'
 steersman.images.registry.ClusterRegistry.has_blob: '(image, digest)'
@@ -370,7 +371,7 @@ steersman.images.registry.Held: 'class (name, tag, digest, size, platforms, push
 steersman.images.registry.MANIFESTS: value
 steersman.images.registry.READ_TIMEOUT_S: value
 steersman.images.registry.Reference: steersman.images.reference.Reference
-steersman.images.registry.Registry: 'class (server, tls)'
+steersman.images.registry.Registry: 'class (server, tls, headers=None, server_name='''')'
 steersman.images.registry.Registry.__enter__: ()
 steersman.images.registry.Registry.blob: '(image, digest)'
 steersman.images.registry.Registry.has_blob: '(image, digest)'
@@ -741,7 +742,7 @@ steersman.transport.GrpcDuplex: class (call)
 steersman.transport.GrpcDuplex.cancel: ()
 steersman.transport.GrpcDuplex.receive: async ()
 steersman.transport.GrpcDuplex.send: async (frame)
-steersman.transport.GrpcTransport: 'class (members, credentials, *, metadata=(), clock=None, entropy=None, limit_s=..., patience_s=..., connect_timeout_s=3.0)'
+steersman.transport.GrpcTransport: 'class (members, credentials, *, metadata=(), clock=None, entropy=None, limit_s=..., patience_s=..., connect_timeout_s=3.0, login=None)'
 steersman.transport.GrpcTransport.close: async ()
 steersman.transport.GrpcTransport.duplex: '(service, method)'
 steersman.transport.GrpcTransport.from_config: '(config, *, metadata=(), limit_s=..., patience_s=..., connect_timeout_s=3.0)'
@@ -749,6 +750,8 @@ steersman.transport.GrpcTransport.member: property
 steersman.transport.GrpcTransport.stream: '(service, method, request)'
 steersman.transport.GrpcTransport.unary: 'async (service, method, request, *, timeout=30.0, idempotent=True)'
 steersman.transport.GrpcTransport.use_members: (members)
+steersman.transport.Login: steersman._contexts.Login
+steersman.transport.LoginError: steersman._tokens.LoginError
 steersman.transport.MAX_BACKOFF_S: value
 steersman.transport.MAX_RETIRED: value
 steersman.transport.PATIENT_OPTIONS: value

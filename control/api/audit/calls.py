@@ -13,6 +13,7 @@ from contextlib import aclosing
 from typing import Any, Final
 from urllib.parse import unquote
 
+from control import bridged
 from control.api.audit.messages import attributes_of
 from control.api.audit.policy import Attributes
 from control.api.audit.trail import Auditor, Entry
@@ -130,4 +131,6 @@ def _document(entry: Entry, method: str, response: Any) -> bytes:
 def _common(context: Any) -> dict[str, Any]:
     match = _PEER.fullmatch(unquote(context.peer() or ""))
     agent = next((str(value) for key, value in context.invocation_metadata() or () if key == "user-agent"), "")
-    return {"user_agent": agent, "sources": (match[1].strip("[]"),) if match else ()}
+    client = None if match else bridged.client_of(context)
+    source = match[1].strip("[]") if match else client.address if client else ""
+    return {"user_agent": agent, "sources": (source,) if source else ()}

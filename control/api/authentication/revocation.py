@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable
 from contextlib import aclosing, suppress
 from typing import Final
@@ -20,10 +21,9 @@ from steersman.errors import ApiError
 
 log = logging.getLogger("control.api")
 
-# How long a request waits for a restarted member to apply the revocations that it missed. The wait is bounded, so that a
-# member without a quorum can still be diagnosed.
+# How long a request waits for a restarted member to apply the revocations that it missed. Requests do not wait for a member
+# that has found no leader in this time, so that it can still be diagnosed.
 CATCH_UP_S: Final = 5.0
-LEADERLESS_CATCH_UP_S: Final = 0.5
 
 End = Callable[[ApiError], object]  # ends an open request with an error
 
@@ -37,6 +37,7 @@ class Revocations:
         self._records = UserRecords(store)
         self._open: dict[object, tuple[Caller, End]] = {}
         self._caught_up = asyncio.Event()
+        self._leader_expected_by = math.inf  # on the event loop's clock
 
     def check(self, caller: Caller) -> None:
         """Raises ApiError 401 if the caller's credential is revoked."""
@@ -46,10 +47,16 @@ class Revocations:
     async def admit(self, caller: Caller) -> None:
         """Like `check`, but first waits for a member that has just started to catch up."""
         if not self._caught_up.is_set() and not caller.is_member:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(CATCH_UP_S if self._leadership.leader else LEADERLESS_CATCH_UP_S):
-                    await self._caught_up.wait()
+            if not self._leadership.leader:
+                await self._catch_up(min(CATCH_UP_S, self._leader_expected_by - asyncio.get_running_loop().time()))
+            if self._leadership.leader:
+                await self._catch_up(CATCH_UP_S)
         self.check(caller)
+
+    async def _catch_up(self, timeout_s: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await self._caught_up.wait()
 
     def hold(self, request: object, caller: Caller, end: End) -> None:
         """Call `end` if the caller's credential is revoked before the request is released."""
@@ -62,6 +69,7 @@ class Revocations:
     async def follow(self) -> None:
         """End the open requests of revoked credentials, until cancelled. Raises StoreError."""
         if not self._caught_up.is_set():
+            self._leader_expected_by = min(self._leader_expected_by, asyncio.get_running_loop().time() + CATCH_UP_S)
             await self._leadership_known()
             await self._store.barrier()
             self._caught_up.set()

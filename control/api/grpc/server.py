@@ -3,7 +3,7 @@
 Two of them, because a gRPC server in Python either demands a client certificate on a port or does not look at any: the
 main one demands a certificate of the cluster's CA; the bootstrap one serves `NodeBootstrap` only, to hosts that have a
 join token and no certificate yet. Garbage, foreign and expired certificates end in the TLS handshake, before any code
-here.
+here. Users who have a token instead of a certificate call through the REST port (`BridgedServer`).
 
 The server's certificate is read again when its file changes, at the next handshake, so renewal needs no restart.
 """
@@ -110,6 +110,28 @@ class GrpcServer:
 
     async def stop(self, grace_s: float) -> None:
         """Refuse new calls, let those under way end within `grace_s`, then cut them off."""
+        await self._server.stop(grace_s)
+
+
+class BridgedServer:
+    """The users' services on a Unix socket, for the clients that `control.api.rest.grpc_bridge` passes on."""
+
+    def __init__(self, address: str, registrations: Sequence[Register]) -> None:
+        self._server = grpc.aio.server(options=OPTIONS)
+        services: Any = _Services(self._server)
+        for register in registrations:
+            register(services)
+        try:
+            self._server.add_insecure_port(address)
+        except RuntimeError as error:
+            raise ListenError(f"cannot listen on {address}: {_plain(error)}") from None
+
+    async def start(self) -> None:
+        """Serve."""
+        await self._server.start()
+
+    async def stop(self, grace_s: float) -> None:
+        """Stop as `GrpcServer.stop` does."""
         await self._server.stop(grace_s)
 
 

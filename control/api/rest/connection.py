@@ -98,6 +98,7 @@ class Connection(asyncio.Protocol):
     Args:
         handle: answers a request; raises LongRunningError if it cannot be done here.
         aiohttp: makes the protocol that takes over.
+        http2: makes the protocol for a client that has negotiated HTTP/2.
         kept: the connections that are open; this one keeps itself in it.
         idle_s: seconds without a request after which it is closed.
     """
@@ -107,6 +108,7 @@ class Connection(asyncio.Protocol):
         loop: asyncio.AbstractEventLoop,
         handle: Handle,
         aiohttp: Callable[[], asyncio.Protocol],
+        http2: Callable[[], asyncio.Protocol],
         kept: set[Connection],
         idle_s: float,
     ) -> None:
@@ -114,6 +116,7 @@ class Connection(asyncio.Protocol):
         self._message = ParsedRequest()
         self._handle = handle
         self._aiohttp = aiohttp
+        self._http2 = http2
         self._kept = kept
         self._idle_s = idle_s
         self._active_at = loop.time()
@@ -131,6 +134,12 @@ class Connection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """The TLS handshake is done: the client has presented its certificate, once for all its requests."""
+        tls = transport.get_extra_info("ssl_object")
+        if tls is not None and tls.selected_alpn_protocol() == "h2":
+            successor = self._http2()
+            transport.set_protocol(successor)
+            successor.connection_made(transport)
+            return
         self.transport = transport
         self.certificate = peer_certificate(transport)
         self._timer = self._loop.call_later(self._idle_s, self._close_if_idle)

@@ -23,6 +23,7 @@ from control.api.grpc.server import ListenError
 from control.api.rest import responses
 from control.api.rest.bodies import BODY_LIMIT
 from control.api.rest.connection import HEADERS_LIMIT, Connection
+from control.api.rest.grpc_bridge import GrpcBridge
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
 from control.api.rest.router import Router
@@ -40,7 +41,8 @@ EADDRINUSE: Final = 98
 class RestServer:
     """One HTTPS port."""
 
-    def __init__(self, address: str, pki: PkiFolder, router: Router) -> None:
+    def __init__(self, address: str, pki: PkiFolder, router: Router, bridge: GrpcBridge) -> None:
+        self._bridge = bridge
         self._address = address
         self._pki = pki
         self._router = router
@@ -48,7 +50,7 @@ class RestServer:
         self._tls.minimum_version = ssl.TLSVersion.TLSv1_2
         self._tls.verify_mode = ssl.CERT_OPTIONAL
         self._tls.load_verify_locations(str(pki.ca_certificate))
-        self._tls.set_alpn_protocols(["http/1.1"])
+        self._tls.set_alpn_protocols(["http/1.1", "h2"])  # in this order, so that only gRPC clients get HTTP/2
         self.reload()
         self._server: web.Server | None = None
         self._listener: asyncio.Server | None = None
@@ -77,7 +79,7 @@ class RestServer:
         loop = asyncio.get_running_loop()
 
         def connection() -> Connection:
-            return Connection(loop, self._router.handle, server, self._ordinary, KEEPALIVE_S)
+            return Connection(loop, self._router.handle, server, self._bridge.protocol, self._ordinary, KEEPALIVE_S)
 
         try:
             self._listener = await loop.create_server(
@@ -103,6 +105,7 @@ class RestServer:
         """Finish what is under way and close."""
         if self._listener is not None:
             self._listener.close()
+        await self._bridge.close()
         under_way = [one.serving for one in self._ordinary if one.under_way and one.serving is not None]
         for connection in tuple(self._ordinary):
             connection.finish()

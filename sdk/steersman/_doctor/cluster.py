@@ -99,12 +99,13 @@ async def check(
 
 def _read_credentials(config: ClusterConfig) -> tuple[list[Certificate], ssl.SSLContext]:
     """Load the certificates and the key. Raises a ValueError that names the unusable file."""
-    renew = _validity.how_to_renew(config.certificate)
     path = config.ca
     try:
         ca = Certificate("the CA certificate", _validity.read(path), NEW_CA, certificates.CA_NOTICE)
+        if config.certificate is None or config.key is None:
+            return [ca], endpoints.tls_context(config)
         path = config.certificate
-        client = Certificate("the client certificate", _validity.read(path), renew)
+        client = Certificate("the client certificate", _validity.read(path), _validity.how_to_renew(path))
         path = config.key
         return [ca, client], endpoints.tls_context(config)
     except ssl.SSLError:
@@ -120,6 +121,9 @@ def _host(endpoint: Endpoint) -> str:
 
 
 def _failed_call(problem: ApiError, config: ClusterConfig) -> Finding:
+    if problem.reason == "Unauthorized" and (config.certificate is None or "revoked" in problem.message):
+        message = f"the credentials are not accepted: {problem.message}"
+        return error(endpoints.CHECK, message, "get a new token, or a new kubeconfig from `steer user add`")
     if "Socket closed" in problem.message or problem.reason == "Unauthorized":
         message = f"the server accepts connections, but rejects the client certificate {config.certificate}"
         return error(

@@ -45,7 +45,8 @@ def tls_context(config: ClusterConfig) -> ssl.SSLContext:
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(config.ca)
-    context.load_cert_chain(config.certificate, config.key, password="")  # never prompt
+    if config.certificate is not None:
+        context.load_cert_chain(config.certificate, config.key, password="")  # never prompt
     context.set_alpn_protocols(["http/1.1", "h2"])
     return context
 

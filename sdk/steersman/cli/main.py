@@ -123,6 +123,16 @@ class _Steer(ExtensibleGroup):
     help="Path of the configuration file.  [default: $STEERSMAN_CONFIG or ~/.steersman/config.yaml]",
 )
 @click.option(
+    "--kubeconfig",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="Use this kubeconfig instead of the configuration file.",
+)
+@click.option(
+    "--context",
+    default="",
+    help="Use this context of the kubeconfig. Without --kubeconfig, reads $KUBECONFIG or ~/.kube/config.",
+)
+@click.option(
     "--as",
     "user",
     default="",
@@ -143,6 +153,8 @@ def steer(
     namespace: str,
     cluster: str,
     config: Path | None,
+    kubeconfig: Path | None,
+    context: str,
     request_timeout: str,
     user: str,
     groups: tuple[str, ...],
@@ -158,6 +170,10 @@ def steer(
       steer get pods -n shop
       steer why pod/web-1
     """
+    if kubeconfig or context:
+        if config or cluster:
+            raise click.UsageError("--kubeconfig and --context cannot be combined with --config or --cluster")
+        config, cluster = kubeconfig or _default_kubeconfig(), context
     acting = (("user", user), *(("group", group) for group in groups), ("uid", uid))
     ctx.obj = Session(
         cluster=cluster,
@@ -166,6 +182,13 @@ def steer(
         timeout=_seconds(request_timeout),
         acting=tuple((f"impersonate-{part}", value) for part, value in acting if value),
     )
+
+
+def _default_kubeconfig() -> Path:
+    files = os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")
+    if not any(Path(file).is_file() for file in files.split(os.pathsep)):
+        raise click.UsageError(f"--context needs a kubeconfig, but {files} does not exist. Did you mean --cluster?")
+    return Path(files)
 
 
 def _seconds(text: str) -> float:

@@ -5,6 +5,7 @@ It finds what the cluster's registry has under its usual names (`FROM web:v1`), 
 
 from __future__ import annotations
 
+import base64
 import getpass
 import json
 import os
@@ -16,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from steersman import debian, errors
+from steersman import _https, debian, errors
 from steersman.config import ClusterConfig
 from steersman.deprecation import renamed
 from steersman.images import _bases, _manifests, reference
@@ -109,7 +110,8 @@ class Buildah:
         texts = [rule.format(repository=repository, cluster=self._server) for repository, rule in rules.items()]
         self._registries.write_text("".join((REGISTRIES.format(cluster=self._server), *texts)))
         for name in bases:
-            if rules[name.repository] is _DIRECT and name not in passed_over:  # another tag of a stand-in's repository
+            # Pull what the build would not: another tag of a stand-in's repository, or an image that needs the token.
+            if (rules[name.repository] is _DIRECT or cluster.certificate is None) and name not in passed_over:
                 self.pull_from_cluster(name)
 
     def _forget_stand_in(self, name: Reference) -> None:
@@ -121,15 +123,25 @@ class Buildah:
         if manifest and _manifests.Manifest.read(manifest.encode()).is_stand_in:
             self._run("rmi", str(name))
 
+    def _credentials(self) -> list[str]:
+        """The options that authenticate to the cluster. A token goes into a file, because arguments are public."""
+        options = ["--cert-dir", str(self._certificates)]
+        if self._cluster is not None and (token := _https.token_of(self._cluster)):
+            login = {"auth": base64.b64encode(f"token:{token}".encode()).decode()}
+            file = self._registries.with_name("auth.json")
+            file.write_text(json.dumps({"auths": {self._server: login}}))
+            options += ["--authfile", str(file)]
+        return options
+
     def push_to_cluster(self, name: Reference) -> None:
         """Push an image that is on this machine to the cluster. Raises BuildError."""
         there = f"docker://{self._server}/{name}"
-        self._run("push", "--quiet", "--cert-dir", str(self._certificates), str(name), there)
+        self._run("push", "--quiet", *self._credentials(), str(name), there)
 
     def pull_from_cluster(self, name: Reference) -> None:
         """Pull an image of the cluster to this machine, under its name. Raises BuildError."""
         there = f"docker://{self._server}/{name}"
-        self._run("pull", "--quiet", "--cert-dir", str(self._certificates), there)
+        self._run("pull", "--quiet", *self._credentials(), there)
         self._run("tag", f"{self._server}/{name}", str(name))
 
     give = renamed("Buildah.give", push_to_cluster)
@@ -179,7 +191,8 @@ def buildah(cluster: ClusterConfig) -> Iterator[Buildah]:
         certificates = Path(folder) / "certificates"
         certificates.mkdir()
         for path, name in ((cluster.ca, "ca.crt"), (cluster.certificate, "client.cert"), (cluster.key, "client.key")):
-            (certificates / name).symlink_to(path.resolve())
+            if path is not None:
+                (certificates / name).write_bytes(path.read_bytes())
         registries = Path(folder) / "registries.conf"
         registries.write_text(REGISTRIES.format(cluster=server))
         yield Buildah(server, certificates, registries, cluster)

@@ -10,12 +10,13 @@ from __future__ import annotations
 import io
 import json
 import ssl
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final, NamedTuple
 
-from steersman import _validity
-from steersman.config import ClusterConfig, ConfigError
+from steersman import _https
+from steersman.config import ClusterConfig
+from steersman.config import ConfigError as ConfigError  # noqa: PLC0414 - released programs import it from here
 from steersman.errors import ApiError
 from steersman.images import _client, _errors, _manifests, _refusals, _transport
 from steersman.images.reference import Reference
@@ -43,21 +44,22 @@ class StoredImage(NamedTuple):
 class ClusterRegistry:
     """A client for the cluster's built-in image registry. Every failure raises ApiError."""
 
-    def __init__(self, server: str, tls: ssl.SSLContext) -> None:
-        endpoint = _transport.Endpoint(f"{server.rstrip('/')}/v2", tls=lambda: tls, direct=True)
+    def __init__(
+        self, server: str, tls: ssl.SSLContext, headers: Mapping[str, str] | None = None, server_name: str = ""
+    ) -> None:
+        endpoint = _transport.Endpoint(
+            f"{server.rstrip('/')}/v2", tls=lambda: tls, direct=True, headers=headers or {}, server_name=server_name
+        )
         self._client = _client.Client(endpoint, timeouts=_transport.Timeouts(read_s=READ_TIMEOUT_S), retries=0)
         self.host, self.port = self._client.origin.host, self._client.origin.port
 
     @classmethod
     def of(cls, cluster: ClusterConfig) -> ClusterRegistry:
         """The registry of a cluster. Raises ConfigError."""
-        _validity.check_not_expired(cluster.certificate)
-        try:
-            tls = ssl.create_default_context(cafile=str(cluster.ca))
-            tls.load_cert_chain(str(cluster.certificate), str(cluster.key))
-        except OSError as error:
-            raise ConfigError(f"the certificates of cluster {cluster.name} cannot be used: {error}") from None
-        return cls(server_of(cluster), tls)
+        impersonation = dict(cluster.login.impersonation) if cluster.login else {}
+        server_name = cluster.login.server_name if cluster.login else ""
+        headers = _https.token_header(cluster) | impersonation
+        return cls(server_of(cluster), _https.tls_context(cluster), headers, server_name)
 
     def __enter__(self) -> ClusterRegistry:
         return self

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import json
 import ssl
 from typing import Any
 
@@ -15,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from control.identity import Caller
-from steersman import ApiError
+from steersman import ApiError, AsyncClient
 from steersman.v1 import objects_pb2 as pb
 from steersman.v1 import objects_pb2_grpc
 from tests.patience import until
@@ -138,6 +139,17 @@ async def test_files_issuers_and_join_tokens_name_users(world):
     for member in range(3):
         found = await until(lambda member=member: _known(world, member, joining))
         assert found["groups"] == ["system:bootstrappers", "system:authenticated"]
+
+
+async def test_the_sdk_signs_in_with_the_id_token_of_a_kubeconfig(world, tmp_path):
+    cluster = {"server": world.admin.base, "certificate-authority": str(world.cluster.folder / "ca" / "ca.crt")}
+    user = {"auth-provider": {"name": "oidc", "config": {"id-token": world.issuer.token()}}}
+    entries = {"cluster": cluster, "user": user, "context": {"cluster": "oidc", "user": "oidc"}}
+    kubeconfig = tmp_path / "kubeconfig"
+    kubeconfig.write_text(json.dumps({f"{kind}s": [{"name": "oidc", kind: entry}] for kind, entry in entries.items()}))
+    async with AsyncClient.connect("oidc", path=kubeconfig) as client:
+        review = await client.create({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"})
+    assert review["status"]["userInfo"]["username"] == f"{world.issuer.url}#jane"
 
 
 async def _known(world: Any, member: int, joining: str) -> Any:

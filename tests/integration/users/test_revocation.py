@@ -18,7 +18,7 @@ from steersman.errors import ApiError
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
 from tests.integration.served import CLOCK, config_map
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 CONFIG_MAPS = "/api/v1/namespaces/shop/configmaps"
 
@@ -162,4 +162,5 @@ async def test_a_member_that_was_down_refuses_its_first_request(site: Any, steer
     await steer("user", "revoke", "gil")
     site.members[2] = Member(site.members[2].config, CLOCK, SystemEntropy())
     await site.members[2].start()
+    await until(lambda: site.members[2].leadership.leader)
     assert (await site.rest(2, "gil").get("/api/v1/namespaces/shop")).status == 401

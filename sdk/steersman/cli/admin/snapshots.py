@@ -264,7 +264,7 @@ async def _status_of_each_member(found: configuration.ClusterConfig) -> dict[str
     trust = credentials(found.ca, found.certificate, found.key)
 
     async def ask(address: str) -> pb.ClusterStatus | ApiError:
-        async with AsyncClient(GrpcTransport([address], trust)) as client:
+        async with AsyncClient(GrpcTransport([address], trust, login=found.login)) as client:
             try:
                 return await client.cluster_status(timeout=STATUS_TIMEOUT_S)
             except ApiError as error:

@@ -11,7 +11,18 @@ from typing import Final
 import click
 
 # Options of `steer` itself, all with a value.
-GLOBAL: Final = ("-n", "--namespace", "--cluster", "--config", "--request-timeout", "--as", "--as-group", "--as-uid")
+GLOBAL: Final = (
+    "-n",
+    "--namespace",
+    "--cluster",
+    "--config",
+    "--kubeconfig",
+    "--context",
+    "--request-timeout",
+    "--as",
+    "--as-group",
+    "--as-uid",
+)
 
 
 def reorder_arguments(group: click.Group, context: click.Context, words: Sequence[str]) -> list[str]:

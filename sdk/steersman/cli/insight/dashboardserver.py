@@ -24,12 +24,13 @@ import hmac
 import json
 import re
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple, Self
 from urllib.parse import unquote, urlsplit
 
 from steersman.clock import Entropy
+from steersman.config import ConfigError
 
 HOSTS: Final = ("127.0.0.1", "localhost", "[::1]")
 DASHBOARD_PATH: Final = "/ui/"  # its files say nothing of the cluster: they need no key
@@ -123,6 +124,7 @@ class DashboardServer:
         tls: with the user's certificate.
         about: sent to the page when it signs in.
         headers: added to what is passed on.
+        token_header: returns the current Authorization header, if any. It may block, and raises ConfigError.
     """
 
     def __init__(
@@ -132,6 +134,7 @@ class DashboardServer:
         entropy: Entropy,
         about: Mapping[str, str],
         headers: Sequence[tuple[str, str]] = (),
+        token_header: Callable[[], Mapping[str, str]] = dict,
     ) -> None:
         parts = urlsplit(server)
         self._host, self._port = parts.hostname or "", parts.port or 443
@@ -139,6 +142,7 @@ class DashboardServer:
         self._tls = tls
         self._about = about
         self._headers = headers
+        self._token_header = token_header
         self._key = entropy.token(CODE_LENGTH)
         self._listener: asyncio.Server | None = None
         self._serving: set[asyncio.Task[None]] = set()
@@ -211,6 +215,11 @@ class DashboardServer:
         lines += [f"{name}: {value}" for name, value in (*head.headers, *self._headers) if name not in DROPPED_HEADERS]
         if offered := [word for word in head.subprotocols if not word.startswith(SUBPROTOCOL)]:
             lines.append(f"Sec-WebSocket-Protocol: {', '.join(offered)}")
+        try:
+            lines += [f"{name}: {value}" for name, value in (await asyncio.to_thread(self._token_header)).items()]
+        except ConfigError as error:
+            writer.write(_refusal(502, str(error)))
+            return
         try:
             async with asyncio.timeout(CONNECT_S):
                 answers, asks = await asyncio.open_connection(self._host, self._port, ssl=self._tls, limit=CHUNK)

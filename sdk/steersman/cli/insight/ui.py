@@ -10,17 +10,19 @@ import os
 import ssl
 import sys
 import webbrowser
+from functools import partial
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 import click
 
+from steersman import _https
 from steersman import config as configuration
 from steersman.cli.common.interrupt import interrupted
 from steersman.cli.common.session import Session
 from steersman.cli.insight.dashboardserver import DashboardServer
 from steersman.clock import SystemEntropy
-from steersman.config import ClusterConfig, ConfigError
+from steersman.config import ClusterConfig
 from steersman.kubeconfig import server_of
 
 PORT: Final = 7480
@@ -45,11 +47,16 @@ def ui(session: Session, port: int | None, opens: bool, output: str | None) -> N
       steer ui --port 8080 --no-open
     """
     cluster = configuration.load(session.config, session.cluster)
-    headers = [(part.title(), value) for part, value in session.acting]
-    tls = _tls(cluster)
-    _check_dashboard(cluster, tls, dict(headers), session.timeout)
+    headers = [
+        (part.title(), value)
+        for part, value in session.acting or (cluster.login.impersonation if cluster.login else ())
+    ]
+    tls = _https.tls_context(cluster)
+    _check_dashboard(cluster, tls, dict(headers) | _https.token_header(cluster), session.timeout)
     about = {"cluster": cluster.name, "namespace": session.namespace or cluster.namespace}
-    asyncio.run(_serve(DashboardServer(server_of(cluster), tls, SystemEntropy(), about, headers), port, opens, output))
+    token_header = partial(_https.token_header, cluster)
+    proxy = DashboardServer(server_of(cluster), tls, SystemEntropy(), about, headers, token_header)
+    asyncio.run(_serve(proxy, port, opens, output))
 
 
 async def _serve(proxy: DashboardServer, port: int | None, opens: bool, output: str | None) -> None:
@@ -73,15 +80,6 @@ async def _serve(proxy: DashboardServer, port: int | None, opens: bool, output: 
 def _has_display() -> bool:
     """Whether a browser would be a window, not a program in this terminal."""
     return sys.platform in ("darwin", "win32") or any(map(os.environ.get, ("DISPLAY", "WAYLAND_DISPLAY")))
-
-
-def _tls(cluster: ClusterConfig) -> ssl.SSLContext:
-    try:
-        tls = ssl.create_default_context(cafile=str(cluster.ca))
-        tls.load_cert_chain(str(cluster.certificate), str(cluster.key))
-    except OSError as error:
-        raise ConfigError(f"the certificates of cluster {cluster.name} cannot be used: {error}") from None
-    return tls
 
 
 def _check_dashboard(cluster: ClusterConfig, tls: ssl.SSLContext, headers: dict[str, str], timeout: float) -> None:

@@ -64,7 +64,7 @@ class Served:
         self.status = 200
         self.error: BaseException | None = None
         self.connection = Connection(
-            asyncio.get_running_loop(), self.handle, lambda: self.successor, self.kept, idle_s=60.0
+            asyncio.get_running_loop(), self.handle, lambda: self.successor, Successor, self.kept, idle_s=60.0
         )
         self.connection.connection_made(self.wire)
 

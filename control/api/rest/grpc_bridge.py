@@ -1,0 +1,94 @@
+"""Serves gRPC on the REST port, for clients that have only a kubeconfig.
+
+A kubeconfig names one address, and its user may have a token instead of a certificate. Python's gRPC server cannot make
+client certificates optional, but the REST port's TLS can. gRPC clients offer only HTTP/2 in the handshake, while REST
+clients also offer HTTP/1.1, which the port prefers. The decrypted bytes of an HTTP/2 connection are copied to a gRPC
+server on a Unix socket, which serves only the users' services.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from control import bridged
+from control.api.authentication import peer_certificate
+from steersman.clock import Entropy
+
+log = logging.getLogger("control.api")
+
+CHUNK_BYTES: Final = 256 << 10
+# gRPC reads a whole request before it can be authenticated. This allows one of the largest size, but not many at once.
+UNAUTHENTICATED_BYTES: Final = 17 << 20
+NAME_LENGTH: Final = 24
+
+
+class GrpcBridge:
+    """Connects clients to the gRPC server that listens on `address`."""
+
+    def __init__(self, entropy: Entropy) -> None:
+        self._entropy = entropy
+        self._name = f"steersman-grpc-{entropy.token(NAME_LENGTH)}"
+        self.address = f"unix-abstract:{self._name}"
+        self._serving: set[asyncio.Task[None]] = set()
+
+    def protocol(self) -> asyncio.Protocol:
+        """The protocol for one connection whose TLS handshake is done."""
+        return asyncio.StreamReaderProtocol(asyncio.StreamReader(CHUNK_BYTES), self._begin)
+
+    async def close(self) -> None:
+        """End all connections."""
+        for task in self._serving:
+            task.cancel()
+        await asyncio.gather(*self._serving, return_exceptions=True)
+
+    def _begin(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.create_task(self._serve(reader, writer))
+        self._serving.add(task)
+        task.add_done_callback(self._serving.discard)
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        name = bridged.SOCKET_PREFIX + self._entropy.token(NAME_LENGTH)
+        inner = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        # A duplicate keeps the name bound until it is forgotten, so that no other process can take over the identity.
+        reservation = inner.dup()
+        writers = [writer]
+        copying: list[asyncio.Task[None]] = []
+        try:
+            client = bridged.BridgedClient(peer_certificate(writer), (writer.get_extra_info("peername") or ("",))[0])
+            inner.bind(f"\0{name}")
+            bridged.CLIENTS[name] = client
+            inner.connect(f"\0{self._name}")  # here, because uvloop connects to no abstract name
+            inner_reader, inner_writer = await asyncio.open_unix_connection(sock=inner, limit=CHUNK_BYTES)
+            writers.append(inner_writer)
+            copying += (
+                asyncio.create_task(_copy(reader, inner_writer, lambda: client.authenticated)),
+                asyncio.create_task(_copy(inner_reader, writer, lambda: True)),
+            )
+            await asyncio.wait(copying, return_when=asyncio.FIRST_COMPLETED)
+        except OSError as error:
+            log.warning("cannot pass a connection on the REST port to gRPC: %s", error)
+            inner.close()
+        finally:
+            bridged.CLIENTS.pop(name, None)
+            reservation.close()
+            for task in copying:
+                task.cancel()
+            for each in writers:
+                with suppress(AttributeError):  # raised by asyncio when a TLS transport is closed twice
+                    each.transport.abort()
+
+
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, trusted: Callable[[], bool]) -> None:
+    copied = 0
+    with suppress(OSError):
+        while (data := await reader.read(CHUNK_BYTES)) and not writer.is_closing():
+            copied += len(data)
+            if copied > UNAUTHENTICATED_BYTES and not trusted():
+                return
+            writer.write(data)
+            await writer.drain()

@@ -1,0 +1,195 @@
+"""Reads one context of a kubeconfig, with kubectl's rules.
+
+With several files, the first one that defines a name wins. Relative paths are relative to the file that contains them. An
+exec plug-in runs only if the user has no token and no certificate.
+"""
+
+from __future__ import annotations
+
+import atexit
+import base64
+import json
+import os
+import shutil
+import tempfile
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+from urllib.parse import quote, urlsplit
+
+from steersman._tokens import ExecPlugin, IdToken, LoginError, TokenFile, TokenSource
+
+Document = dict[str, Any]
+
+_PATH_KEYS: Final = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
+_EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
+_DESCRIPTORS: Final = Path("/proc/self/fd")
+_TEMPORARY_NAME: Final = "from-kubeconfig.pem"
+_UNSUPPORTED: Final = {
+    "insecure-skip-tls-verify": "set certificate-authority instead",
+    "proxy-url": "set the variable HTTPS_PROXY instead",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """What a kubeconfig adds to certificates.
+
+    Attributes:
+        user: the user's entry, with absolute paths.
+        impersonation: headers in lower case.
+        server_name: the name to expect in the server's certificate, if not the URL's host.
+    """
+
+    user: Document = field(repr=False)
+    tokens: TokenSource | None
+    impersonation: tuple[tuple[str, str], ...]
+    server_name: str
+
+
+class Context(NamedTuple):
+    name: str
+    server: str
+    address: str  # host:port
+    namespace: str
+    ca: Path
+    certificate: Path | None
+    key: Path | None
+    login: Login
+
+
+def is_kubeconfig(document: object) -> bool:
+    return isinstance(document, dict) and (
+        document.get("kind") == "Config" or isinstance(document.get("clusters"), list)
+    )
+
+
+def select(files: Mapping[Path, Document], name: str) -> Context:
+    """The named context, or else the current one. Runs its exec plug-in, if it has one. Raises LoginError."""
+    name = name or next(filter(None, (document.get("current-context") for document in files.values())), "")
+    if not name:
+        raise LoginError("current-context is not set: choose a context with --context")
+    context = _entry(files, "context", name)
+    cluster = _entry(files, "cluster", context.get("cluster", ""))
+    user = _entry(files, "user", context.get("user", ""))
+    for key, advice in _UNSUPPORTED.items():
+        if cluster.get(key):
+            raise LoginError(f"{key} is not supported: {advice}")
+    server = str(cluster.get("server") or "").rstrip("/")
+    address = _address(server)
+    ca = _file(cluster, "certificate-authority")
+    if ca is None:
+        raise LoginError(f'cluster "{context["cluster"]}" has no certificate-authority')
+    certificate, private_key = _file(user, "client-certificate"), _file(user, "client-key")
+    if (certificate is None) != (private_key is None):
+        raise LoginError(f'user "{context["user"]}" needs both client-certificate and client-key')
+    tokens = _tokens(user)
+    if tokens is None and certificate is None:
+        if not user.get("exec"):
+            raise LoginError(f'user "{context["user"]}" has no client certificate, token or exec plug-in')
+        tokens = _plugin(json.dumps([user["exec"], _cluster_info(cluster, ca)]))
+        credential = tokens.current()
+        if credential.certificate:  # the server would ignore a token beside it
+            certificate, private_key = _in_memory(credential.certificate.encode()), _in_memory(credential.key.encode())
+            tokens = None
+    login = Login(user, tokens, _impersonation(user), cluster.get("tls-server-name") or "")
+    return Context(name, server, address, context.get("namespace") or "default", ca, certificate, private_key, login)
+
+
+def _entry(files: Mapping[Path, Document], kind: str, name: str) -> Document:
+    names = []
+    for path, document in files.items():
+        for entry in document.get(f"{kind}s") or ():
+            if entry.get("name") == name:
+                return _with_absolute_paths(entry.get(kind) or {}, path.absolute().parent)
+            names.append(str(entry.get("name")))
+    raise LoginError(f'{kind} "{name}" does not exist ({kind}s: {", ".join(names) or "none"})')
+
+
+def _with_absolute_paths(entry: Document, base: Path) -> Document:
+    entry = entry | {key: str(base / entry[key]) for key in _PATH_KEYS if entry.get(key)}
+    command = (entry.get("exec") or {}).get("command") or ""
+    if "/" in command or os.sep in command:  # a bare name is looked up in PATH
+        entry["exec"] = entry["exec"] | {"command": str(base / command)}
+    return entry
+
+
+def _address(server: str) -> str:
+    try:
+        url = urlsplit(server)
+        if url.scheme == "https" and url.hostname and not url.path:
+            return url.netloc if url.port else f"{url.netloc}:443"
+    except ValueError:
+        pass
+    raise LoginError(f"the server must be a URL such as https://HOST:6443, not {server!r}")
+
+
+def _tokens(user: Document) -> TokenSource | None:
+    if user.get("tokenFile"):
+        return TokenFile(Path(user["tokenFile"]), str(user.get("token") or ""))
+    if user.get("token"):
+        return TokenSource(str(user["token"]))
+    provider = user.get("auth-provider")
+    if not provider:
+        return None
+    if provider.get("name") != "oidc":
+        raise LoginError(f"the auth-provider {provider.get('name')!r} is not supported: use an exec plug-in")
+    return IdToken((provider.get("config") or {}).get("id-token") or "")
+
+
+@cache
+def _plugin(arguments: str) -> ExecPlugin:
+    """One instance for each configuration, so that a process logs in once however often it reads the kubeconfig."""
+    return ExecPlugin(*json.loads(arguments))
+
+
+def _cluster_info(cluster: Document, ca: Path) -> Document:
+    try:
+        info = {"server": cluster["server"], "certificate-authority-data": base64.b64encode(ca.read_bytes()).decode()}
+    except OSError as error:
+        raise LoginError(f"cannot read the CA certificate {ca}: {error.strerror}") from None
+    if cluster.get("tls-server-name"):
+        info["tls-server-name"] = cluster["tls-server-name"]
+    extensions: Sequence[Document] = cluster.get("extensions") or ()
+    info["config"] = next(
+        (entry.get("extension") for entry in extensions if entry.get("name") == _EXEC_EXTENSION), None
+    )
+    return info
+
+
+def _impersonation(user: Document) -> tuple[tuple[str, str], ...]:
+    parts = [("user", user.get("as")), ("uid", user.get("as-uid"))]
+    parts += [("group", group) for group in user.get("as-groups") or ()]
+    for key, values in (user.get("as-user-extra") or {}).items():
+        parts += [(f"extra-{quote(key, safe='').lower()}", value) for value in values]
+    return tuple((f"impersonate-{part}", str(value)) for part, value in parts if value)
+
+
+def _file(entry: Document, key: str) -> Path | None:
+    """The file that `key` names, or one with the content of `key`-data."""
+    if not entry.get(f"{key}-data"):
+        return Path(entry[key]) if entry.get(key) else None
+    try:
+        return _in_memory(base64.b64decode("".join(entry[f"{key}-data"].split()), validate=True))
+    except ValueError:
+        raise LoginError(f"{key}-data is not valid base64") from None
+
+
+def is_embedded(path: Path) -> bool:
+    """Whether a path stands for data from a kubeconfig or an exec plug-in."""
+    return path.parent == _DESCRIPTORS or path.name == _TEMPORARY_NAME
+
+
+@cache
+def _in_memory(content: bytes) -> Path:
+    """A file that lasts as long as this process. Python's ssl module loads keys only from files."""
+    if hasattr(os, "memfd_create"):
+        descriptor = os.memfd_create("kubeconfig")
+        os.write(descriptor, content)
+        return _DESCRIPTORS / str(descriptor)
+    directory = Path(tempfile.mkdtemp(prefix="steer-"))  # only its owner can enter it
+    atexit.register(shutil.rmtree, directory, ignore_errors=True)
+    (directory / _TEMPORARY_NAME).write_bytes(content)
+    return directory / _TEMPORARY_NAME
