@@ -249,7 +249,7 @@ async def test_on_full_disks_everything_can_be_removed_and_writes_go_on_when_the
     assert "too few members have free disk space" in refusal
     assert written > 25  # until the segments that were reserved are full
     problems = [member.problem for member in (await cluster.leader()).status().members]
-    assert sum("disk full" in problem and "room" in problem for problem in problems) >= 2
+    assert sum("disk full" in problem and "MiB more" in problem for problem in problems) >= 2
     for number in range(written // 2):
         await commit_somewhere(Delete(f"/a/x/{number:05}"))
     for name in NAMES:

@@ -41,7 +41,7 @@ def test_same_seed_same_world() -> None:
 STORMY = {"pause_ms": 150.0}
 PLANTED: list[tuple[Bug, dict[str, float], str]] = [
     (Bug.VOTE_NOT_PERSISTED, {**STORMY, "vote_crash": 0.5, "contests": 10, "size": 3}, "both lead term"),
-    (Bug.ACK_BEFORE_FSYNC, {}, "without the committed entry|was applied before|acknowledged here"),
+    (Bug.ACK_BEFORE_FSYNC, {}, "without the committed entry|was applied before|acknowledged by this member"),
     (Bug.STALE_READ, {}, "was acknowledged before it asked"),
     (
         Bug.UNSAFE_MEMBERSHIP_CHANGE,

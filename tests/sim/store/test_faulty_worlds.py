@@ -62,7 +62,7 @@ def test_on_full_disks_removals_go_on_and_members_recover_by_themselves() -> Non
 
 PLANTED: list[tuple[StoreBug, dict[str, float], str]] = [
     (StoreBug.ACK_BEFORE_FSYNC, {"crashiness": 8},
-     "without the committed entry|applied another|log ends at|begins after|explains|stopped for good|cannot be trusted"),
+     "without the committed entry|applied another|log ends at|begins after|explains|fatal error|log is corrupt"),
     (StoreBug.STALE_READ, {}, "no order of the calls"),
     (StoreBug.LOST_WATCH_EVENT, {"crashiness": 4}, "received|began at|did not catch up"),
     (StoreBug.SPLIT_REVISION, {}, "received"),
