@@ -71,11 +71,12 @@ def current() -> Invoker:
     if os.getuid() == 0:
         with suppress(KeyError, ValueError):
             account = pwd.getpwuid(int(os.environ["SUDO_UID"]))
+            before_sudo = _environment_of_sudo()  # sudo clears the environment for root, too
+            if "PATH" in before_sudo:  # sudo sets a PATH of its own; the user's has their credential helpers
+                own.pop("PATH", None)
+            own = before_sudo | own
             if account.pw_uid != 0:
-                before_sudo = _environment_of_sudo()
-                if "PATH" in before_sudo:  # sudo sets a PATH of its own; the user's has their credential helpers
-                    own.pop("PATH", None)
-                return Invoker(account.pw_name, account.pw_uid, account.pw_gid, Path(account.pw_dir), before_sudo | own)
+                return Invoker(account.pw_name, account.pw_uid, account.pw_gid, Path(account.pw_dir), own)
     return Invoker("", os.getuid(), os.getgid(), Path.home(), own)
 
 

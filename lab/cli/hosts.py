@@ -46,7 +46,7 @@ def kill(name: str, host: str) -> None:
 
     topology = cluster.load_running(name)
     hosts.kill(topology, topology.host(host))
-    click.echo(f"host/{host} killed")
+    click.echo(f"host/{host} killed in lab {name}")
 
 
 @click.command("add-host")
@@ -67,7 +67,7 @@ def add_host(name: str, role: str, timeout: float | None) -> None:
     from lab import cluster, resizing  # noqa: PLC0415
 
     host = asyncio.run(resizing.add_host(cluster.load_running(name), role, timed(), timeout=timeout))
-    click.echo(f"host/{host.name} added")
+    click.echo(f"host/{host.name} added to lab {name}")
 
 
 @click.command("remove-host")
@@ -91,7 +91,7 @@ def remove_host(name: str, host: str, timeout: float | None, delete_volumes: boo
     asyncio.run(
         resizing.remove_host(topology, topology.host(host), timed(), timeout=timeout, delete_volumes=delete_volumes)
     )
-    click.echo(f"host/{host} removed")
+    click.echo(f"host/{host} removed from lab {name}")
 
 
 @click.command()
@@ -110,7 +110,7 @@ def pause(name: str, host: str) -> None:
 
     topology = cluster.load_running(name)
     hosts.pause(topology, topology.host(host), paused=True)
-    click.echo(f"host/{host} paused")
+    click.echo(f"host/{host} paused in lab {name}")
 
 
 @click.command()
@@ -127,7 +127,7 @@ def resume(name: str, host: str) -> None:
 
     topology = cluster.load_running(name)
     hosts.pause(topology, topology.host(host), paused=False)
-    click.echo(f"host/{host} resumed")
+    click.echo(f"host/{host} resumed in lab {name}")
 
 
 @click.command()

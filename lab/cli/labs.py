@@ -174,6 +174,7 @@ def status(name: str, output: str) -> None:
     if output == "json":
         print_json(document)
         return
+    click.echo(f"lab/{name}", err=True)  # it may not have been named on the command line
     rows = [("HOST", "ROLE", "ADDRESS", "STATE", "PROCESSES")]
     for host in document["hosts"]:
         role = "leader" if host["name"] == document.get("leader") else host["role"]
@@ -262,7 +263,7 @@ def start(name: str, host: str | None, timeout: float | None, output: str) -> No
     if output == "json":
         print_json({"name": name, "host": host, "state": "running"})
     else:
-        click.echo(f"host/{host} started")
+        click.echo(f"host/{host} started in lab {name}")
 
 
 @click.command()

@@ -27,6 +27,7 @@ echo "{USER}:*:20000::::::" >>/etc/shadow
 echo "{USER} ALL=(ALL) NOPASSWD: ALL" >/etc/sudoers.d/{USER}
 install -d -o {UID} -g {UID} -m 700 "$1"
 mkdir -p {IMAGE_CACHE}; mount -n -t tmpfs -o mode=700 cache {IMAGE_CACHE}
+mkdir -p ~root/.steersman; mount -n -t tmpfs -o mode=700 config ~root/.steersman  # sudo also registers labs for root
 """
 
 
