@@ -55,6 +55,9 @@ class SimGatekeeper(CallerResolver):
         peer = member(context.sender) if known else Caller("admin", frozenset((MASTERS, AUTHENTICATED)))
         return forwarded_caller(peer, context.invocation_metadata())
 
+    async def admitted(self, context: Any) -> Caller:
+        return self.caller(context)
+
 
 class Context:
     """What a servicer sees of a call."""
