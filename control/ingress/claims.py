@@ -5,8 +5,10 @@
 
 from __future__ import annotations
 
+import bisect
 import hashlib
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -92,6 +94,36 @@ class Claim:
         if self.kind in (ROUTE, CANARY):
             return f"the {self.kind} for path {self.match.path.value[:100]!r} of {host}"
         return f"the {self.kind} for {host}"
+
+
+class ClaimSet:
+    """Claims of one namespace on one domain, indexed by path so that a large host does not cost a comparison per pair.
+
+    Attributes:
+        by_source: one claim of each object.
+    """
+
+    def __init__(self) -> None:
+        self.by_source: dict[int, Claim] = {}
+        self._by_stem: dict[str, list[Claim]] = {}
+        self._stems: list[str] = []  # sorted
+
+    def add(self, claim: Claim) -> None:
+        self.by_source.setdefault(id(claim.source), claim)
+        stem = _paths(claim.match.path).stem.lower()
+        if stem not in self._by_stem:
+            bisect.insort(self._stems, stem)
+        self._by_stem.setdefault(stem, []).append(claim)
+
+    def near(self, match: RequestMatch) -> Iterator[Claim]:
+        """At least those that `overlap` a match."""
+        stem = _paths(match.path).stem.lower()
+        for length in range(len(stem)):
+            yield from self._by_stem.get(stem[:length], ())
+        for position in range(bisect.bisect_left(self._stems, stem), len(self._stems)):
+            if not self._stems[position].startswith(stem):
+                break
+            yield from self._by_stem[self._stems[position]]
 
 
 def listed(annotation: str) -> list[str]:

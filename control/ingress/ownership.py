@@ -22,6 +22,7 @@ from control.ingress.claims import (
     ROUTE,
     SHARE_WITH,
     Claim,
+    ClaimSet,
     digest,
     includes,
     listed,
@@ -36,7 +37,7 @@ LEGACY: Final = 0
 
 Seniority = Mapping[str, int]  # by the key of a claim, or of a namespace's first claim on a domain; smaller is earlier
 Reservations = Mapping[str, frozenset[str]]  # the namespaces that a domain is reserved for
-Index = dict[tuple[str, str], dict[str, list[Claim]]]  # served claims by table and domain, then by namespace
+Index = dict[tuple[str, str], dict[str, ClaimSet]]  # served claims by table and domain, then by namespace
 
 
 def reservations(namespaces: Iterable[KubeObject]) -> Reservations:
@@ -95,6 +96,7 @@ class Ownership:
         self._reserved = reserved
         self._previous = previous
         self._routes: Index = {}
+        self._default_backends: dict[tuple[str, str], list[Claim]] = {}
         self._chains: Index = {}  # certificates and passthroughs
         self._refused: set[int] = set()  # the ids of claims and of their subjects
         self._contested = _contested(claims)
@@ -128,10 +130,12 @@ class Ownership:
         tenure = self.seniority[digest(first, domain)]
         if since == tenure == LEGACY:
             return True
-        for claim in (claim for claims in tenants.values() for claim in claims if claim.precedence[0] == LAST):
+        for claim in self._default_backends.get((table, domain), ()):
             if self.seniority[claim.key] < since and not self._trusts(claim, wider):
                 return False  # it would come before that default backend
-        return (wider.domain != ALL and since < tenure) or any(self._trusts(claim, wider) for claim in tenants[first])
+        return (wider.domain != ALL and since < tenure) or any(
+            self._trusts(claim, wider) for claim in tenants[first].by_source.values()
+        )
 
     # --- deciding ---
 
@@ -166,7 +170,9 @@ class Ownership:
             self._contested_keys |= {claim.key, tenure}
         index = self._routes if claim.kind == ROUTE else self._chains
         for table in claim.tables if claim.kind != CANARY else ():
-            index.setdefault((table, claim.domain), {}).setdefault(claim.namespace, []).append(claim)
+            index.setdefault((table, claim.domain), {}).setdefault(claim.namespace, ClaimSet()).add(claim)
+            if claim.kind == ROUTE and claim.precedence[0] == LAST:
+                self._default_backends.setdefault((table, claim.domain), []).append(claim)
 
     def _refuse(self, conflict: Conflict) -> None:
         self.conflicts.append(conflict)
@@ -223,10 +229,11 @@ class Ownership:
 
     def _already_ahead(self, table: str, claim: Claim, other: Claim, requests: Claim) -> bool:
         """Whether the claim's namespace already serves all that `requests` matches, ahead of the `other` route."""
-        return any(
+        served = self._routes.get((table, claim.domain), {}).get(claim.namespace)
+        return served is not None and any(
             includes(own.match, requests.match)
             and (own.precedence < other.precedence if other.domain == claim.domain else own.precedence[0] != LAST)
-            for own in self._routes.get((table, claim.domain), {}).get(claim.namespace, ())
+            for own in served.near(requests.match)
         )
 
     def _inherited(self, index: Index, table: str, claim: Claim) -> Iterator[Claim]:
@@ -266,9 +273,10 @@ class Ownership:
 
 
 def _foreign(index: Index, table: str, domain: str, claim: Claim) -> Iterator[Claim]:
+    """Other namespaces' claims that may overlap a claim. A certificate or passthrough counts as the path /."""
     for namespace, claims in index.get((table, domain), {}).items():
         if namespace != claim.namespace:
-            yield from claims
+            yield from claims.near(claim.match)
 
 
 def _contested(claims: Iterable[Claim]) -> set[str]:
