@@ -27,6 +27,7 @@ ENTRIES: Final = {
     "replay": "control.simulation.replay:main",
     "simulation": "control.simulation.process:main",
     "steer_dns": "net.dns.process:main",
+    "steer_envoy": "node.envoy.sandbox:main",
     "lab": "lab.cli:lab",
     "doctor": "lab.doctor",
     "drill": "lab.drill.command:drill",

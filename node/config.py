@@ -45,6 +45,11 @@ class AgentConfig:
         return self.data_dir / "envoy"
 
     @property
+    def sandboxes_dir(self) -> Path:
+        """Where the runtime mounts the pods' namespaces."""
+        return self.data_dir / "runtime" / "sandboxes"
+
+    @property
     def kubelet_root(self) -> Path:
         """The directory that CSI drivers know as /var/lib/kubelet."""
         return self.kubelet_dir or self.data_dir / "kubelet"

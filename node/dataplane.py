@@ -46,7 +46,13 @@ class DataPlane:
         self.cluster = ClusterFacts()
         self.addresses = AddressBook()
         self.envoy = EnvoyManager(
-            config.envoy_dir, config.name, assignments, clock, partial(events.node, warning=True), sleep
+            config.envoy_dir,
+            config.name,
+            assignments,
+            clock,
+            partial(events.node, warning=True),
+            sleep,
+            config.sandboxes_dir,
         )
         self.network = Networking(
             make_network,

@@ -16,6 +16,7 @@ from urllib.parse import parse_qs, urlencode
 
 from aiohttp import web
 
+from node.envoy import sandbox
 from node.envoy.passwords import matches
 from node.host.isolation import in_thread
 from steersman.types import Secret
@@ -68,6 +69,7 @@ class BasicAuthServer:
         socket = folder / SOCKET
         await asyncio.to_thread(socket.unlink, missing_ok=True)
         await web.UnixSite(self._runner, str(socket)).start()
+        sandbox.grant(socket)
 
     async def stop(self) -> None:
         if self._runner is not None:

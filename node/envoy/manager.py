@@ -61,8 +61,9 @@ class EnvoyManager:
         clock: Clock,
         record_event: RecordEvent,
         sleep: Sleep = asyncio.sleep,
+        pod_namespaces: Path | None = None,
     ) -> None:
-        self.process = EnvoyProcess(folder, node)
+        self.process = EnvoyProcess(folder, node, pod_namespaces)
         self._folder = folder
         self._node = node
         self._assignments = assignments
@@ -149,6 +150,7 @@ class EnvoyManager:
 
     async def _supervise(self) -> None:
         """Start Envoy, and start it again when it ended."""
+        reported_pid = 0
         while True:
             try:
                 if not self.process.pid:
@@ -158,6 +160,13 @@ class EnvoyManager:
                     self.process.start(find())
                 await self.process.rotate_log()
                 self._problem = ""
+                if self.process.runs_as_root and self.process.pid != reported_pid:
+                    reported_pid = self.process.pid
+                    self._report_problem(
+                        "ProxyRunsAsRoot",
+                        f"Envoy runs as root. If it predates an upgrade, reboot the node or run `kill {reported_pid}` there, "
+                        f"which interrupts this node's connections. Otherwise {self._folder / 'envoy.log'} says why",
+                    )
             except OSError as error:
                 self._report_problem("ProxyMissing", str(error))
             await self._sleep(CHECK_PERIOD_S)

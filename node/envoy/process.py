@@ -4,6 +4,7 @@
 <data>/envoy/pid               its process
 <data>/envoy/access.log        a line for each request; when it is full it becomes access.log.1
 <data>/envoy/envoy.log         its own log
+<data>/envoy/run/              the only directory that it may write to; `admin.sock` is a link into it
 """
 
 from __future__ import annotations
@@ -20,6 +21,8 @@ from typing import Any, Final
 
 import aiohttp
 
+import steersman_servers
+from node.envoy import sandbox
 from steersman._shared.files import write_atomically
 
 log = logging.getLogger(__name__)
@@ -65,7 +68,7 @@ def bootstrap(folder: Path, node: str) -> dict[str, Any]:
     retries = {"retry_back_off": {"base_interval": "0.1s", "max_interval": "2s"}}
     return {
         "node": {"id": node, "cluster": "steersman"},
-        "admin": {"address": {"pipe": {"path": str(folder / "admin.sock"), "mode": 0o600}}},
+        "admin": {"address": {"pipe": {"path": str(folder / "run" / "admin.sock"), "mode": 0o600}}},
         "dynamic_resources": {
             "ads_config": {
                 "api_type": "DELTA_GRPC",
@@ -81,12 +84,14 @@ def bootstrap(folder: Path, node: str) -> dict[str, Any]:
 
 
 class EnvoyProcess:
-    """One Envoy process, whichever agent started it."""
+    """One Envoy process, whichever agent started it. `pod_namespaces` is where pods' network namespaces are mounted."""
 
-    def __init__(self, folder: Path, node: str) -> None:
+    def __init__(self, folder: Path, node: str, pod_namespaces: Path | None = None) -> None:
+        self._pod_namespaces = pod_namespaces
         self.folder = folder
         self._node = node
         self._pid_file = folder / "pid"
+        self._child = 0
 
     @property
     def pid(self) -> int:
@@ -94,27 +99,59 @@ class EnvoyProcess:
         try:
             pid = int(self._pid_file.read_text())
             with suppress(ChildProcessError):  # it is another agent's
-                os.waitpid(pid, os.WNOHANG)
+                if os.waitpid(pid, os.WNOHANG)[0] == 0 and pid == self._child:
+                    return pid  # its command line is empty for a moment while it leaves the launcher
             ours = str(self.folder / "bootstrap.json").encode() in Path(f"/proc/{pid}/cmdline").read_bytes()
         except (OSError, ValueError):
             return 0
         return pid if ours else 0
 
+    @property
+    def runs_as_root(self) -> bool:
+        """Whether Envoy has no sandbox: an earlier version started it, or the host cannot provide one."""
+        try:
+            process = Path(f"/proc/{self.pid}")
+            return (process / "exe").readlink().name.startswith("envoy") and "\nUid:\t0\t" in (
+                process / "status"
+            ).read_text()
+        except OSError:
+            return False
+
+    def _prepare_folder(self) -> None:
+        """Let Envoy's user reach the sockets and the mesh's links. The keys in the folder are for root alone."""
+        for directory in (self.folder, self.folder / "namespaces", self.folder / "run"):
+            directory.mkdir(exist_ok=True)
+            directory.chmod(0o711)
+        sandbox.grant(self.folder / "run")
+        (self.folder / "admin.sock").unlink(missing_ok=True)
+        (self.folder / "admin.sock").symlink_to("run/admin.sock")
+        (self.folder / "bootstrap.json").chmod(0o644)
+        self._create_access_log()
+
+    def _create_access_log(self) -> None:
+        (self.folder / "access.log").touch(0o640)
+        sandbox.grant(self.folder / "access.log")
+
     def start(self, program: Path) -> None:
         """Start Envoy. Raises OSError."""
         configuration = self.folder / "bootstrap.json"
         configuration.write_text(json.dumps(bootstrap(self.folder, self._node)))
-        (self.folder / "admin.sock").unlink(missing_ok=True)
+        self._prepare_folder()
         workers = min(WORKERS_MAX, len(os.sched_getaffinity(0)))
         command = [str(program), "-c", str(configuration), "--disable-hot-restart", "--log-level", "warning"]
         command += ["--concurrency", str(workers), "--drain-time-s", str(DRAIN_S), "--drain-strategy", "immediate"]
+        if os.geteuid() == 0:
+            command = steersman_servers.command(
+                "steer-envoy", str(self.folder), str(self._pod_namespaces or ""), *command
+            )
         null = os.POSIX_SPAWN_OPEN, 0, "/dev/null", os.O_RDONLY, 0
         output = os.POSIX_SPAWN_OPEN, 1, str(self.folder / "envoy.log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644
         actions = [null, output, (os.POSIX_SPAWN_DUP2, 1, 2)]
         try:
-            pid = os.posix_spawn(str(program), command, os.environ, file_actions=actions, setsid=True)
+            pid = os.posix_spawn(command[0], command, os.environ, file_actions=actions, setsid=True)
         except NotImplementedError:  # conda's Python; a process group of its own also keeps the agent's Ctrl-C away
-            pid = os.posix_spawn(str(program), command, os.environ, file_actions=actions, setpgroup=0)
+            pid = os.posix_spawn(command[0], command, os.environ, file_actions=actions, setpgroup=0)
+        self._child = pid
         write_atomically(self._pid_file, str(pid))
         log.info("started Envoy (pid %d)", pid)
 
@@ -149,4 +186,5 @@ class EnvoyProcess:
         with suppress(OSError, aiohttp.ClientError):
             if current.stat().st_size > MAX_ACCESS_LOG_BYTES:
                 current.replace(self.folder / "access.log.1")
+                self._create_access_log()
                 await self.ask("/reopen_logs", method="POST")

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import grpc.aio
 
+from node.envoy import sandbox
 from node.envoy.api import discovery_pb2 as pb
 from node.envoy.api import discovery_pb2_grpc, external_processor_pb2_grpc
 from node.envoy.connections import ConnectionCounter
@@ -39,6 +40,7 @@ class DiscoveryServer(discovery_pb2_grpc.AggregatedDiscoveryServiceServicer):
         discovery_pb2_grpc.add_AggregatedDiscoveryServiceServicer_to_server(self, self._server)
         external_processor_pb2_grpc.add_ExternalProcessorServicer_to_server(ConnectionCounter(), self._server)
         self._server.add_insecure_port(f"unix:{socket}")
+        sandbox.grant(socket)
         await self._server.start()
 
     async def stop(self) -> None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from steersman._shared import mesh
+from node.envoy import sandbox
+from steersman._shared import mesh, tracing
 from steersman.types import Node
 from tests.e2e.raised import Lab, deployment, eventually, pod, service
 
@@ -13,8 +14,11 @@ def test_one_label_joins_a_service_to_the_mesh(lab: Lab, namespace: str) -> None
     first, second = lab.nodes[:2]
     web = service("web")
     web["metadata"]["labels"] = {mesh.LABEL: mesh.STRICT}
+    collector = service("otel")
+    collector["metadata"]["labels"] = {tracing.LABEL: "true"}
     lab.apply(
         web,
+        collector,
         deployment("web", 2, nodeSelector={"kubernetes.io/hostname": second}),
         pod("client", node=first),
         namespace=namespace,
@@ -39,6 +43,19 @@ def test_one_label_joins_a_service_to_the_mesh(lab: Lab, namespace: str) -> None
         lambda: "says web" in lab.in_pod(namespace, "latecomer", f"{ASK.format('web')} || true"),
         "a pod that starts later gets an identity",
     )
+
+    only_pods = {  # so requests pass only if Envoy connects from the client's network namespace
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "NetworkPolicy",
+        "metadata": {"name": "only-pods"},
+        "spec": {"podSelector": {}, "ingress": [{"from": [{"podSelector": {}}]}]},
+    }
+    lab.apply(only_pods, pod("late", node=first), namespace=namespace)
+    lab.wait_ready(namespace, "late")
+    late = f"{ASK.format('web')} || true"
+    eventually(lambda: "says web" in lab.in_pod(namespace, "late", late), "Envoy's sandbox sees a new pod's namespace")
+    users = lab.on(first, "grep -ls '^Name:.envoy' /proc/[0-9]*/status | xargs grep -h ^Uid:")
+    assert set(users.split()) == {"Uid:", str(sandbox.USER)}
 
     header = {
         "type": "ResponseHeaderModifier",

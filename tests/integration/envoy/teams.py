@@ -47,14 +47,20 @@ class Teams:
         port = self.ports[team] = await self.node.backend(answer)
         pair = self.certificates[team] = self_signed(dt.datetime.now(dt.UTC))
         await self.plane.create("Namespace", team)
-        await self.apply(team, "v1/Service", "web", spec={"ports": [{"name": "http", "port": 80}]})
         await self.secret(team, "cert", pair)
+        await self.service(team, "web", port)
+
+    async def service(self, team: str, name: str, port: int, labels: Any = None) -> None:
+        """A Service for a server on the loopback."""
         endpoints = {  # the API refuses loopback addresses, so only the node is told
-            "metadata": {"name": "web", "namespace": team, "labels": {"kubernetes.io/service-name": "web"}},
+            "metadata": {"name": name, "namespace": team, "labels": {"kubernetes.io/service-name": name}},
             "ports": [{"name": "http", "port": port}],
             "endpoints": [{"addresses": ["127.0.0.1"]}],
         }
-        self.node.assignments.objects["EndpointSlice"][f"{team}/web"] = EndpointSlice.from_dict(endpoints)
+        self.node.assignments.objects["EndpointSlice"][f"{team}/{name}"] = EndpointSlice.from_dict(endpoints)
+        await self.apply(
+            team, "v1/Service", name, {"labels": labels or {}}, spec={"ports": [{"name": "http", "port": 80}]}
+        )
 
     async def apply(self, team: str, kind: str, name: str, metadata: Any = None, **fields: Any) -> None:
         api_version, _, kind = kind.rpartition("/")

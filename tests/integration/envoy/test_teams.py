@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 
+import grpc.aio
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from node.envoy.secrets import Pair
+from steersman._shared import tracing
 from tests.integration.envoy.conftest import Node
 from tests.integration.envoy.teams import A, B, Teams, two_teams
-from tests.patience import until
+from tests.patience import PATIENCE_S, until
 
 
 @pytest.fixture
@@ -97,3 +100,28 @@ async def test_a_key_that_envoy_rejects_does_not_hold_back_other_certificates(te
     await teams.settle()
     assert await teams.get("https://odd.test/") == A
     assert not teams.node.events
+
+
+async def test_a_collector_gets_other_teams_urls_only_once_its_namespace_is_approved(teams: Teams) -> None:
+    spans = bytearray()
+
+    async def export(request: bytes, _context: object) -> bytes:
+        spans.extend(request)
+        return b""
+
+    service = "opentelemetry.proto.collector.trace.v1.TraceService"
+    handler = grpc.method_handlers_generic_handler(service, {"Export": grpc.unary_unary_rpc_method_handler(export)})
+    collector = grpc.aio.server(handlers=(handler,))
+    port = collector.add_insecure_port("127.0.0.1:0")
+    await collector.start()
+    await teams.service(A, "otel", port, {tracing.LABEL: "true"})
+    await teams.ingress(B, "shop", "shop.test/")
+    await teams.settle()
+    for _ in range(20):  # Envoy exports five spans at a time
+        assert await teams.get("http://shop.test/before") == B
+    await teams.client.patch("v1/Namespace", A, {"metadata": {"labels": {tracing.LABEL: "true"}}})
+    async with asyncio.timeout(PATIENCE_S):
+        while b"/after" not in spans:
+            await teams.get("http://shop.test/after")
+    await collector.stop(None)
+    assert b"/before" not in spans

@@ -1,0 +1,65 @@
+"""Envoy runs without root, and an Envoy that an earlier version started as root keeps serving."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+
+import aiohttp
+import pytest
+
+from node.envoy import sandbox
+from tests.integration.envoy.conftest import Node
+from tests.integration.envoy.test_proxy import echo
+from tests.patience import until
+from tests.unit.control.ingress.asking import ingress, rule
+
+
+def status_of(pid: int) -> dict[str, str]:
+    lines = (line.partition(":") for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+    return {name: value.split()[0] for name, _, value in lines if value.split()}
+
+
+def files_of(pid: int) -> Path:
+    return Path(f"/proc/{pid}/root")
+
+
+async def test_a_root_envoy_serves_until_it_is_replaced_by_a_confined_one(
+    node: Node, session: aiohttp.ClientSession, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("node.envoy.manager.CHECK_PERIOD_S", 0.1)
+    node.service("web", await node.backend(echo))
+    with monkeypatch.context() as earlier_version:
+        earlier_version.setattr(
+            "steersman_servers.command", lambda _name, _folder, _namespaces, *command: list(command)
+        )
+        node.serve(ingress(rule("/", host="old.example")))
+        await node.until(session, lambda status, _: status == 200, headers={"host": "old.example"})
+    await node.stop()
+    node.events.clear()
+    node.start()
+    old = node.proxy.process.pid
+    node.serve(ingress(rule("/", host="new.example")))
+    await node.until(session, lambda status, _: status == 200, headers={"host": "new.example"})
+    assert node.proxy.process.pid == old
+    assert [reason for reason, _ in node.events] == ["ProxyRunsAsRoot"]
+
+    os.kill(old, signal.SIGTERM)
+    await until(lambda: node.proxy.process.pid not in (0, old), "another Envoy has started")
+    await node.until(session, lambda status, _: status == 200, headers={"host": "new.example"})
+    process = node.proxy.process
+    status = status_of(process.pid)
+    assert (status["Uid"], status["Gid"], status["Seccomp"], status["NoNewPrivs"]) == ("60999", "60999", "2", "1")
+    assert int(status["CapEff"], 16) == int(status["CapBnd"], 16) == sum(1 << bit for bit in sandbox.CAPABILITIES)
+    assert not (files_of(process.pid) / "etc/passwd").exists()
+    assert len(node.events) == 1
+
+    monkeypatch.setattr("node.envoy.process.MAX_ACCESS_LOG_BYTES", -1)
+    await process.rotate_log()
+    monkeypatch.undo()
+    await node.until(session, lambda status, _: status == 200, "/after-rotation", headers={"host": "new.example"})
+    await process.ask("/reopen_logs", method="POST")  # which flushes them
+    await node.until(
+        session, lambda *_: "/after-rotation" in (process.folder / "access.log").read_text(), f"/{'x' * 8000}"
+    )
