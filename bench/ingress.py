@@ -25,7 +25,7 @@ from msgspec.structs import replace
 
 from bench.harness import CLOCK, Figure, at_most, cpu_s
 from control.ingress import ingresses, rules
-from node.envoy.configuration import FORWARDED
+from node.envoy.hosts import FORWARDED
 from node.envoy.manager import EnvoyManager
 from node.envoy.process import find
 from node.state.assignments import Assignments
