@@ -57,11 +57,13 @@ class Contents:
         self._clock = clock
         self._entropy = entropy
         self._sizes: dict[str, int] | None = None  # digest -> bytes; read from the disk when first needed
+        self._scanning = asyncio.Lock()
         self._coming: dict[str, Arrival] = {}
 
     async def _known(self) -> dict[str, int]:
-        if self._sizes is None:
-            self._sizes = await asyncio.to_thread(self._scan)
+        async with self._scanning:  # a second scan would delete the uploads that began after the first
+            if self._sizes is None:
+                self._sizes = await asyncio.to_thread(self._scan)
         return self._sizes
 
     def _scan(self) -> dict[str, int]:
