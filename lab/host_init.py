@@ -7,6 +7,7 @@ nothing but the standard library, to start quickly.
 
 Description: {"hostname": …, "files": {path: text}, "tmpfs": [path, …], "binds": [[source, target], …],
 "services": [{"name": …, "argv": […], "log": path, "env": {…}}, …]}. One with services alone just keeps them running.
+A service with "restrictions" runs without privileges: see `restrict`.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import json
 import os
 import signal
 import socket
+import struct
 import sys
 import time
 from collections.abc import Iterable
@@ -23,6 +25,11 @@ from contextlib import suppress
 from typing import Any
 
 MS_NOSUID, MS_NODEV, MS_BIND, MS_REC, MS_PRIVATE = 2, 4, 4096, 16384, 1 << 18
+MS_RDONLY, MS_NOEXEC, MS_REMOUNT, MS_SLAVE, MS_SHARED = 1, 8, 32, 1 << 19, 1 << 20
+MOUNT_OPTIONS = {"nosuid": MS_NOSUID, "nodev": MS_NODEV, "noexec": MS_NOEXEC}  # a remount must repeat these
+CLONE_NEWNS = 1 << 17
+PR_SET_SECCOMP, PR_CAPBSET_DROP, PR_SET_NO_NEW_PRIVS, SECCOMP_MODE_FILTER = 22, 24, 38, 2
+DEVICES = ("/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom")
 FIRST_RESTART_S, LAST_RESTART_S = 0.2, 5.0  # pause before a service is started again; doubles while it keeps dying
 ENVIRONMENT_FILE = "/etc/steersman/environment"
 OWN_FILES = "/run/lab"
@@ -35,9 +42,14 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def mount(source: str, target: str, kind: str = "", flags: int = 0, data: str = "") -> None:
     """Attach a file system. Raises OSError that names the target."""
-    if _libc.mount(source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), data.encode()) != 0:
+    paths = os.fsencode(source), os.fsencode(target)
+    _check(_libc.mount(*paths, kind.encode(), ctypes.c_ulong(flags), data.encode()), target)
+
+
+def _check(result: int, subject: str) -> None:
+    if result != 0:
         code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code), target)
+        raise OSError(code, os.strerror(code), subject)
 
 
 def prepare(description: dict[str, Any]) -> None:
@@ -74,7 +86,80 @@ def cover(paths: Iterable[str]) -> None:
             mount(own, target, flags=MS_BIND)
 
 
-def _spawn(argv: list[str], environment: dict[str, str], log: int) -> int:
+def restrict(restrictions: dict[str, Any]) -> None:
+    """Confine this process as systemd confines an installed member. `lab.restrictions` computes the argument.
+
+    The process gets a user without capabilities, a seccomp filter, and a read-only view of the file system.
+    """
+    user = restrictions["user"]
+    for directory in restrictions["owned"]:
+        _give(directory, user)
+    _restrict_mounts(restrictions)
+    os.umask(restrictions["umask"])
+    capability = 0
+    while _prctl(PR_CAPBSET_DROP, capability) == 0:  # fails after the last one
+        capability += 1
+    os.setgroups([])
+    os.setgid(user)
+    os.setuid(user)
+    _check(_prctl(PR_SET_NO_NEW_PRIVS, 1), "no_new_privs")
+    program = bytes.fromhex(restrictions["seccomp"])
+    instructions = ctypes.create_string_buffer(program)
+    header = ctypes.create_string_buffer(struct.pack("HP", len(program) // 8, ctypes.addressof(instructions)))
+    _check(_prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, ctypes.addressof(header)), "seccomp")
+
+
+def _prctl(option: int, first: int, second: int = 0) -> int:
+    return int(_libc.prctl(option, *map(ctypes.c_ulong, (first, second, 0, 0))))
+
+
+def _give(directory: str, user: int) -> None:
+    """Make a user the owner of a tree. Root has written it: as the lab, or as a member of an older version."""
+    for _, _, files, descriptor in os.fwalk(directory):
+        for name in (".", *files):
+            with suppress(FileNotFoundError):  # etcd is running in the same tree
+                if os.stat(name, dir_fd=descriptor, follow_symlinks=False).st_uid != user:
+                    os.chown(name, user, user, dir_fd=descriptor, follow_symlinks=False)
+
+
+def _restrict_mounts(restrictions: dict[str, Any]) -> None:
+    mount("none", "/", flags=MS_REC | MS_SHARED)  # so that the host's later mounts arrive, such as those of `cover`
+    _check(_libc.unshare(CLONE_NEWNS), "unshare")
+    mount("none", "/", flags=MS_REC | MS_SLAVE)
+    os.umask(0o022)
+    kept = {path: os.open(path, os.O_PATH) for path in (*restrictions["visible"], *DEVICES)}
+    for path in ("/dev", *restrictions["hidden"], *restrictions["temporary"]):
+        if os.path.isdir(path):
+            mount("tmpfs", path, "tmpfs", MS_NOSUID, "mode=1777" if path in restrictions["temporary"] else "mode=755")
+    for path, descriptor in kept.items():
+        if not os.path.exists(path):
+            if path in DEVICES:
+                os.close(os.open(path, os.O_CREAT))
+            else:
+                os.makedirs(path)
+            mount(f"/proc/self/fd/{descriptor}", path, flags=MS_BIND | MS_REC)
+    shared_memory = "/dev/shm"  # noqa: S108 - a private one
+    os.mkdir(shared_memory)
+    mount("tmpfs", shared_memory, "tmpfs", MS_NOSUID | MS_NODEV, "mode=1777")
+    for path in restrictions["writable"]:
+        mount(path, path, flags=MS_BIND | MS_REC)
+    _make_read_only({*map(os.path.realpath, (*restrictions["writable"], *restrictions["temporary"])), shared_memory})
+    with suppress(OSError):  # before Linux 5.8, systemd also goes without
+        mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, "hidepid=invisible,subset=pid")
+
+
+def _make_read_only(exceptions: set[str]) -> None:
+    with open("/proc/self/mountinfo", "rb") as table:
+        mounts = [line.split()[4:6] for line in table]
+    for escaped, options in mounts:
+        target = os.fsdecode(escaped.decode("unicode_escape").encode("latin-1"))
+        flags = sum(MOUNT_OPTIONS.get(option, 0) for option in options.decode().split(","))
+        if target not in exceptions:
+            with suppress(OSError):  # another mount hides it
+                mount("none", target, flags=MS_REMOUNT | MS_BIND | MS_RDONLY | flags)
+
+
+def _spawn(argv: list[str], environment: dict[str, str], log: int, restrictions: dict[str, Any] | None) -> int:
     """Start a program in a session of its own, with default signal handling. Returns its pid.
 
     This forks, because the `os.posix_spawn` of conda's Python cannot start a session.
@@ -88,9 +173,11 @@ def _spawn(argv: list[str], environment: dict[str, str], log: int) -> int:
         signal.pthread_sigmask(signal.SIG_SETMASK, ())
         for source, target in ((os.open("/dev/null", os.O_RDONLY), 0), (log, 1), (log, 2)):
             os.dup2(source, target)
+        if restrictions:
+            restrict(restrictions)
         os.execvpe(argv[0], argv, environment)  # noqa: S606 - no shell is wanted
     except OSError as error:
-        os.write(log, f"[host] cannot start {argv[0]}: {error.strerror}\n".encode())
+        os.write(log, f"[host] cannot start {argv[0]}: {error}\n".encode())
     finally:
         os._exit(127)
 
@@ -110,7 +197,7 @@ class Service:
         environment = {**os.environ, **self.description.get("env", {}), **_environment()}
         argv = self.description["argv"]
         try:
-            self.pid = _spawn(argv, environment, log)
+            self.pid = _spawn(argv, environment, log, self.description.get("restrictions"))
         finally:
             os.close(log)
         self.started = _now()

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import steersman_servers
-from lab import cgroups, etcd, gluster, host_init, monitoring, network
+from lab import cgroups, etcd, gluster, host_init, monitoring, network, restrictions
 from lab.invoker import PROXY_VARIABLES
 from lab.topology import (
     GRPC_PORT,
@@ -111,9 +111,13 @@ def _services(topology: Topology, host: Host, secrets: dict[str, str]) -> list[d
         if topology.monitoring:
             argv += ["--autoscaler-metrics", monitoring.METRICS]
         if topology.store == "etcd":
-            control = service("control", *argv, *etcd.member_flags(topology, host), *topology.control_flags)
-            return [service("etcd", *etcd.server(topology, host)), control] if host in founders else [control]
-        return [service("control", *argv, *topology.control_flags)]
+            argv += etcd.member_flags(topology, host)
+        control = service("control", *argv, *topology.control_flags, HOME=restrictions.DATA_DIRECTORY)
+        if not restrictions.obstacle(topology.control_flags):
+            control["restrictions"] = restrictions.for_member(PKI)
+        if topology.store == "etcd" and host in founders:
+            return [service("etcd", *etcd.server(topology, host)), control]
+        return [control]
     servers = [part for c in topology.controls for part in ("--server", f"{c.address}:{GRPC_PORT}")]
     argv = [
         *steersman_servers.command("steer-node", "run", "--name", host.name, "--address", host.address, *servers),

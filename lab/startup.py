@@ -30,6 +30,7 @@ from lab import (
     readiness,
     registry_images,
     restoring,
+    restrictions,
     sharedstorage,
 )
 from lab.invoker import Invoker
@@ -106,6 +107,8 @@ def _with_offline_variable(settings: Settings, invoker: Invoker) -> Settings:
 
 def _check_machine(topology: Topology, progress: Progress) -> None:
     preflight.check(topology, progress)
+    if obstacle := restrictions.obstacle(topology.control_flags):
+        progress(f"warning: the members run as root, without the restrictions of installed members: {obstacle}")
     if topology.storage:
         gluster.install(progress)
 

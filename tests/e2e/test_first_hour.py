@@ -264,6 +264,8 @@ def test_a_lab_keeps_its_data_across_a_stop_and_a_reboot() -> None:
         assert "steer lab start" in station.run(STEER, "--request-timeout=1s", "get", "pods").stderr
         assert f"steer lab start --name {lab.name}" in station.run(STEER, "lab", "status").stderr
         assert json.loads(station.output(STEER, "cluster", "describe", lab.name, "-o", "json"))["status"] == "STOPPED"
+        member = lab.topology.host_directory(lab.topology.controls[0])
+        station.output("sudo", "chown", "-R", "root:root", str(member))  # as labs of version 0.2.0 have it
         station.output("sudo", STEER, "cluster", "start", lab.name)
         status = json.loads(lab.steer("get", "pod/database", "-o", "json"))["status"]["containerStatuses"][0]
         assert status["restartCount"] == 1 or not status["ready"], "the status is not the one from before the stop"

@@ -91,6 +91,16 @@ def test_prometheus_finds_and_reaches_everything(site: Site) -> None:
     site.await_scraped()
 
 
+def test_a_policy_is_simulated_and_sandboxed_under_the_unit(site: Site, tmp_path: Path) -> None:
+    (tmp_path / "reader.py").write_text(
+        "from steersman.policies import validate\n"
+        "validate('configmaps')(lambda configmap: open('/etc/steersman/pki/ca.key').read())\n"
+    )
+    # Landlock answers EACCES. Without it, the seccomp filter would answer EPERM.
+    with pytest.raises(AssertionError, match=r"fails on configmaps: .*Permission denied: '/etc/steersman/pki/ca\.key'"):
+        site.steer("policy", "apply", str(tmp_path / "reader.py"))
+
+
 def test_units_are_hardened(site: Site) -> None:
     """What systemd says of them, from 0 (sealed) to 10 (open). An agent mounts, makes namespaces and enters them:
     little can be taken from it.
