@@ -27,6 +27,8 @@ from typing import Final
 from steersman._shared import seccomp
 from steersman._shared.seccomp import ALLOW, Argument, Rule
 
+assert sys.platform == "linux"
+
 ALLOWED_CALLS: Final = (
     "read", "readv", "pread64", "write", "writev", "lseek", "_llseek", "close", "dup", "dup2", "dup3",
     "stat", "stat64", "lstat", "lstat64", "fstat", "fstat64", "newfstatat", "fstatat64", "statx",

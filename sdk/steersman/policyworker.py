@@ -23,8 +23,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import IO, Any, Final
 
-from steersman import _policysandbox, frames, policies
+from steersman import frames, policies
 from steersman.deprecation import renamed_names
+
+if sys.platform == "linux":
+    from steersman import _policysandbox
 
 NOBODY: Final = 65534
 OPEN_FILES: Final = 32
@@ -107,8 +110,7 @@ def _confine(source: str, memory: int) -> None:
         return
     import resource  # noqa: PLC0415 - Windows lacks it
 
-    if sys.platform == "linux" and os.geteuid() == 0:
-        _leave_root()
+    _leave_root()
     for limit, value in (
         (resource.RLIMIT_CORE, 0),
         (resource.RLIMIT_FSIZE, 0),
@@ -124,6 +126,8 @@ def _confine(source: str, memory: int) -> None:
 
 def _leave_root() -> None:
     """A second line of defence. Root in a container may lack the capabilities for it, and the sandbox holds anyway."""
+    if sys.platform != "linux" or os.geteuid() != 0:
+        return
     libc = ctypes.CDLL(None)
     libc.unshare(CLONE_NEWNET)
     libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
