@@ -129,6 +129,16 @@ def slow_disk(topology: Topology, host: Host) -> Iterator[Callable[[float], None
         yield lambda seconds: write_atomically(delay, str(seconds))
 
 
+def state_bytes(topology: Topology, host: Host) -> int:
+    """The disk space that a host's state uses. On a node, this includes containerd's images."""
+    used = 0
+    for directory, subdirectories, files in os.walk(topology.host_directory(host) / "state"):
+        for name in (*subdirectories, *files):
+            with suppress(FileNotFoundError):  # the host is running
+                used += Path(directory, name).lstat().st_blocks * 512
+    return used
+
+
 @contextmanager
 def small_disk(topology: Topology, host: Host, room: int = SPARE_DISK_BYTES) -> Iterator[Path]:
     """A disk of its own for a host's state, with so much room left; yields its mount point.
@@ -139,7 +149,7 @@ def small_disk(topology: Topology, host: Host, room: int = SPARE_DISK_BYTES) -> 
         LabError: it holds more than fits into memory.
     """
     state = topology.host_directory(host) / "state"
-    used = sum(file.lstat().st_blocks * 512 for file in state.rglob("*"))
+    used = state_bytes(topology, host)
     if used > MAX_STATE_BYTES:
         raise LabError(
             f"{host.name} has {used >> 20} MiB of data, and a full disk can be simulated only up to {MAX_STATE_BYTES >> 20} MiB"

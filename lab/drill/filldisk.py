@@ -7,7 +7,6 @@ The node's power is cut before and after. The rows are checked last, so they mus
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
 from typing import Final
 
 from lab import faults
@@ -66,10 +65,10 @@ def run(
     namespace: str,
     node: Host,
     image: str,
-    hog: Callable[[str], Document],
+    hog: Document,
     progress: Progress,
 ) -> tuple[Promise, ...]:
-    """Fill the node's disk. `hog` builds a pod that runs a script with an emptyDir at /data. Raises LabError."""
+    """Fill the node's disk. `hog` is a pod that runs HOG with an emptyDir at /data. Raises LabError."""
 
     def log() -> list[list[str]]:
         text = b"".join(client.logs(pb.LogsRequest(namespace=namespace, pod=POD))).decode(errors="replace")
@@ -90,9 +89,8 @@ def run(
             raise LabError(f"the drill's pod did not start: steer why -n {namespace} pod/{POD}")
         writer, began = container(), CLOCK.monotonic()
         progress(f"a pod fills the disk of {node.name}, which has {DISK_HEADROOM_BYTES >> 20} MiB left")
-        filler = hog(HOG)
-        client.apply([filler], namespace=namespace, check=True)
-        evicted = eventually(lambda: is_evicted(client.get(Pod, filler["metadata"]["name"], namespace)))
+        client.apply([hog], namespace=namespace, check=True)
+        evicted = eventually(lambda: is_evicted(client.get(Pod, hog["metadata"]["name"], namespace)))
         seconds = round(CLOCK.monotonic() - began, 1)
         recovered = evicted and eventually(has_pressure) and eventually(lambda: not has_pressure())
         rows = acknowledged()

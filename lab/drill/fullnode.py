@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from lab import hosts
+from lab import faults, hosts
 from lab.drill import filldisk
 from lab.drill.applications import Document
 from lab.drill.lostdisk import CLOCK, eventually
@@ -52,7 +52,7 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
     nodes = [host for host in topology.hosts if host.role == "node" and hosts.state(topology, host) == "running"]
     if not nodes:
         raise LabError("the drill needs a running node: see `steer lab status`")
-    node = min(nodes, key=lambda host: len(list(topology.host_directory(host).glob("state/volumes/*"))))
+    node = min(nodes, key=lambda host: faults.state_bytes(topology, host))
 
     def counts() -> list[bytes]:
         return b"".join(client.logs(pb.LogsRequest(namespace=namespace, pod="db"))).split()
@@ -88,7 +88,7 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
     undisturbed = database.phase == "Running" and not database.container_statuses[0].restart_count
     rows = int(counts()[-1]) if undisturbed else 0
     restarted = sorted(name for name, _ in services.items() - hosts.services(topology, node).items())
-    promises = (
+    promises: tuple[Promise, ...] = (
         Promise(
             "the pod that fills the memory is evicted",
             evicted,
@@ -110,19 +110,14 @@ def _drill(topology: Topology, client: Client, namespace: str, image: str, progr
         ),
     )
     client.delete("pods", "db", namespace)
-    disk_promises = filldisk.run(
-        topology,
-        client,
-        namespace,
-        node,
-        image,
-        lambda script: _pod("disk-hog", node.name, image, script, {}, ""),
-        progress,
-    )
-    seconds = round(CLOCK.monotonic() - began, 1)
-    return Verdict(
-        NAME, topology.name, f"{fault}, and another pod fills its disk", seconds, False, promises + disk_promises
-    )
+    if faults.state_bytes(topology, node) > faults.MAX_STATE_BYTES:
+        fault += f"; its disk is not filled, because it holds more than {faults.MAX_STATE_BYTES >> 20} MiB"
+        progress(fault)
+    else:
+        fault += ", and another pod fills its disk"
+        hog = _pod("disk-hog", node.name, image, filldisk.HOG, {}, medium="")
+        promises += filldisk.run(topology, client, namespace, node, image, hog, progress)
+    return Verdict(NAME, topology.name, fault, round(CLOCK.monotonic() - began, 1), False, promises)
 
 
 def run(topology: Topology, config: Path | None, image: str, progress: Progress) -> Verdict:
