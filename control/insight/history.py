@@ -49,9 +49,12 @@ class Entry:
     before_forgotten: bool
 
 
-def entries(history: History, key: str, limit: int = 0) -> tuple[list[Entry], bool]:
-    """A key's writes, newest first, at most `limit` (0: all that is kept), and whether older ones follow."""
-    writes = history.of(key, limit + 1 if limit else 0)
+def entries(history: History, key: str, limit: int = 0, since: int = 0) -> tuple[list[Entry], bool]:
+    """A key's writes, newest first, at most `limit` (0: all that is kept), and whether older ones follow.
+
+    Writes before the revision `since` are left out.
+    """
+    writes = [write for write in history.of(key, limit + 1 if limit else 0) if write.kv.mod_revision >= since]
     found = []
     for number, write in enumerate(writes[:limit] if limit else writes):
         before = writes[number + 1] if number + 1 < len(writes) else None

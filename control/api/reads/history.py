@@ -9,6 +9,7 @@ from __future__ import annotations
 from control.api.context import ApiContext
 from control.api.errors import expired_before, from_store
 from control.api.messages import object_of
+from control.api.reads.incarnation import first_visible_revision
 from control.identity import Caller
 from control.insight import history, point_in_time
 from control.insight.point_in_time import PointInTime
@@ -89,7 +90,8 @@ class HistoryReader:
                 raise ApiError(
                     "InternalError", f"{key} needs the encryption key {key_id(write.kv.value)}, which this member lacks"
                 )
-        found, more = history.entries(kept, key, request.limit)
+        first = first_visible_revision(context, caller, "get", resource, request.namespace, request.name)
+        found, more = history.entries(kept, key, request.limit, first)
         if not found:
             raise not_found(resource.plural, request.name, group=resource.group)
         return pb.HistoryResponse(

@@ -23,6 +23,7 @@ from control.api.messages import array_of, object_of_kv
 from control.api.openapi_definitions import component_schemas, definition_name
 from control.api.reads import paging
 from control.api.reads.history import HistoryReader
+from control.api.reads.incarnation import first_visible_revision
 from control.api.selection import Selection
 from control.identity import Caller
 from control.insight.point_in_time import PointInTime
@@ -110,6 +111,10 @@ class ObjectReader:
                 f"{resource.qualified}/{subresource} cannot be read as an object: it is a stream or an action",
             )
         check_namespace(resource, namespace)
+        if point is not None and point.revision < first_visible_revision(
+            context, caller, "get", resource, namespace, name
+        ):
+            raise not_found(resource.plural, name, group=resource.group)
         try:
             if point is None and not stale_ok:
                 await context.barrier.wait()
@@ -194,6 +199,9 @@ class ObjectReader:
             if token is None and point is None:
                 await self.prepare_index(resource, prefix, selection)
             shown, after = await self._list_start(token, prefix, point, stale_ok=stale_ok)
+            is_past = point is not None or token is not None
+            if is_past and shown < first_visible_revision(context, caller, verb, resource, namespace, selection.name):
+                return Listing((), shown, point=point)
             kvs, more, left = await self._collect(resource, prefix, selection, shown, after, limit)
             if more and token is not None:
                 if token.revision == paging.LATEST:

@@ -16,6 +16,7 @@ from control.api.authorization import Access, denied
 from control.api.context import ApiContext
 from control.api.errors import from_store
 from control.api.reads.history import HistoryReader
+from control.api.reads.incarnation import first_visible_revision
 from control.duplex import Duplex
 from control.identity import Caller
 from control.insight import changes, trace, why
@@ -110,13 +111,23 @@ class ReasonReader:
         if revision <= 0:
             raise bad_request("specify a change, by the revision of one of its writes or by an object")
         found = await self.reasoned(changes.change, view, revision)
-        if found is None:
+        if found is None or self._predates_namespace(view, found, caller):
             raise ApiError(
                 "NotFound",
                 f"revision {revision} cannot be traced to a user's change in the retained history: run `steer "
                 "history` without an object to list the changes",
             )
         return found
+
+    def _predates_namespace(self, view: View, change: Change, caller: Caller) -> bool:
+        """Whether a change wrote only to earlier incarnations of namespaces, which the caller may not see."""
+        hidden = [
+            write.revision < first_visible_revision(self._context, caller, "get", *place)
+            for write in change.writes
+            for place in map(view.place_of, write.keys)
+            if place is not None
+        ]
+        return bool(hidden) and all(hidden)
 
     async def view(self, caller: Caller) -> View:
         """The present, as a caller may see it."""
@@ -131,7 +142,14 @@ class ReasonReader:
             access = Access(verb, wanted.group, wanted.plural, scope, name)
             return context.authorizer.refusal(caller, access) is None
 
-        state = StateSource(self._history.kept(), context.index, may, point.revision, lambda: context.store.revision)
+        state = StateSource(
+            self._history.kept(),
+            context.index,
+            may,
+            point.revision,
+            lambda: context.store.revision,
+            partial(first_visible_revision, context, caller),
+        )
         ask = self._ask(caller) if present else None
         return View(LoopSource(state, asyncio.get_running_loop(), ask), context.registry, now)
 

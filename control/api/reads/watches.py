@@ -21,12 +21,13 @@ from control.api import conversion
 from control.api.context import ApiContext
 from control.api.errors import from_store
 from control.api.messages import describe, restamped
+from control.api.reads.incarnation import first_visible_revision
 from control.api.reads.objects import ObjectReader
 from control.api.selection import Selection
 from control.identity import Caller
 from control.registry import Resource
 from control.store.interface import Cause, Event, EventBatch, FutureRevisionError, KeyValue, StoreError
-from steersman.errors import ApiError, bad_request
+from steersman.errors import ApiError, bad_request, expired
 from steersman.v1 import objects_pb2 as pb
 
 ADDED, MODIFIED, DELETED, BOOKMARK = (
@@ -102,6 +103,10 @@ class WatchReader:
         if resource.virtual or "watch" not in resource.verbs:
             raise ApiError("MethodNotAllowed", f"{resource.qualified} cannot be watched")
         context.require(caller, "watch", resource, namespace, selection.name, selection=selection)
+        if after and not initial:
+            first = first_visible_revision(context, caller, "watch", resource, namespace, selection.name)
+            if after + 1 < first:  # skipping ahead would hide deletions from a client that has cached the old objects
+                raise expired(f"too old resource version: {after} ({first}): the namespace was created after it")
         prefix = resource.namespace_prefix(namespace)
         try:
             if initial:

@@ -24,6 +24,7 @@ REVISIONS_PER_SEARCH: Final = 5_000  # revisions looked at in one turn, likewise
 READ_TIMEOUT_S: Final = 10.0  # for one read; a loop that takes longer has ended
 
 IsAllowed = Callable[[str, Resource, str, str], bool]  # verb, resource, namespace, name
+FirstVisible = Callable[[str, Resource, str, str], int]  # likewise; the oldest revision that the caller may see
 RevisionFilter = Callable[[int, Cause], bool]  # a revision, and its cause
 PortProbe = Callable[[str, str, int, bool], Coroutine[Any, Any, bool | None]]  # namespace, pod, port, on its loopback
 
@@ -85,16 +86,25 @@ class StateSource:
     """A member's state."""
 
     def __init__(
-        self, history: History, index: Index | None, may: IsAllowed, revision: int, newest: Callable[[], int]
+        self,
+        history: History,
+        index: Index | None,
+        may: IsAllowed,
+        revision: int,
+        newest: Callable[[], int],
+        first_visible: FirstVisible = lambda *_: 0,
     ) -> None:
         self._history = history
         self._index = index
         self._may = may
         self._newest = newest
+        self._first_visible = first_visible
         self.revision = revision
 
     def one(self, resource: Resource, namespace: str, name: str) -> KeyValue | None:
         self._require("get", resource, namespace, name)
+        if self.revision < self._first_visible("get", resource, namespace, name):
+            return None
         kv = self._history.get(resource.key(namespace, name), self.revision)
         return None if kv is None or is_encrypted(kv.value) else kv
 
@@ -107,13 +117,19 @@ class StateSource:
 
     def page(self, resource: Resource, namespace: str, after: str) -> Sequence[KeyValue]:
         self._require("list", resource, namespace)
+        if self.revision < self._first_visible("list", resource, namespace, ""):
+            return ()
         prefix = resource.namespace_prefix(namespace)
         return self._history.range(prefix, self.revision, limit=PAGE, after=after).kvs
 
     def writes(self, resource: Resource, namespace: str, name: str) -> Sequence[PastWrite]:
         self._require("get", resource, namespace, name)
-        found = self._history.of(resource.key(namespace, name))
-        return [one for one in found if one.kv.mod_revision <= self.revision and not is_encrypted(one.kv.value)]
+        first = self._first_visible("get", resource, namespace, name)
+        return [
+            write
+            for write in self._history.of(resource.key(namespace, name))
+            if first <= write.kv.mod_revision <= self.revision and not is_encrypted(write.kv.value)
+        ]
 
     def written(self, revision: int) -> Written | None:
         try:
@@ -129,7 +145,7 @@ class StateSource:
         return (following if following < self.revision else 0), [one for one in found if one <= self.revision]
 
     def at(self, revision: int) -> StateSource:
-        return StateSource(self._history, self._index, self._may, revision, self._newest)
+        return StateSource(self._history, self._index, self._may, revision, self._newest, self._first_visible)
 
     def _require(self, verb: str, resource: Resource, namespace: str, name: str = "") -> None:
         if not self._may(verb, resource, namespace, name):
