@@ -1,9 +1,12 @@
 """Addresses for Services of type LoadBalancer, from the pool that the administrator names.
 
 All such Services are looked at together, so that two never get what only one can have. A Service keeps its address for as long as
-it wants one, even if the pool has changed since. It gets the address that it asks for (`spec.loadBalancerIP`), else a
+it wants one and the pool contains it. It gets the address that it asks for (`spec.loadBalancerIP`), else a
 free one, else one that others have on other ports. Which node announces an address on the network is decided elsewhere
 (`announcer`).
+
+An address outside the pool is not announced. If this controller assigned it, as `metadata.managedFields` records, it is
+replaced. Addresses that another controller or a user wrote are never changed.
 
 Services with a `loadBalancerClass` other than ours are left to others, and so are all while there is no pool.
 Source: Kubernetes' service controller, whose place this takes; the rules of sharing are MetalLB's.
@@ -14,7 +17,7 @@ from __future__ import annotations
 import datetime as dt
 import ipaddress
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from control.controllers.framework.controller import Controller, ControllerContext, Enqueue
@@ -22,6 +25,7 @@ from control.controllers.framework.intents import NORMAL, WARNING, Failure, Patc
 from control.controllers.network.addresspool import AddressPool
 from control.events import reference
 from steersman._shared.annotations import ANNOUNCED_BY
+from steersman.errors import ApiError
 from steersman.types import Service
 
 NAME: Final = "service-lb-controller"
@@ -40,11 +44,13 @@ class View:
     Attributes:
     services: those of type LoadBalancer, and those that were and still say so in their status.
     changed: keys of the Services that changed since the last look: only these get events about their problems.
+    outdated: keys of the Services whose address this controller assigned, and that the pool no longer contains.
     """
 
     services: tuple[Service, ...]
     pool: AddressPool
     changed: frozenset[str] = frozenset()
+    outdated: frozenset[str] = frozenset()
 
 
 def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every decision has this form
@@ -66,17 +72,21 @@ def reconcile(view: View, now: dt.datetime) -> Result:  # noqa: ARG001 - every d
             held.add(address, service)
     for service in sorted(ours, key=lambda one: (one.metadata.creation_timestamp, one.key)):
         wanted, present = service.spec.load_balancer_ip, addresses(service)
-        if service.deleting or (present and wanted in ("", *present)):
+        outdated = service.key in view.outdated
+        if service.deleting or (present and wanted in ("", *present) and not outdated):
             continue
         try:
             address = _choose(service, view.pool, held)
         except NoAddressError as error:
-            if service.key in view.changed:
+            if outdated:
+                plan.add(_replacement(service, "", view.pool), f"withdraw {present[0]} from {service.key}")
+            if outdated or service.key in view.changed:
                 text = f'Failed to allocate IP for "{service.key}": {error}'
                 plan.add(RecordEvent(reference(service), WARNING, "AllocationFailed", text))
             continue
         held.add(address, service)
-        plan.add(_status(service, address), f"assign {address} to {service.key}")
+        patch = _replacement(service, address, view.pool) if outdated else _status(service, address)
+        plan.add(patch, f"assign {address} to {service.key}")
     return plan.result()
 
 
@@ -99,7 +109,15 @@ def mode_of(address: str) -> str:
 
 def _warn_no_pool(services: Iterable[Service], view: View, plan: Plan) -> None:
     for service in services:
-        if service.key in view.changed and not addresses(service) and not service.deleting:
+        if service.key not in view.changed or service.deleting:
+            continue
+        if service.key in view.outdated:  # it is kept, because the flag may be missing on this member only
+            text = (
+                f"{addresses(service)[0]} is not announced, because the leader has no load balancer addresses: start "
+                "every member with --load-balancer-addresses"
+            )
+            plan.add(RecordEvent(reference(service), WARNING, "NoLoadBalancerAddresses", text))
+        elif not addresses(service):
             text = (
                 "No load balancer addresses are configured: start steer-control with --load-balancer-addresses, or "
                 "install another load balancer"
@@ -181,6 +199,14 @@ def _status(service: Service, address: str) -> Patch:
     )
 
 
+def _replacement(service: Service, address: str, pool: AddressPool) -> Patch:
+    """Replace an address that is outside the pool. With `address` "", the Service is left without one."""
+    outcome = f"replaced by {address}. Update clients and DNS records" if address else "withdrawn"
+    text = f"{addresses(service)[0]} is not in --load-balancer-addresses {pool.text}, so it was {outcome}"
+    event = RecordEvent(reference(service), WARNING, "AddressOutsidePool", text)
+    return replace(_status(service, address), revision=service.metadata.resource_version, done=event)
+
+
 def _release(service: Service) -> Patch:
     patch = {"metadata": {"annotations": {ANNOUNCED_BY: None}}}
     return Patch(Service, service.name, patch, service.namespace, uid=service.uid)
@@ -202,6 +228,7 @@ class LoadBalancerController(Controller[str, View]):
 
     def __init__(self, context: ControllerContext, options: Options) -> None:
         self._services = context.cache(Service, balanced=balanced)
+        self._client = context.client
         self._pool = options.pool
         self._changed: set[str] = set()
 
@@ -216,8 +243,26 @@ class LoadBalancerController(Controller[str, View]):
         self._services.subscribe(changed)
 
     async def observe(self, key: str, failure: Failure | None) -> View | None:  # noqa: ARG002
-        changed, self._changed = frozenset(self._changed), set()
-        return View(tuple(self._services.by_index("balanced", key)), self._pool, changed)
+        services = tuple(self._services.by_index("balanced", key))
+        changed = frozenset(self._changed)
+        outdated = frozenset([service.key for service in services if await self._is_outdated(service)])
+        self._changed -= changed
+        return View(services, self._pool, changed, outdated)
+
+    async def _is_outdated(self, service: Service) -> bool:
+        if not is_ours(service) or all(address in self._pool for address in addresses(service)):
+            return False
+        try:
+            document = await self._client.get("services", service.name, service.namespace)  # views lack managedFields
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
+            return False
+        return any(
+            entry.get("manager") == NAME
+            and "f:ingress" in entry.get("fieldsV1", {}).get("f:status", {}).get("f:loadBalancer", {})
+            for entry in document["metadata"].get("managedFields", ())
+        )
 
 
 def balanced(service: Service) -> tuple[str, ...]:

@@ -46,8 +46,24 @@ def test_each_gets_an_address_of_its_own_while_there_are_some_and_then_one_with_
     assert complaint.startswith('Failed to allocate IP for "default/d": every address in --load-balancer-addresses ')
 
 
-def test_what_was_given_stays_also_when_the_pool_is_another(now: Any) -> None:
+def test_an_address_that_someone_else_assigned_stays(now: Any) -> None:
     assert given(now, service("a", ingress=has("198.51.100.7"))) == ({}, [])
+
+
+def test_a_requested_address_that_left_the_pool_is_withdrawn(now: Any) -> None:
+    pinned = service("a", ingress=has("198.51.100.7"), loadBalancerIP="198.51.100.7")
+    patch, event = reconcile(View((pinned,), POOL, outdated=frozenset([pinned.key])), now).intents
+    assert isinstance(patch, Patch)
+    assert patch.patch == {"status": {"loadBalancer": {"ingress": None}}}
+    assert isinstance(event, RecordEvent)
+    assert "spec.loadBalancerIP 198.51.100.7 is not in" in event.message
+
+
+def test_a_member_without_a_pool_keeps_assigned_addresses_and_warns(now: Any) -> None:
+    keys = frozenset(["default/a"])
+    (event,) = reconcile(View((service("a", ingress=has("192.0.2.1")),), parse_pool(""), keys, keys), now).intents
+    assert isinstance(event, RecordEvent)
+    assert event.message.startswith("192.0.2.1 is not announced")
 
 
 def test_an_address_is_shared_on_request_where_ports_differ(now: Any) -> None:
