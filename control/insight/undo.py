@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from control.insight.changes import Change, consequences
+from control.insight.why.claims import of_named_volume
 from control.insight.why.source import Written
 from control.insight.why.story import is_person, writer
 from control.insight.why.view import View
@@ -23,6 +24,7 @@ from control.registry import Resource
 from control.store.history import PastWrite
 from steersman.changes import ABSENT, LAST_APPLIED, NAMES, changes
 from steersman.types.core import ObjectReference
+from steersman.types.storage import PersistentVolume, PersistentVolumeClaim
 from steersman.undoing import Step
 
 Document = dict[str, Any]
@@ -71,6 +73,30 @@ def inverse(view: View, of: Change) -> list[Inverse]:
         if one.step.action == "delete"
     ]
     return [*made_again, *changed, *reversed(deleted)]
+
+
+def with_warnings(view: View, plan: Sequence[Inverse]) -> list[Inverse]:
+    """The plan, with a warning for each recreated claim that does not get its data back."""
+    return [
+        replace(entry, step=msgspec.structs.replace(entry.step, warnings=(warning,)))
+        if (warning := _data_warning(view, entry))
+        else entry
+        for entry in plan
+    ]
+
+
+def _data_warning(view: View, entry: Inverse) -> str:
+    if entry.document is None or (entry.step.action, entry.step.object.kind) != ("create", PersistentVolumeClaim.KIND):
+        return ""
+    claim = PersistentVolumeClaim.from_dict(entry.document)
+    if problem := of_named_volume(view, claim):
+        return f"undo does not restore volumes, so the claim stays Pending. {problem[0]}; {problem[1]}"
+    if claim.spec.volume_name and view.get(PersistentVolume, "", claim.spec.volume_name) is None:  # it is hidden
+        return (
+            f"undo does not restore volumes. If volume {claim.spec.volume_name} was deleted with the claim, its data is "
+            f"gone: restore a backup with `steer backup restore --claim {claim.key}`"
+        )
+    return ""
 
 
 def _concerned(view: View, of: Change) -> Iterator[Written]:

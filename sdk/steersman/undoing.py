@@ -14,6 +14,7 @@ class Step(View, frozen=True):
         fields: those that go back to what they were.
         conflicts: why it can't be done: what others did with the same fields since.
         error: the API's refusal, when it was tried.
+        warnings: what the undo cannot bring back, such as the data of a claim.
     """
 
     object: ObjectReference
@@ -21,6 +22,7 @@ class Step(View, frozen=True):
     fields: tuple[str, ...] = ()
     conflicts: tuple[str, ...] = ()
     error: str = ""
+    warnings: tuple[str, ...] = ()
 
 
 class Undoing(View, frozen=True):

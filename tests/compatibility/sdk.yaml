@@ -1214,7 +1214,7 @@ steersman.types.storage.VolumeLimit: class View (count=None)
 steersman.types.storage.VolumeNodeAffinity: class View (required=None)
 steersman.undoing: module
 steersman.undoing.ObjectReference: steersman.types.core.ObjectReference
-steersman.undoing.Step: 'class View (object, action, fields=(), conflicts=(), error='''')'
+steersman.undoing.Step: 'class View (object, action, fields=(), conflicts=(), error='''', warnings=())'
 steersman.undoing.Undoing: 'class View (revision, actor, time, steps=(), done=False, undone_by=0)'
 steersman.undoing.View: steersman.types.meta.View
 steersman.version: module

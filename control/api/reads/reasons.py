@@ -26,6 +26,7 @@ from control.insight.why import story
 from control.insight.why.source import LoopSource, StateSource
 from control.insight.why.view import View
 from control.registry import Resource
+from control.registry.kinds.metrics import CLAIM_METRICS
 from control.store.interface import StoreError
 from steersman.answers import Answer
 from steersman.errors import ApiError, bad_request, not_found
@@ -33,6 +34,7 @@ from steersman.v1 import objects_pb2 as pb
 
 R = TypeVar("R")
 Dial = Callable[[str, str, int, bool], Awaitable[Duplex]]  # namespace, pod, port, on its loopback
+USAGE_TIMEOUT_S: Final = 1.0  # for the leader's metrics; an answer is useful without them
 PORT_PROBE_TIMEOUT_S: Final = 1.0  # a port that is not open says so at once; one that is stays silent
 CHANGES: Final = 20
 
@@ -151,7 +153,22 @@ class ReasonReader:
             partial(first_visible_revision, context, caller),
         )
         ask = self._ask(caller) if present else None
-        return View(LoopSource(state, asyncio.get_running_loop(), ask), context.registry, now)
+        loop = asyncio.get_running_loop()
+
+        def measure(namespace: str, name: str) -> dict[str, Any] | None:
+            return asyncio.run_coroutine_threadsafe(self._claim_usage(namespace, name, caller), loop).result()
+
+        return View(LoopSource(state, loop, ask), context.registry, now, measure if present else None)
+
+    async def _claim_usage(self, namespace: str, name: str, caller: Caller) -> dict[str, Any] | None:
+        """A claim's metrics, if there are any and the caller may read them."""
+        try:
+            self._context.require(caller, "get", CLAIM_METRICS, namespace, name)
+            metrics = self._context.virtuals.get(CLAIM_METRICS.prefix)
+            async with asyncio.timeout(USAGE_TIMEOUT_S):
+                return await metrics.get(namespace, name, caller) if metrics is not None else None
+        except (ApiError, TimeoutError):
+            return None
 
     async def reasoned(self, rule: Callable[..., R], *arguments: Any) -> R:
         """What a rule finds, in a thread. Raises ApiError."""

@@ -37,6 +37,7 @@ async def undo_change(reasons: ReasonReader, request: pb.UndoRequest, caller: Ca
         raise ApiError(
             "Forbidden", f"cannot undo the whole change: it may involve {kinds}, which you are not allowed to read"
         )
+    plan = await reasons.reasoned(undo.with_warnings, view, plan)  # this may read kinds that the caller cannot see
     found = Undoing(
         revision=change.revision,
         actor=change.actor,

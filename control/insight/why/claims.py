@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from control.insight.why import capacity
 from control.insight.why.explanation import Explanation, Grade, listed, warnings
 from control.insight.why.view import View
 from control.scheduler.volumes import NO_PROVISIONER, WAIT, unfit
@@ -32,7 +33,7 @@ def of_pod(view: View, namespace: str, names: Iterable[str]) -> Explanation | No
                     remedy="create it, or fix the claim name in the pod",
                 )
             continue
-        found = next((one for one in examine(view, claim) if one.grade < Grade.PAST), None)
+        found = next((one for one in _binding(view, claim) if one.grade < Grade.PAST), None)
         if found is not None:
             return found
     return None
@@ -47,9 +48,12 @@ def of_volume_node(view: View, namespace: str, names: Iterable[str]) -> tuple[st
             continue
         cause, node = f"the volume of its claim {name} is on node {place}", view.get(Node, "", place)
         if node is None:
-            return f"{cause}, which is not in the cluster", f"rejoin node {place}, or replace the claim"
+            return f"{cause}, which is not in the cluster", f"rejoin node {place}, or {_restore(namespace, name)}"
         if node.spec.unschedulable:
-            return f"{cause}, which is cordoned", f"uncordon the node: steer uncordon {place}"
+            remedy = f"uncordon the node: steer uncordon {place}"
+            if node_of(volume):
+                remedy = f"move the volume with `steer volume move {name} -n {namespace}`, or {remedy}"
+            return f"{cause}, which is cordoned", remedy
         if not node.ready:
             return f"{cause}, which is not Ready", f"check the node: steer why node/{place}"
         return f"{cause}, where the pod cannot be scheduled", f"see the scheduler's other reasons for node {place}"
@@ -73,12 +77,49 @@ def _only_node(volume: PersistentVolume) -> str:
 
 def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
     """Why a claim is as it is."""
+    yield from _binding(view, claim)
+    if claim.status.phase == "Bound" and (shortage := capacity.of_claim(view, claim)):
+        yield shortage
+
+
+def _restore(namespace: str, name: str) -> str:
+    return f"restore a backup with `steer backup restore --claim {namespace}/{name}`"
+
+
+def of_named_volume(view: View, claim: PersistentVolumeClaim) -> tuple[str, str] | None:
+    """Cause and remedy, if an unbound claim names a volume that is gone or that belongs to a deleted claim."""
+    name = claim.spec.volume_name
+    if not name:
+        return None
+    cause = f"PersistentVolumeClaim {claim.name} names PersistentVolume {name}"
+    restore = (
+        f"{_restore(claim.namespace, claim.name)}, or recreate the claim without volumeName to get an empty volume"
+    )
+    volume = view.get(PersistentVolume, "", name)
+    if volume is None:
+        if not view.is_missing(PersistentVolume, "", name):
+            return None
+        return f"{cause}, which does not exist", f"if that volume was deleted, its data is gone: {restore}"
+    owner = volume.spec.claim_ref
+    if owner is None or owner.uid in ("", claim.uid) or (owner.namespace, owner.name) != (claim.namespace, claim.name):
+        return None
+    if volume.deleting or volume.spec.persistent_volume_reclaim_policy == "Delete":
+        return f"{cause}, which is being deleted with its data", restore
+    patch = '{"spec":{"claimRef":{"uid":null}}}'
+    return (
+        f"{cause}, which is still reserved for the deleted claim of the same name",
+        f"the data was retained, so bind the volume again: steer patch pv {name} -p '{patch}'",
+    )
+
+
+def _binding(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
+    """Whether a claim has a volume that pods can mount."""
     if claim.status.phase == "Lost":
         yield Explanation(
             grade=Grade.WRONG,
             state="has lost its volume",
             cause=f"PersistentVolume {claim.spec.volume_name} was deleted",
-            remedy="its data is lost, so create a new claim",
+            remedy=f"{_restore(claim.namespace, claim.name)}, or create a new claim",
         )
     elif problem := next((condition for condition in claim.status.conditions if condition.type in PROBLEMS), None):
         state = "has lost its data" if problem.type == DATA_MISSING else "is not writable"
@@ -90,6 +131,8 @@ def examine(view: View, claim: PersistentVolumeClaim) -> Iterator[Explanation]:
         yield Explanation(
             grade=Grade.FINE, state=f"is bound to volume {claim.spec.volume_name}{place}", findings=_users(view, claim)
         )
+    elif named := of_named_volume(view, claim):
+        yield Explanation(grade=Grade.WRONG, state=STATE, cause=named[0], remedy=named[1])
     else:
         yield _unbound(view, claim)
 

@@ -8,11 +8,13 @@ from typing import Final
 
 from msgspec import UNSET
 
+from control.insight.why import capacity
 from control.insight.why.explanation import Explanation, Grade, finding_of, listed, several
 from control.insight.why.missing import how_to_fix, missing
 from control.insight.why.pulls import pull_advice
 from control.insight.why.view import View
 from steersman.answers import Finding, LogReference
+from steersman.references import claim_name
 from steersman.types import Event, Node, Pod
 from steersman.types.core import Container, ContainerStateTerminated, ContainerStatus, Probe
 
@@ -210,7 +212,16 @@ class _Container:
             return f"the command of {self.what} is not executable", how_to_fix(self.place, "command and args")
         if code in SIGNALS:
             return f"{self.what} was terminated by {SIGNALS[code]}", "check its logs"
+        if shortage := self._full_claim():
+            return f"{self.what} exits with code {code}, and {shortage.cause}", shortage.remedy
         return f"{self.what} exits with code {code}", "check its logs"
+
+    def _full_claim(self) -> Explanation | None:
+        """A full volume among those that the container writes to."""
+        written = {mount.name for mount in self.container.volume_mounts if not mount.read_only}
+        names = {claim_name(self.pod.name, volume) for volume in self.pod.spec.volumes if volume.name in written}
+        shortages = capacity.of_claims(self.view, self.pod.namespace, names)
+        return next((shortage for shortage in shortages if shortage.grade == Grade.WRONG), None)
 
     def _killed(self) -> tuple[str, str] | None:
         """Whether a probe caused it to be killed."""

@@ -8,10 +8,12 @@ from control.insight.why import podnetwork
 from control.insight.why.explanation import Explanation, Grade, listed, several, warnings
 from control.insight.why.view import View
 from control.insight.why.workloads import change_of
+from steersman._shared.localvolumes import node_of
 from steersman.answers import Finding
 from steersman.selectors import from_label_selector
 from steersman.types import Node, Pod
 from steersman.types.policy import PodDisruptionBudget
+from steersman.types.storage import PersistentVolume
 
 PRESSURES = {"MemoryPressure": "memory", "DiskPressure": "disk space", "PIDPressure": "process IDs"}
 
@@ -54,9 +56,7 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
             grade=Grade.WRONG if blocked else Grade.PAST,
             state=f"is cordoned, but still runs {several(len(pods), 'pod')}" if blocked else "accepts no new pods",
             cause=blocked[0].text if blocked else "it is cordoned",
-            remedy="make the budget's other pods healthy, or add a replica"
-            if blocked
-            else f"uncordon it: steer uncordon {node.name}",
+            remedy="make the budget's other pods healthy, or add a replica" if blocked else _after_drain(view, node),
             findings=(*([changed] if changed is not None else []), *blocked[1:3]),
         )
     taints = [f"{one.key}:{one.effect}" for one in node.spec.taints]
@@ -65,6 +65,13 @@ def examine(view: View, node: Node) -> Iterator[Explanation]:
         since = view.age(ready.last_transition_time)
         state = f"{f'has been ready for {since}' if since else 'is ready'} and runs {several(len(pods), 'pod')}"
         yield Explanation(grade=Grade.FINE, state=state, findings=tuple(findings))
+
+
+def _after_drain(view: View, node: Node) -> str:
+    uncordon = f"uncordon it: steer uncordon {node.name}"
+    if any(node_of(volume) == node.name for volume in view.list(PersistentVolume)):
+        return f"to retire it, move its volumes with `steer volume move --from {node.name}`, or else {uncordon}"
+    return uncordon
 
 
 def _blocking_budget(view: View, pod: Pod) -> Finding | None:

@@ -143,6 +143,8 @@ def _refused(
             return _insufficient_resources(nodes, pod, refused, eligible, noun, place_of)
         case "NodeUnschedulable":
             names = nodes.named(nodes.unschedulable & eligible)
+            if tied := claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims]):
+                return tied
             return f"node {listed(names)} is cordoned", f"uncordon it: steer uncordon {names[0]}"
         case "TaintToleration":
             return _taint(view, set(nodes.named(eligible)), refused)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from control import views
-from control.insight.why import claims, containers, placement, podnetwork
+from control.insight.why import capacity, claims, containers, placement, podnetwork
 from control.insight.why.explanation import Explanation, Grade, by_severity, finding_of, label, several, warnings
 from control.insight.why.missing import missing
 from control.insight.why.view import View
@@ -46,7 +47,7 @@ def examine(view: View, pod: Pod) -> Iterator[Explanation]:
         yield Explanation(grade=Grade.FINE, state="completed successfully")
         return
     if pod.status.phase == "Failed" and pod.status.reason:
-        yield _ended_by_node(view, pod)
+        yield _ended_by_node(view, pod, place)
         return
     if not pod.spec.node_name:
         waiting = view.get(views.Pod, pod.namespace, pod.name)
@@ -62,17 +63,20 @@ def examine(view: View, pod: Pod) -> Iterator[Explanation]:
     if not pod.ready and not any(one.grade < Grade.PAST for one in found):
         yield _not_ready(view, pod, place)
     yield from podnetwork.of_pods(view, [pod], "has no working network")
+    for shortage in capacity.of_claims(view, pod.namespace, claim_names(pod)):
+        if not any(shortage.cause in explanation.cause for explanation in found):
+            yield replace(shortage, grade=Grade.PAST, state="may run out of disk space")
     if pod.ready:
         since = pod.condition("Ready")
         age = view.age(since.last_transition_time) if since is not None else ""
         yield Explanation(grade=Grade.FINE, state=f"is running on {pod.spec.node_name} and has been ready for {age}")
 
 
-def _ended_by_node(view: View, pod: Pod) -> Explanation:
+def _ended_by_node(view: View, pod: Pod, place: str) -> Explanation:
     """A pod that its node terminated, or never started."""
     message = pod.status.message or pod.status.reason
     remedies = {
-        "Evicted": "reduce its disk usage, or set resource requests that cover its needs",
+        "Evicted": _eviction_remedy(message, place),
         "DeadlineExceeded": "increase activeDeadlineSeconds, or make the pod finish sooner",
         "NodePorts": "remove hostPort, or let the scheduler choose the node",
     }
@@ -86,12 +90,29 @@ def _ended_by_node(view: View, pod: Pod) -> Explanation:
     )
 
 
+def _eviction_remedy(message: str, place: str) -> str:
+    """A pod that exceeded its own limit needs a higher limit. Requests matter only when the node runs low."""
+    if message.startswith("Usage of EmptyDir volume"):
+        return f"raise that volume's sizeLimit in {place}, or write less to it"
+    if "ephemeral local storage usage exceeds" in message or "local ephemeral storage limit" in message:
+        return f"raise resources.limits.ephemeral-storage in {place}, or write less to its files, logs and emptyDirs"
+    return "reduce its usage, or set resource requests that cover its needs"
+
+
 def _node_unreachable(view: View, pod: Pod) -> Explanation | None:
     """A pod whose node is not heard from."""
     ready = pod.condition("Ready")
     if ready is None or ready.reason != views.NODE_NOT_READY:
         return None
     name = pod.spec.node_name
+    if view.is_missing(Node, "", name):
+        return Explanation(
+            grade=Grade.WAITING,
+            state="is marked as not ready",
+            cause=f"its node {name} was deleted",
+            remedy="wait for the cluster to delete the pod"
+            + (" and replace it" if pod.metadata.controller else ", then create it again"),
+        )
     node = view.get(Node, "", name)
     node_ready = node.condition("Ready") if node is not None else None
     since = (

@@ -26,13 +26,17 @@ from steersman.types import Event, KubeObject
 K = TypeVar("K", bound=KubeObject)
 R = TypeVar("R")
 Document = dict[str, Any]
+MeasureClaim = Callable[[str, str], Document | None]  # by namespace and name: its PersistentVolumeClaimMetrics
 
 
 class View:
     """The cluster at one revision, as one caller may see it."""
 
-    def __init__(self, source: Source, registry: Registry, now: dt.datetime) -> None:
+    def __init__(
+        self, source: Source, registry: Registry, now: dt.datetime, measure: MeasureClaim | None = None
+    ) -> None:
         self.now = now
+        self._measure = measure
         self.revision = source.revision
         self.looked_at: dict[str, None] = {}
         self.hidden: dict[str, None] = {}
@@ -105,6 +109,10 @@ class View:
         keys = self._seen(resource, lambda: self._source.keys(resource, place, "involved", uid), ())
         found = [Event.decode(kv.value) for kv in self._all(resource, place, keys)]
         return sorted((one for one in found if one.involved_object.uid == uid), key=lambda one: _last(one) or "")
+
+    def claim_usage(self, claim: KubeObject) -> Document | None:
+        """A claim's PersistentVolumeClaimMetrics. None: it is not measured, or this is a view of the past."""
+        return self._measure(claim.namespace, claim.name) if self._measure is not None else None
 
     # --- the past ---
 

@@ -7,7 +7,7 @@ from typing import Final
 
 import click
 
-from steersman.cli.common.output import format_option
+from steersman.cli.common.output import format_option, print_warnings
 from steersman.cli.common.session import Session, label_of
 from steersman.cli.insight.changes import change_named
 from steersman.client import AsyncClient
@@ -31,6 +31,7 @@ def undo(session: Session, what: tuple[str, ...], dry_run: bool, output: str) ->
 
     Specify a revision from `steer history` to revert everything that one command wrote, or an object to revert its
     last change. Nothing is reverted if the same fields have been changed since. An undo can itself be undone.
+    It does not bring back the data of a deleted volume: `steer backup restore --claim` does.
 
     \b
     Examples:
@@ -66,3 +67,4 @@ def _print(step: Step, *, dry_run: bool, stopped: bool) -> None:
     elif not step.conflicts and not stopped:
         fields = f": {', '.join(step.fields)}" if step.fields else ""
         click.echo(f"{name} {ACTION_TEXTS[step.action]}{fields}{' (dry run)' if dry_run else ''}")
+        print_warnings(step.warnings)

@@ -32,6 +32,7 @@ class World:
         self.now = START
         self.forbidden: set[str] = set()  # resources that the caller may not see
         self.ports: dict[tuple[str, int, bool], bool] = {}  # pod, port, on its loopback -> whether somebody listens
+        self.usage: dict[str, Document] = {}  # by claim name: its metrics
         self._state = Mvcc()
         self._index = Index(self._state.get, self._state.keys)
         self._count = 0
@@ -109,7 +110,7 @@ class World:
         history = History(self._state)
         source = StateSource(history, self._index, may, self._state.revision, lambda: self._state.revision)
         source.is_listening = lambda _namespace, pod, port, local: self.ports.get((pod, port, local))
-        return View(source, REGISTRY, self.now)
+        return View(source, REGISTRY, self.now, lambda _namespace, name: self.usage.get(name))
 
     def why(self, kind: str, name: str, namespace: str = "default", **options: Any) -> Answer:
         resource = REGISTRY.find(kind=kind)

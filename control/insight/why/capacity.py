@@ -1,0 +1,69 @@
+"""Explains that a claim's volume is full, or that its expansion waits for a pod to restart."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from control.insight.why.explanation import Explanation, Grade
+from control.insight.why.view import View
+from steersman import quantity
+from steersman.references import claim_names
+from steersman.types import Pod
+from steersman.types.storage import PersistentVolumeClaim
+
+FULL_PERCENT: Final = 95  # large writes fail before a file system reports 100%
+
+
+def of_claim(view: View, claim: PersistentVolumeClaim) -> Explanation | None:
+    """Why a bound claim lacks space; None if it does not."""
+    subject, percent = f"PersistentVolumeClaim {claim.name}", _used_percent(view, claim)
+    full = percent >= FULL_PERCENT
+    if claim.status.grows_on_node:
+        pods = [pod for pod in view.list(Pod, claim.namespace) if claim.name in claim_names(pod) and not pod.finished]
+        restart = "if this persists, recreate the pod that uses the claim"
+        if pods and all(pod.metadata.controller for pod in pods):
+            restart += f": steer delete pod {' '.join(pod.name for pod in pods)} -n {claim.namespace}"
+        return Explanation(
+            grade=Grade.WRONG if full else Grade.WAITING,
+            state="is not expanded yet",
+            cause=(
+                f"{subject} {f'is {percent}% full and ' if full else ''}waits for a pod to start before its file "
+                "system grows (FileSystemResizePending)"
+            ),
+            remedy=restart if pods else "start a pod that uses the claim",
+        )
+    if not full:
+        return None
+    return Explanation(
+        grade=Grade.WRONG,
+        state="is running out of space",
+        cause=f"{subject} is {percent}% full",
+        remedy=_how_to_expand(view, claim),
+    )
+
+
+def of_claims(view: View, namespace: str, names: Iterable[str]) -> Iterator[Explanation]:
+    """The same for the claims of a pod."""
+    for name in sorted(names):
+        claim = view.get(PersistentVolumeClaim, namespace, name)
+        if claim is not None and (shortage := of_claim(view, claim)):
+            yield shortage
+
+
+def _used_percent(view: View, claim: PersistentVolumeClaim) -> int:
+    """Rounded up, as df does. 0 if the usage is unknown, or if exceeding the size makes no write fail."""
+    usage = view.claim_usage(claim)
+    if usage is None or not usage["enforced"]:
+        return 0
+    return int(-(-usage["usedBytes"] * 100 // max(1, usage["usedBytes"] + usage["availableBytes"])))
+
+
+def _how_to_expand(view: View, claim: PersistentVolumeClaim) -> str:
+    name = claim.spec.storage_class_name or ""
+    storage_class = view.get("storage.k8s.io/v1/StorageClass", "", name)
+    if not name or (storage_class is not None and not storage_class.get("allowVolumeExpansion")):
+        return "delete files, or copy them to a larger claim, because this claim cannot be expanded"
+    size = quantity.render("storage", 2 * quantity.units(claim.spec.resources.requests.get("storage", 0)))
+    patch = f'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'
+    return f"delete files, or expand the claim: steer patch pvc {claim.name} -n {claim.namespace} -p '{patch}'"

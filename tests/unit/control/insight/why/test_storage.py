@@ -1,0 +1,131 @@
+"""Full volumes, storage limits, and volumes that are gone or on a drained node."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from control import views
+from control.insight import changes, undo
+from steersman._shared import localvolumes as local
+from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
+
+CLAIM = "PersistentVolumeClaim"
+MOUNTED: dict[str, Any] = {
+    "volumes": [{"name": "d", "persistentVolumeClaim": {"claimName": "notes"}}],
+    "container": {"volumeMounts": [{"name": "d", "mountPath": "/data"}]},
+}
+RESTORE = "steer backup restore --claim default/notes"
+
+
+def with_claim(used: int = 10, *, enforced: bool = True, expandable: bool = True, **status: Any) -> World:
+    world = World()
+    world.put(f"""
+        apiVersion: storage.k8s.io/v1
+        kind: StorageClass
+        metadata: {{name: local}}
+        provisioner: {local.PROVISIONER}
+        allowVolumeExpansion: {expandable}
+    """)
+    spec = {"volumeName": "v", "storageClassName": "local", "resources": {"requests": {"storage": "200Mi"}}}
+    status = {"phase": "Bound", **status}
+    world.put({"apiVersion": "v1", "kind": CLAIM, "metadata": {"name": "notes"}, "spec": spec, "status": status})
+    world.usage["notes"] = {"usedBytes": used, "availableBytes": 100 - used, "enforced": enforced}
+    return world
+
+
+def add_volume(world: World, policy: str = "Delete") -> None:
+    annotations = {local.PROVISIONED_BY: local.PROVISIONER, local.SELECTED_NODE: "node-1"}
+    on_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["node-1"]}]}
+    spec = {
+        "claimRef": {"namespace": "default", "name": "notes", "uid": "earlier"},
+        "persistentVolumeReclaimPolicy": policy,
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [on_node]}},
+    }
+    metadata = {"name": "v", "annotations": annotations}
+    world.put({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": spec})
+
+
+def test_a_full_claim_is_named_for_itself_and_for_the_pod_that_crashes() -> None:
+    world = with_claim(98)
+    world.put(pod(state=crashed(1), **MOUNTED))
+    for answer in (world.why(CLAIM, "notes"), world.why("Pod", "web")):
+        assert answer.state == "wrong"
+        assert "PersistentVolumeClaim notes is 98% full" in answer.cause
+        assert '"storage":"400Mi"' in answer.remedy
+    world.put(pod(ready=True, **MOUNTED))
+    assert "notes is 98% full" in world.why("Pod", "web").answer
+
+
+def test_a_full_claim_is_not_blamed_for_other_failures() -> None:
+    world = with_claim(98)
+    for state in (crashed(137, "OOMKilled"), waiting("ContainerCreating")):
+        world.put(pod(state=state, **MOUNTED))
+        assert "full" not in world.why("Pod", "web").answer
+
+
+def test_only_an_enforced_size_can_be_full_and_only_some_classes_can_expand() -> None:
+    assert with_claim(94).why(CLAIM, "notes").state == "fine"
+    assert with_claim(99, enforced=False).why(CLAIM, "notes").state == "fine"
+    assert "cannot be expanded" in with_claim(95, expandable=False).why(CLAIM, "notes").remedy
+
+
+@pytest.mark.parametrize("used", [10, 98])
+def test_a_pending_resize_asks_for_a_new_pod(used: int) -> None:
+    world = with_claim(used, conditions=[{"type": "FileSystemResizePending", "status": "True"}])
+    world.put(pod(state=crashed(1), **MOUNTED))
+    assert "recreate the pod" in world.why(CLAIM, "notes").remedy
+    assert "FileSystemResizePending" in texts(world.why("Pod", "web"))
+
+
+@pytest.mark.parametrize(
+    ("message", "remedy"),
+    [
+        ('Usage of EmptyDir volume "v" exceeds the limit "1Mi".', "raise that volume's sizeLimit in pod/web"),
+        ("Pod ephemeral local storage usage exceeds the total limit of containers 2Ki.", "raise resources.limits"),
+        ('Container c exceeded its local ephemeral storage limit "1Ki".', "raise resources.limits"),
+        ("The node was low on resource: memory.", "set resource requests"),
+    ],
+)
+def test_an_eviction_names_the_setting_to_change(message: str, remedy: str) -> None:
+    world = World()
+    world.put(pod(status={"phase": "Failed", "reason": "Evicted", "message": message}))
+    assert remedy in world.why("Pod", "web").remedy
+
+
+@pytest.mark.parametrize(("policy", "remedy"), [("", RESTORE), ("Delete", RESTORE), ("Retain", "steer patch pv v")])
+def test_why_and_undo_say_what_became_of_a_deleted_claims_data(policy: str, remedy: str) -> None:
+    world = with_claim(phase="Pending")
+    if policy:
+        add_volume(world, policy)
+    assert remedy in world.why(CLAIM, "notes").remedy
+    revision = world.delete(CLAIM, "notes")
+    change = changes.change(world.view(), revision)
+    assert change is not None
+    plan = undo.inverse(world.view(), change)
+    assert remedy in undo.with_warnings(world.view(), plan)[0].step.warnings[0]
+    world.forbidden.add("persistentvolumes")
+    assert RESTORE in undo.with_warnings(world.view(), plan)[0].step.warnings[0]
+
+
+@pytest.mark.parametrize("others", [0, 1, 2])
+def test_after_a_drain_the_volume_can_be_moved(others: int) -> None:
+    world = with_claim()
+    add_volume(world)
+    world.put(node(unschedulable=True))
+    for number in range(others):
+        world.put(node(f"other-{number}"))
+    world.put(pod(on="", **MOUNTED))
+    assert "steer volume move notes -n default" in world.why("Pod", "web").remedy
+    assert "steer volume move --from node-1" in world.why("Node", "node-1").remedy
+
+
+def test_a_deleted_node_is_not_to_be_deleted_again() -> None:
+    world = World()
+    world.put(node(ready=False))
+    world.put(pod(status={"conditions": [{"type": "Ready", "status": "False", "reason": views.NODE_NOT_READY}]}))
+    assert "steer delete node node-1" in world.why("Pod", "web").remedy
+    world.delete("Node", "node-1")
+    answer = world.why("Pod", "web")
+    assert (answer.cause, "delete node" in answer.remedy) == ("its node node-1 was deleted", False)
