@@ -17,7 +17,7 @@ from typing import Any
 import click
 
 from steersman.cli.common.groups import LazyGroup
-from steersman.cli.common.output import print_rows
+from steersman.cli.common.output import print_line, print_rows
 from steersman.cli.common.session import Session
 from steersman.cli.formats.documents import output_option, print_documents
 from steersman.client import AsyncClient
@@ -87,7 +87,7 @@ def can_i(
     allowed = bool(status.get("allowed"))
     if not quiet:
         why = status.get("reason") or status.get("evaluationError")
-        click.echo("yes" if allowed else f"no - {why}" if why else "no")
+        print_line("yes" if allowed else f"no - {why}" if why else "no")
     if not allowed:
         sys.exit(1)
 
@@ -160,7 +160,7 @@ async def _rules(session: Session, client: AsyncClient) -> Mapping[str, Any]:
     review = {"apiVersion": GROUP_VERSION, "kind": "SelfSubjectRulesReview", "spec": spec}
     answer: Mapping[str, Any] = (await client.create(review, timeout=session.timeout)).get("status", {})
     if answer.get("incomplete"):
-        click.echo(f"Warning: the list may be incomplete: {answer.get('evaluationError', '')}", err=True)
+        print_line(f"Warning: the list may be incomplete: {answer.get('evaluationError', '')}", err=True)
     return answer
 
 

@@ -77,7 +77,7 @@ def _size(count: int) -> str:
 
 def _fail_with(problems: list[catalog.Omission], verb: str) -> None:
     for problem in problems:
-        click.echo(f"error: {problem.what} {verb}: {problem.reason}", err=True)
+        print_line(f"error: {problem.what} {verb}: {problem.reason}", err=True)
     if problems:
         sys.exit(1)
 

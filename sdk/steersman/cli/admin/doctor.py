@@ -18,7 +18,7 @@ import click
 from steersman import config as configuration
 from steersman._doctor import cluster, registries
 from steersman._doctor.findings import Finding, Status, error, skipped
-from steersman.cli.common.output import format_option, print_json
+from steersman.cli.common.output import format_option, print_json, print_line, printable
 from steersman.cli.common.session import Session
 from steersman.clock import SystemClock
 from steersman.images import reference
@@ -145,9 +145,9 @@ def _print(
         click.secho(titles[scope], bold=True)
         for finding in findings:
             status = click.style(f"{finding.status:7}", fg=COLOURS[finding.status])
-            click.echo(f"  {status}  {finding.check:{width}}  {finding.message}")
+            click.echo(f"  {status}  {finding.check:{width}}  {printable(finding.message)}")
             if finding.fix:
-                click.echo(f"  {'':7}  {'':{width}}  fix: {finding.fix}")
+                print_line(f"  {'':7}  {'':{width}}  fix: {finding.fix}")
         click.echo()
     totals = [f"{counts[status]} {status}{'s' * (counts[status] != 1)}" for status in (Status.ERROR, Status.WARNING)]
     click.echo(", ".join([*totals, f"{counts[Status.SKIPPED]} skipped"] if counts[Status.SKIPPED] else totals))

@@ -92,7 +92,7 @@ def list_(session: Session, node: str, output: str) -> None:
     }
     for status, hint in hints.items():
         if any(entry.status == status for entry in listing.volumes):
-            click.echo(hint, err=True)
+            print_line(hint, err=True)
 
 
 def _size(_context: click.Context, _parameter: click.Parameter, text: str) -> str:
@@ -224,7 +224,7 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
         if not any(result.values()):
             click.echo(f"No local volumes found on {source}.", err=True)
     for report in result["failed"]:
-        click.echo(f"error: moving {report['claim'] or report['volume']} failed: {report['reason']}", err=True)
+        print_line(f"error: moving {report['claim'] or report['volume']} failed: {report['reason']}", err=True)
     sys.exit(1 if result["failed"] else 0)
 
 
@@ -246,5 +246,5 @@ def check_removal(session: Session, node: str, override_hint: str, output: str) 
     if output == "json":
         print_json({"node": node, "removable": not refusal, "message": refusal})
     else:
-        click.echo(refusal or f"{node} has no volumes with data", err=bool(refusal))
+        print_line(refusal or f"{node} has no volumes with data", err=bool(refusal))
     sys.exit(1 if refusal else 0)

@@ -92,7 +92,7 @@ class _Invocation:
         return f"{PROJECT}={self.project.name}{some}"
 
     def running(self, client: AsyncClient) -> ProjectRunner:
-        return ProjectRunner(client, self.project.name, self.namespace, lambda text: click.echo(text, err=True))
+        return ProjectRunner(client, self.project.name, self.namespace, lambda text: print_line(text, err=True))
 
 
 @click.group()
@@ -189,7 +189,7 @@ def _build(invocation: _Invocation, services: Sequence[str], *, rebuild: bool) -
             invocation.cluster,
             services,
             rebuild=rebuild,
-            say=lambda text: click.echo(text, err=True),
+            say=lambda text: print_line(text, err=True),
         )
     except BuildError as error:
         raise click.ClickException(str(error)) from None

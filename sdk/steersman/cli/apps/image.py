@@ -38,7 +38,7 @@ NAME = _Name()
 
 
 def _print_progress(text: str) -> None:
-    click.echo(text, err=True)
+    print_line(text, err=True)
 
 
 def _registry(session: Session) -> ClusterRegistry:

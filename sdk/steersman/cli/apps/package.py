@@ -179,7 +179,7 @@ def install(
             **_arguments(found, options),
         )
     if dry_run and output == "text":
-        print_line(release["manifest"])
+        click.echo(release["manifest"])
         return
     _print_release(release, "installed", output)
 
@@ -255,7 +255,7 @@ def diff(session: Session, /, name: str, chart: str, reuse_values: bool, **optio
     changed = [pair for pair in pairs if differ(*pair)]
     for pair in changed:
         for line in unified(*pair):
-            click.echo(line)
+            print_line(line)
     return 1 if changed else 0
 
 

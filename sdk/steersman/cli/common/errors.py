@@ -11,6 +11,7 @@ import re
 
 import click
 
+from steersman.cli.common.output import print_line
 from steersman.errors import ApiError
 
 
@@ -27,11 +28,11 @@ def message_of(error: Exception) -> str:
 def print_errors(*errors: Exception) -> None:
     """Print the errors and continue. With several, each is one line, without "error:" before it."""
     if len(errors) == 1:
-        click.echo(message_of(errors[0]), err=True)
+        print_line(message_of(errors[0]), err=True)
         return
     for error in errors:
         line = _from_server(error) if isinstance(error, ApiError) else message_of(error).removeprefix("error: ")
-        click.echo(line, err=True)
+        print_line(line, err=True)
 
 
 def with_context(what: str, error: ApiError) -> ApiError:

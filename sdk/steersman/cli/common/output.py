@@ -1,12 +1,27 @@
-"""Prints tables, result lines and warnings."""
+"""Prints tables, result lines and warnings.
+
+Text from objects is written by other users, and a terminal would act on control characters in it. Output for people goes
+through `printable`. Logs, exec streams and machine-readable formats do not.
+"""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, Final
 
 import click
+
+# C0, DEL and C1. kubectl writes ESC and carriage return in the same way.
+_CELL_ESCAPES: Final = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0))} | str.maketrans(
+    {"\x1b": "^[", "\r": "\\r", "\n": "\\n", "\t": "\\t"}
+)
+_TEXT_ESCAPES: Final = {code: escape for code, escape in _CELL_ESCAPES.items() if chr(code) not in "\n\t"}
+
+
+def printable(text: str) -> str:
+    """Text with its control characters made visible, except for line feeds and tabs."""
+    return text.translate(_TEXT_ESCAPES)
 
 
 def rows_of(table: dict[str, Any], *, wide: bool, headers: bool, namespaces: bool) -> list[list[str]]:
@@ -35,6 +50,7 @@ def aligned(rows: Sequence[Sequence[str]], gap: int = 3, widths: list[int] | Non
     """
     if not rows:
         return []
+    rows = [[cell.translate(_CELL_ESCAPES) for cell in row] for row in rows]
     widths = [] if widths is None else widths
     widths += [0] * (len(rows[0]) - len(widths))
     widths[:] = [max(width, *(len(row[i]) for row in rows)) for i, width in enumerate(widths)]
@@ -58,11 +74,11 @@ def print_json(document: Any) -> None:
     click.echo(json.dumps(document, indent=2))
 
 
-def print_line(text: str) -> None:
-    """One line of what was done."""
-    click.echo(text)
+def print_line(text: str, *, err: bool = False) -> None:
+    """Print a line for people to read; `err`: to standard error."""
+    click.echo(printable(text), err=err)
 
 
 def print_warnings(warnings: Iterable[str]) -> None:
     for warning in warnings:
-        click.secho(f"Warning: {warning}", err=True, fg="yellow")
+        click.secho(f"Warning: {printable(warning)}", err=True, fg="yellow")

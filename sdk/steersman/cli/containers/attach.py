@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session
 from steersman.cli.common.terminal import run_stream
 from steersman.cli.containers.logs import show_log
@@ -76,5 +77,5 @@ async def follow(client: AsyncClient, pod: Pod, container: str, *, stdin: bool, 
         await attach_to(client, pod, container, stdin=stdin, terminal=terminal, quiet=quiet)
     except ApiError as error:
         if not quiet:
-            click.echo(f"warning: couldn't attach to pod/{pod.name}, falling back to streaming logs: {error}", err=True)
+            print_line(f"warning: couldn't attach to pod/{pod.name}, falling back to streaming logs: {error}", err=True)
         await show_log(client, pod, container)

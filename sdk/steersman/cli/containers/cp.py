@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from steersman import streams
+from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session
 from steersman.cli.containers.podcontainers import container_of
 from steersman.client import AsyncClient
@@ -56,7 +57,7 @@ async def _copy(
         if sys.platform == "win32":
             reason += ", or Windows does not allow its name"
         for name in left_out:
-            click.echo(f"warning: skipping {name}: {reason}", err=True)
+            print_line(f"warning: skipping {name}: {reason}", err=True)
         return
     if not Path(source).exists():  # noqa: ASYNC240 - a stat
         raise click.ClickException(f"{source} doesn't exist in local filesystem")

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import click
 
+from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session
 from steersman.cli.containers.attach import follow
 from steersman.cli.containers.logs import show_log
@@ -120,7 +121,7 @@ async def _debug(session: Session, client: AsyncClient, words: tuple[str, ...], 
 
 def _inform(options: dict[str, Any], text: str) -> None:
     if not options["quiet"]:
-        click.echo(text, err=True)
+        print_line(text, err=True)
 
 
 def container_of(command: list[str], options: dict[str, Any]) -> Document:

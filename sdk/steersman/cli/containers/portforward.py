@@ -6,6 +6,7 @@ import click
 
 from steersman import streams
 from steersman.cli.common.interrupt import interrupted
+from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session
 from steersman.cli.containers.podcontainers import pod_target, pods_of
 from steersman.client import AsyncClient
@@ -50,7 +51,7 @@ async def _forward(session: Session, client: AsyncClient, what: str, ports: tupl
         namespace=pod.namespace,
         addresses=addresses,
         on_message=click.echo,
-        failed=lambda text: click.echo(f"Error: {text}", err=True),
+        failed=lambda text: print_line(f"Error: {text}", err=True),
     )
     async with forward:
         for remote, local in forward.ports.items():

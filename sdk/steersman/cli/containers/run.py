@@ -10,6 +10,7 @@ import click
 
 from steersman.cli.common.durations import DURATION
 from steersman.cli.common.options import list_option, parse_pairs
+from steersman.cli.common.output import print_line
 from steersman.cli.common.overrides import overridden, overrides_option
 from steersman.cli.common.session import Session, Target
 from steersman.cli.containers.attach import follow
@@ -168,7 +169,7 @@ async def _attach_until_exit(session: Session, client: AsyncClient, name: str, o
     ended = pod.status.container_statuses[0].state.terminated if pod.status.container_statuses else None
     if ended is None or not ended.exit_code:
         return 0 if pod.status.phase == "Succeeded" else 1
-    click.echo(f"pod {pod.namespace}/{name} terminated ({ended.reason})", err=True)
+    print_line(f"pod {pod.namespace}/{name} terminated ({ended.reason})", err=True)
     return int(ended.exit_code)
 
 

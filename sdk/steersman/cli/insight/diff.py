@@ -16,7 +16,7 @@ from steersman.answers import Finding
 from steersman.changes import IGNORED, LAST_APPLIED, changes
 from steersman.cli.common.errors import print_errors
 from steersman.cli.common.manifests import Manifest, files_option, read_manifests, recursive_option, targets_of
-from steersman.cli.common.output import print_rows
+from steersman.cli.common.output import print_rows, printable
 from steersman.cli.common.session import Session, Target, label_of, namespace_for, single_target, targets
 from steersman.cli.formats.documents import print_documents, yaml_text
 from steersman.cli.objects.get import all_namespaces_option, selector_option
@@ -97,7 +97,7 @@ def diff(
         click.echo(json.dumps([change_document(*pair) for pair in found], indent=2))
     else:
         for pair in found:
-            for line in unified(*pair):
+            for line in map(printable, unified(*pair)):
                 click.echo(coloured(line) if color != "never" else line, color=True if color == "always" else None)
     return 1 if found else 0
 

@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from steersman.cli.common.output import format_option
+from steersman.cli.common.output import format_option, printable
 from steersman.cli.common.session import Session
 from steersman.cli.insight.changes import change_named
 from steersman.client import AsyncClient
@@ -61,11 +61,11 @@ def waterfall(found: Trace, now: dt.datetime, width: int = WIDTH) -> Iterator[st
     begun, whole = _time(found.span.start), max(found.seconds, 0.001)
     state = "until everything was ready" if found.done else "so far, not yet ready"
     if not found.span.spans:
-        yield f"{found.span.name} (revision {found.revision}): no containers had to be started"
+        yield f"{printable(found.span.name)} (revision {found.revision}): no containers had to be started"
         return
-    yield f"{found.span.name} (revision {found.revision}): {seconds(found.seconds)} {state}"
+    yield f"{printable(found.span.name)} (revision {found.revision}): {seconds(found.seconds)} {state}"
     rows = list(_rows(found.span.spans, 0))
-    names = [f"{'  ' * depth}{span.name}" for depth, span in rows]
+    names = [f"{'  ' * depth}{printable(span.name)}" for depth, span in rows]
     most = max(width - BAR - 12, 20)
     column = min(max(map(len, names), default=0), most)
     bar = max(width - column - 12, BAR)

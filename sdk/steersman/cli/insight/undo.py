@@ -7,7 +7,7 @@ from typing import Final
 
 import click
 
-from steersman.cli.common.output import format_option, print_warnings
+from steersman.cli.common.output import format_option, print_line, print_warnings, printable
 from steersman.cli.common.session import Session, label_of
 from steersman.cli.insight.changes import change_named
 from steersman.client import AsyncClient
@@ -61,10 +61,10 @@ def _print(step: Step, *, dry_run: bool, stopped: bool) -> None:
     about = step.object
     name = label_of(about.api_version, about.kind, about.name)
     for conflict in step.conflicts:
-        click.secho(f"{name}: {conflict}", fg="red")
+        click.secho(printable(f"{name}: {conflict}"), fg="red")
     if step.error:
-        click.secho(f"{name}: {step.error}", fg="red")
+        click.secho(printable(f"{name}: {step.error}"), fg="red")
     elif not step.conflicts and not stopped:
         fields = f": {', '.join(step.fields)}" if step.fields else ""
-        click.echo(f"{name} {ACTION_TEXTS[step.action]}{fields}{' (dry run)' if dry_run else ''}")
+        print_line(f"{name} {ACTION_TEXTS[step.action]}{fields}{' (dry run)' if dry_run else ''}")
         print_warnings(step.warnings)

@@ -103,7 +103,7 @@ class _Whatif(LazyGroup):
         if forecast is None or (failure is not None and not refused):
             if failure is not None:
                 raise failure
-            print_line(output.getvalue().rstrip())  # it asked nothing of the cluster
+            click.echo(output.getvalue().rstrip())  # it asked nothing of the cluster
             return int(code or 0)
         if ctx.params["output"] == "json":
             print_json(MessageToDict(forecast, always_print_fields_with_no_presence=True))

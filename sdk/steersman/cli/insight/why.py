@@ -21,7 +21,7 @@ import click
 from steersman._shared.durations import human_duration
 from steersman.answers import Answer, Finding, LogReference
 from steersman.cli.common.manifests import files_option, read_manifests, recursive_option, targets_of
-from steersman.cli.common.output import format_option
+from steersman.cli.common.output import format_option, print_line, printable
 from steersman.cli.common.session import Session, Target, namespace_for, single_target, targets
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock, parse_time
@@ -139,14 +139,14 @@ async def _refusals(session: Session, api: AsyncClient, files: Sequence[str], *,
 
 
 def _print(found: Answer, lines: Sequence[str]) -> None:
-    click.secho(found.answer, fg=COLOURS.get(found.state), bold=True)
+    click.secho(printable(found.answer), fg=COLOURS.get(found.state), bold=True)
     findings = list(found.findings)
     if lines and found.log is not None:
         which = f"{found.log.pod} -c {found.log.container}{' --previous' if found.log.previous else ''}"
         words = tuple(Finding(text=line) for line in lines)
         findings.insert(0, Finding(text=f"last log lines (steer logs {which}):", findings=words))
     for line in tree(findings, SystemClock().now(), shutil.get_terminal_size((WIDTH, 0)).columns):
-        click.echo(line)
+        print_line(line)
     if found.state == "unknown":
         click.echo(f"checked: {', '.join(found.looked_at)}")
     if found.hidden:
@@ -172,7 +172,9 @@ def tree(findings: Sequence[Finding], now: dt.datetime, width: int = WIDTH, inde
     for number, found in enumerate(findings):
         last = number == len(findings) - 1
         rest = indent + ("   " if last else "│  ")
-        wrapped = textwrap.wrap(found.text + _when(found, now), max(width - len(rest), 40), break_on_hyphens=False)
+        wrapped = textwrap.wrap(
+            printable(found.text) + _when(found, now), max(width - len(rest), 40), break_on_hyphens=False
+        )
         yield indent + ("└─ " if last else "├─ ") + (wrapped[0] if wrapped else "")
         yield from (rest + ("│  " if found.findings else "") + line for line in wrapped[1:])
         yield from tree(found.findings, now, width, rest)

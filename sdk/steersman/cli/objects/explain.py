@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import click
 
+from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session, program
 from steersman.client import AsyncClient
 from steersman.v1 import objects_pb2 as pb
@@ -154,4 +155,4 @@ def explain(session: Session, what: tuple[str, ...], recursive: bool, api_versio
         return await client.schema(f"{info.api_version}/{info.kind}", timeout=session.timeout)
 
     for line in explained(session.run(ask), path, recursive=recursive):
-        click.echo(line)
+        print_line(line)

@@ -19,6 +19,7 @@ from steersman import quantity
 from steersman._shared.mergepatch import create_merge_patch
 from steersman.cli.common.groups import LazyGroup
 from steersman.cli.common.options import list_option, parse_pairs
+from steersman.cli.common.output import print_line
 from steersman.cli.common.session import Session, Target
 from steersman.cli.objects.generators.access import subjects, subjects_options
 from steersman.cli.objects.selection import select_objects, selection_options
@@ -368,7 +369,7 @@ def env(
             if listing:
                 click.echo(f"# {document['kind']} {document['metadata']['name']}, container {container['name']}")
                 for variable in kept:
-                    click.echo(await _variable_line(session, client, variable, resolve=resolve))
+                    print_line(await _variable_line(session, client, variable, resolve=resolve))
 
     return _run(session, what, options, None if listing else how, change, "env updated")
 

@@ -104,7 +104,7 @@ def status(watch: bool, timeout: float) -> Step:
 
     async def follow(client: AsyncClient, workload: Workload) -> None:
         message, done = rollout_state(workload)
-        click.echo(message)
+        print_line(message)
         if done or not watch:
             return
         fields = f"metadata.name={workload.name}"
@@ -113,7 +113,7 @@ def status(watch: bool, timeout: float) -> Step:
                 raise click.ClickException(f'{workload.KIND.lower()} "{workload.name}" was deleted')
             text, done = rollout_state(event.object)
             if text != message:
-                click.echo(text)
+                print_line(text)
                 message = text
             if done:
                 return

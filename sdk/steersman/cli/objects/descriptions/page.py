@@ -8,7 +8,7 @@ from typing import Any
 
 from steersman._shared.durations import human_duration
 from steersman.changes import LAST_APPLIED
-from steersman.cli.common.output import aligned
+from steersman.cli.common.output import aligned, printable
 from steersman.clock import parse_time
 from steersman.manifests import Document
 
@@ -55,7 +55,7 @@ class Page:
             width = widths[level] + 2
             out.append(f"{indent}{name.ljust(width)}{lines[0]}".rstrip())
             out += [f"{indent}{' ' * width}{line}".rstrip() for line in lines[1:]]
-        return "\n".join(out) + "\n"
+        return printable("\n".join(out)) + "\n"
 
 
 def header(page: Page, document: Document) -> None:
