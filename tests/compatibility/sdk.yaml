@@ -285,6 +285,7 @@ steersman.images.archives.Archive.pieces: (blob)
 steersman.images.archives.Archive.read: (place)
 steersman.images.archives.ArchiveError: callable
 steersman.images.archives.ArchiveWriter: class (out)
+steersman.images.archives.ArchiveWriter.abandon: ()
 steersman.images.archives.ArchiveWriter.add: '(digest, size, content)'
 steersman.images.archives.ArchiveWriter.finish: ()
 steersman.images.archives.ArchiveWriter.has: (digest)

@@ -23,6 +23,10 @@ from typing import IO, Any, Final
 
 PASSWORD_VARIABLES: Final = ("RESTIC_PASSWORD", "RESTIC_PASSWORD_FILE", "RESTIC_PASSWORD_COMMAND")
 ALREADY_EXISTS: Final = re.compile("config file already exists|config already initialized")  # errors of `restic init`
+NO_REPOSITORY: Final = re.compile(
+    "unable to open config file.*(no such file|does not exist|cannot find)", re.IGNORECASE
+)
+NO_KEY: Final = "wrong password or no key found"
 STOP_S: Final = 10.0  # for an interrupted restic to remove its lock
 ERROR_LINES: Final = 12
 
@@ -82,6 +86,7 @@ class Restic:
             self.run("init")
         except ResticError as error:
             if ALREADY_EXISTS.search(str(error)):
+                self.run("cat", "config", "--no-lock")  # `init` does not check the password
                 return False
             raise
         return True
@@ -149,7 +154,20 @@ class Restic:
             reader.join(STOP_S)
         if process.returncode:
             reason = " ".join(map(_plain, messages)) or f"exit code {process.returncode}"
-            raise ResticError(f"restic {arguments[0]} failed on {self.display_name}: {reason}")
+            raise ResticError(self._explain(arguments[0], reason))
+
+    def _explain(self, command: str, reason: str) -> str:
+        if NO_KEY in reason:
+            return (
+                f"wrong password for the repository {self.display_name}: give the password that it was created with, "
+                "in --password-file, RESTIC_PASSWORD_FILE or RESTIC_PASSWORD"
+            )
+        if NO_REPOSITORY.search(reason):
+            return (
+                f"there is no backup repository at {self.display_name}: check --repo or RESTIC_REPOSITORY, or make "
+                "the first backup with `steer backup create`"
+            )
+        return f"restic {command} failed on {self.display_name}: {reason}"
 
     def _read_messages(self, stream: IO[bytes], messages: deque[str]) -> None:
         with stream:

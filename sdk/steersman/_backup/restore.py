@@ -7,6 +7,7 @@ restore can be repeated, and then continues where it failed.
 from __future__ import annotations
 
 import asyncio
+import difflib
 import os
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path, PurePosixPath
@@ -30,6 +31,7 @@ from steersman.images.reference import Reference
 Document = dict[str, Any]
 
 CLAIM_KIND: Final = "PersistentVolumeClaim"
+MAX_NAMES: Final = 20  # in an error message
 
 
 class Outcome(msgspec.Struct):
@@ -109,7 +111,11 @@ class Restorer:
         if document is None or saved is None:
             omitted = (*manifest.skipped, *manifest.failed)
             reason = next((f" ({entry.reason})" for entry in omitted if entry.what == label("", key)), "")
-            raise BackupError(f"backup {manifest.id} has no data of the claim {key}{reason}. {self._other_backup(key)}")
+            claims = _names([volume.claim for volume in manifest.volumes if volume.claim], key)
+            raise BackupError(
+                f"backup {manifest.id} has no data of the claim {key}{reason}. Claims in this backup: {claims}"
+                f"{self._other_backup(key)}"
+            )
         into_namespace, _, into_name = (into or name).rpartition("/")
         into_namespace = into_namespace or namespace
         what = f"claim {into_namespace}/{into_name}"
@@ -132,8 +138,15 @@ class Restorer:
             if f"backup={backup.id}" in having and backup.cluster == self._backup.manifest.cluster
         ]
         if not candidates:
-            return "No other backup has it either"
-        return f"The newest backup with that claim is {candidates[-1]}: steer backup restore {candidates[-1]} --claim {claim}"
+            return ""
+        return f". The newest backup with that claim is {candidates[-1]}: steer backup restore {candidates[-1]} --claim {claim}"
+
+    def _older_backups(self) -> str:
+        manifest = self._backup.manifest
+        backups = catalog.summaries(self._backup.restic.snapshots(catalog.TAG))
+        if any(backup.cluster == manifest.cluster and backup.time < manifest.time for backup in backups):
+            return ". If the namespace was deleted before this backup, choose an older one from `steer backup list`"
+        return ""
 
     def _saved_claims(self, namespace: str) -> dict[str, Document]:
         claims = of_kind(self._objects, CLAIM_KIND)
@@ -148,7 +161,11 @@ class Restorer:
         """Restore a namespace's images, then its claims with their data, then its other objects."""
         saved = next((d for d in of_kind(self._objects, "Namespace") if d["metadata"]["name"] == name), None)
         if saved is None:
-            raise BackupError(f'backup {self._backup.manifest.id} has no namespace "{name}": try an older backup')
+            names = _names([document["metadata"]["name"] for document in of_kind(self._objects, "Namespace")], name)
+            raise BackupError(
+                f'backup {self._backup.manifest.id} has no namespace "{name}". Namespaces in this backup: {names}'
+                f"{self._older_backups()}"
+            )
         into = into or name
         existing = await recovery.get_or_none(self._client, "namespaces", into)
         if existing is not None and existing["metadata"].get("deletionTimestamp"):
@@ -245,6 +262,13 @@ class Restorer:
             ]
             if owners:
                 await self._client.patch(_kind_of(document), name, {"metadata": {"ownerReferences": owners}}, namespace)
+
+
+def _names(names: Sequence[str], wanted: str) -> str:
+    """Names for an error message. If there are too many, those that are most similar to the wanted name."""
+    shown = sorted(difflib.get_close_matches(wanted, names, MAX_NAMES, cutoff=0))
+    more = f" and {len(names) - len(shown)} more" if len(names) > len(shown) else ""
+    return (", ".join(shown) or "none") + more
 
 
 def _kind_of(document: Document) -> str:

@@ -6,7 +6,10 @@ from steersman._volumes.listing import Listing, at_risk
 
 
 def refusal(node: str, listing: Listing, override: str) -> str:
-    """Why a node must not be removed; "" if it has no data. `override` is the flag that deletes the data anyway."""
+    """Why a node must not be removed; "" if it has no data.
+
+    `override` is the flag that deletes the data anyway. Without it, the text is the result of a check, not a refusal.
+    """
     volumes = at_risk(listing.volumes)
     if not volumes:
         return ""
@@ -14,9 +17,12 @@ def refusal(node: str, listing: Listing, override: str) -> str:
         f"  {volume.name} ({volume.status}, claim {volume.claim or 'unknown'}, {volume.capacity or 'size unknown'})"
         for volume in volumes
     )
+    subject = f"{node} was not removed, because that" if override else f"Removing {node}"
+    flag = override or "--delete-volumes to `steer cluster resize` or `steer lab remove-host`"
+    ansible = "" if override else " For Ansible, add `-e delete_volumes=true`."
     return (
-        f"{node} was not removed, because that would delete the data of these volumes:\n{table}\n"
+        f"{subject} would delete the data of these volumes:\n{table}\n"
         f"To move the data to another node, run `steer drain {node} --ignore-daemonsets`, then "
         f"`steer volume move --from {node}`. `steer volume delete VOLUME` deletes a volume that has no claim. "
-        f"To delete the data with the node, add {override}."
+        f"To delete the data with the node, add {flag}.{ansible}"
     )

@@ -16,7 +16,7 @@ import shutil
 import tarfile
 import tempfile
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, Final
@@ -272,6 +272,11 @@ class ArchiveWriter:
             data = json.dumps(document).encode()
             self._put(place, len(data), io.BytesIO(data))
         self._tar.close()
+
+    def abandon(self) -> None:
+        """Release an unfinished archive. Otherwise the garbage collector would write its buffer to a closed stream."""
+        with suppress(OSError, ValueError):
+            self._tar.__exit__(Exception, None, None)  # unlike `close`, this writes no end-of-archive marker
 
     def _put(self, place: str, size: int, content: IO[bytes]) -> None:
         entry = tarfile.TarInfo(place)

@@ -55,6 +55,14 @@ def _load_one(archive: Archive, image: Image, name: Reference, registry: Cluster
 def save(registry: ClusterRegistry, names: Iterable[Reference], out: IO[bytes], say: Progress) -> None:
     """Write images of the registry to an archive. Raises ApiError."""
     writer = ArchiveWriter(out)
+    try:
+        _write_images(registry, names, writer, say)
+    except BaseException:
+        writer.abandon()
+        raise
+
+
+def _write_images(registry: ClusterRegistry, names: Iterable[Reference], writer: ArchiveWriter, say: Progress) -> None:
     for name in names:
         manifests = _stored.stored_manifests(registry, name)
         top = manifests[-1]

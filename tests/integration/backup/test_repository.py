@@ -19,6 +19,11 @@ def test_an_interrupted_upload_leaves_nothing_and_a_damaged_one_fails_verificati
     restic = Restic(str(tmp_path / "repository"), tmp_path / "password", ("--no-cache",))
     assert restic.ensure_repository()
     assert not restic.ensure_repository()
+    (tmp_path / "wrong").write_text("battery staple")
+    with pytest.raises(BackupError, match=r"^wrong password for the repository"):
+        Restic(restic.repository, tmp_path / "wrong", restic.flags).ensure_repository()
+    with pytest.raises(BackupError, match=r"^there is no backup repository at"):
+        Restic(str(tmp_path / "other"), tmp_path / "password", restic.flags).snapshots(catalog.TAG)
     manifest, rows = catalog.Manifest("20260101-000000-abcd", "prod", "2026-01-01T00:00:00Z", "0"), os.urandom(1 << 20)
 
     def interrupted() -> None:

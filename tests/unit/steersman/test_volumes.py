@@ -57,5 +57,7 @@ def test_a_volume_that_another_node_sees_too_is_no_orphan_but_an_outdated_copy_i
     ],
 )
 def test_a_node_with_data_is_not_removed(volumes, on_disk, refused):
-    refusal = removal.refusal("n1", Listing(compare(volumes, NODES, {"n1": on_disk}), {}), "--flag")
+    listing = Listing(compare(volumes, NODES, {"n1": on_disk}), {})
+    refusal, check = removal.refusal("n1", listing, "--flag"), removal.refusal("n1", listing, "")
+    assert (check.startswith("Removing n1 would delete") and "add --delete-volumes to" in check) == refused
     assert ("\n  a " in refusal and "--flag" in refusal) if refused else refusal == ""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import math
+import re
+import shlex
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 import msgspec
@@ -22,13 +24,16 @@ from steersman._backup.selection import label
 from steersman._volumes.recovery import VolumeError
 from steersman.cli.common.durations import DURATION
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
-from steersman.cli.common.progress import TransferProgress, transfer_progress
+from steersman.cli.common.progress import TransferProgress, on_interrupt, transfer_progress
 from steersman.cli.common.session import Session
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
 from steersman.images.cluster_registry import ClusterRegistry
 
 Command = TypeVar("Command", bound=Callable[..., None])
+
+DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?"
+CLAIM_NAME: Final = rf"({DNS_LABEL}/)?[a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?"
 
 _backup_argument = click.argument("backup_id", metavar="[BACKUP]", default=catalog.LATEST)
 
@@ -82,6 +87,17 @@ def _fail_with(problems: list[catalog.Omission], verb: str) -> None:
         sys.exit(1)
 
 
+def _check_new_name(into: str, *, of_claim: bool) -> None:
+    """Refuse an invalid --into once, before each restored object is refused for it."""
+    if not re.fullmatch(CLAIM_NAME if of_claim else DNS_LABEL, into):
+        rule = "a claim's name has" if of_claim else "a namespace's name has at most 63"
+        raise click.BadParameter(
+            f'"{into}" is not a valid name: {rule} lower-case letters, digits and "-", and starts and ends with a letter '
+            "or digit",
+            param_hint="--into",
+        )
+
+
 def _warn_of_gaps(manifest: catalog.Manifest) -> None:
     print_warnings(f"{entry.what} is not in the backup: {entry.reason}" for entry in manifest.skipped)
     print_warnings(
@@ -114,6 +130,10 @@ def backup() -> None:
 )
 @_repository_options
 @click.pass_obj
+@on_interrupt(
+    "An unfinished backup is not listed and cannot be restored. Earlier backups are unchanged, and no volume stays "
+    "frozen. Run the command again to make a backup."
+)
 def create(session: Session, /, max_freeze: float, output: str, **repository: Any) -> None:
     """Back up the whole cluster. The repository is created if it does not exist.
 
@@ -206,6 +226,10 @@ def verify(backup_id: str, output: str, **repository: Any) -> None:
 @click.option("--overwrite", is_flag=True, help="Replace the data that volumes have now. Their pods must be stopped.")
 @_repository_options
 @click.pass_obj
+@on_interrupt(
+    "The restore is incomplete. Each volume was restored completely or not at all. Run the command again to continue. "
+    "With --control-plane, delete the directory first."
+)
 def restore(
     session: Session,
     /,
@@ -221,6 +245,9 @@ def restore(
 ) -> None:
     """Restore a claim, a namespace or the whole cluster. BACKUP defaults to the latest.
 
+    --namespace NAME (or -n) restores that namespace: its objects, its claims with their data, and the images that it
+    uses. Together with --claim, it only names the claim's namespace.
+
     Objects that exist are never changed, and existing data is replaced only with --overwrite.
 
     \b
@@ -235,6 +262,8 @@ def restore(
         raise click.UsageError("say what to restore with one of --claim, --namespace, --all and --control-plane")
     if into and (everything or control_plane):
         raise click.UsageError("--into needs --claim or --namespace")
+    if into:
+        _check_new_name(into, of_claim=bool(claim))
     if control_plane and (target or overwrite):
         raise click.UsageError("--to and --overwrite do not apply to --control-plane")
     with _opened(**repository) as (restic, progress):
@@ -263,9 +292,13 @@ def restore(
             print_line(line)
         if control_plane:
             click.echo(
-                f"Start a control plane from these files: `steer lab up --restore {control_plane}` for a lab, or see "
-                f"docs/operating/backup.md for machines. Then run `steer backup restore {manifest.id} --all`.\n"
-                f"Delete {control_plane} afterwards, because it holds the cluster's private keys.",
+                "Next steps:\n"
+                "1. Start a control plane from these files. For machines, see docs/operating/backup.md. For a lab, add\n"
+                "   the old lab's --name, --control and --nodes to this command:\n"
+                f"     sudo $(which steer) lab up --restore {shlex.quote(str(control_plane))}\n"
+                "2. Delete the nodes that will not come back: steer delete node NAME\n"
+                f"3. Restore the images and volumes: steer backup restore {manifest.id} --all\n"
+                f"4. Delete {control_plane}, because it holds the cluster's private keys.",
                 err=True,
             )
     _fail_with(outcome.failed, "could not be restored")
@@ -275,6 +308,7 @@ def restore(
 @click.option("--keep", type=click.IntRange(1), required=True, help="Number of complete backups to keep per cluster.")
 @click.option("--dry-run", is_flag=True, help="Only print the backups that would be deleted.")
 @_repository_options
+@on_interrupt("Every backup that is still listed can be restored. Run the command again to continue.")
 def prune(keep: int, dry_run: bool, output: str, **repository: Any) -> None:
     """Delete old backups and free their space. This needs no cluster.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import click
 
@@ -12,12 +12,14 @@ from steersman import quantity
 from steersman._volumes import placement, recovery, removal
 from steersman._volumes.listing import MISSING, ORPHANED, Listing, Volume, at_risk, list_volumes
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows, print_warnings
-from steersman.cli.common.progress import transfer_progress
+from steersman.cli.common.progress import on_interrupt, transfer_progress
 from steersman.cli.common.session import Session
 from steersman.client import AsyncClient
 from steersman.types import Node
 
 T = TypeVar("T")
+
+NO_HINT: Final = "the flag that deletes volumes"  # default of --override-hint: the message then names all such flags
 
 _node_option = click.option("--node", default="", help="Consider only the volumes of this node.")
 _yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
@@ -175,6 +177,10 @@ def accept_loss(session: Session, name: str, target: str, output: str) -> None:
 @click.option("--to", "target", default="", metavar="NODE", help="The new node.  [default: the first schedulable node]")
 @format_option
 @click.pass_obj
+@on_interrupt(
+    "No data was lost: each volume is complete on its old node or on its new node. `steer volume list` shows where, and "
+    "any orphaned copy. Run the command again to move the rest."
+)
 def move(session: Session, names: tuple[str, ...], source: str, target: str, output: str) -> None:
     """Move volumes with their data to another node. The claims stay as they are.
 
@@ -230,7 +236,7 @@ def move(session: Session, names: tuple[str, ...], source: str, target: str, out
 
 @volume.command("check-removal")
 @click.argument("node")
-@click.option("--override-hint", default="the flag that deletes volumes", hidden=True)
+@click.option("--override-hint", default=NO_HINT, hidden=True)
 @format_option
 @click.pass_obj
 def check_removal(session: Session, node: str, override_hint: str, output: str) -> None:
@@ -242,7 +248,7 @@ def check_removal(session: Session, node: str, override_hint: str, output: str) 
     Examples:
       steer volume check-removal node-1
     """
-    refusal = removal.refusal(node, _listing(session, node), override_hint)
+    refusal = removal.refusal(node, _listing(session, node), "" if override_hint == NO_HINT else override_hint)
     if output == "json":
         print_json({"node": node, "removable": not refusal, "message": refusal})
     else:

@@ -6,6 +6,7 @@ import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+import click
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
@@ -44,3 +45,13 @@ def transfer_progress() -> Iterator[TransferProgress]:
         if console.is_terminal:
             bar.stop()
         signal.signal(signal.SIGTERM, previous)
+
+
+@contextmanager
+def on_interrupt(message: str) -> Iterator[None]:
+    """Say what state Ctrl-C leaves behind, and what to do. This also works as a decorator of a command."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        click.echo(f"\nInterrupted. {message}", err=True)
+        raise click.exceptions.Exit(130) from None
