@@ -23,7 +23,7 @@ from steersman._shared.seccomp import Argument, Rule
 
 DEFINITION: Final = steersman_servers.HOME / "control" / "member" / "restrictions.conf"
 GROUPS_FILE: Final = Path(__file__).with_name("syscall-groups.txt")
-USER_ID: Final = 60999  # also the group. Neither adduser nor systemd allocates it, and no account is created.
+USER_ID: Final = 60998  # also the group. No account is created, and no tool allocates it. Envoy has 60999.
 DATA_DIRECTORY, ETC_DIRECTORY = "/var/lib/steersman", "/etc/steersman"
 
 # Settings that are applied with this value only. `host_init.restrict` always applies the first group.
