@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from control import registry
+from control.api.audit.batches import audited_batch
 from control.api.cluster.component_status import ComponentStatuses
 from control.api.context import ApiContext, mode_of
 from control.api.messages import uid_of
@@ -185,7 +186,8 @@ class Handlers:
         self, request: pb.UndoRequest, caller: Caller, write: undoing.Write | None = None
     ) -> pb.UndoResponse:
         """Take a change back. `write` carries writes to the leader; None: that is this member."""
-        return await undoing.undo_change(self.reasons, request, caller, write or partial(self.batch, caller=caller))
+        audited = partial(audited_batch, write or partial(self.batch, caller=caller), caller, self.context.registry)
+        return await undoing.undo_change(self.reasons, request, caller, audited)
 
     async def batch(self, request: pb.BatchRequest, caller: Caller) -> pb.BatchResponse:
         """Carry out many independent writes; each has its own outcome."""

@@ -3,6 +3,7 @@
     policy.py     which requests are logged, how much of them, at which stages (pure)
     trail.py      one request's progress through the stages; what REST and gRPC call
     messages.py   what a gRPC message asks for, in the terms of REST
+    batches.py    the writes that a request performs on its caller's behalf
     sink.py       the file: written by a thread of its own, rotated; what it cannot take in time is counted as lost
 
 A request is logged by the member that it came to, not by the leader that carried it out; the leader's annotations come
@@ -14,7 +15,7 @@ from __future__ import annotations
 
 from control.api.audit.policy import Attributes, AuditPolicy, read_policy
 from control.api.audit.sink import AuditLog, Rotation
-from control.api.audit.trail import Auditor, Entry, annotate, append, gather, note_request
+from control.api.audit.trail import Auditor, Entry, annotate, append, gather, note_read, note_request
 
 __all__ = [
     "Attributes",
@@ -26,6 +27,7 @@ __all__ = [
     "annotate",
     "append",
     "gather",
+    "note_read",
     "note_request",
     "read_policy",
 ]

@@ -14,7 +14,7 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from control import bridged
-from control.api.audit.messages import attributes_of
+from control.api.audit.messages import attributes_of, simulated_reads
 from control.api.audit.policy import Attributes
 from control.api.audit.trail import Auditor, Entry
 from control.identity import Caller
@@ -24,6 +24,7 @@ from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 
 _PEER = re.compile(r"ipv[46]:(.*):\d+")
+SIMULATED_METHOD: Final = "steersman.io/simulated-method"  # annotation of a read inside a simulation
 SWITCHING: Final = 101  # the status code of a stream that has started, as for a WebSocket
 
 
@@ -89,6 +90,16 @@ class CallLog:
             entry.started(SWITCHING)
         else:
             entry.complete(refused.code, reason=refused.reason, message=refused.message)
+
+    def simulated(self, context: Any, method: str, data: bytes, caller: Caller, error: ApiError | None) -> None:
+        """Log the objects that a call inside a simulation read."""
+        if caller.via or caller.is_member:
+            return
+        identity = self._entropy.uid()
+        for attributes in simulated_reads(method, data, caller, self._registry, **_common(context)):
+            if (entry := self._auditor.entry(attributes, identity)) is not None:
+                entry.annotations[SIMULATED_METHOD] = method
+                entry.finish(error)
 
     def _entries(self, method: str, context: Any, request: Any, caller: Caller) -> list[Entry]:
         if caller.via or caller.is_member:

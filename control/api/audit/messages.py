@@ -8,9 +8,12 @@ method: `/steersman.v1.Objects/Get`.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 import msgspec
+from google.protobuf.message import DecodeError
+from google.protobuf.message_factory import GetMessageClass
 
 from control.api.audit.policy import Attributes
 from control.identity import Caller
@@ -50,6 +53,7 @@ _VERBS: Final = {
     "Delete": "delete",
     "DeleteCollection": "deletecollection",
 }
+SIMULATE: Final = "/steersman.v1.Simulation/Simulate"
 ON_PODS: Final = ("binding", "eviction")  # a document posted to these has its own kind, and refers to a pod
 _METHOD_OF: Final = {"create": "Create", "update": "Update", "apply": "Apply", "patch": "Patch", "delete": "Delete"}
 
@@ -85,7 +89,7 @@ def attributes_of(
         yield Attributes(caller, verb, path, "cluster", "v1", resource, name=name, **common), b""
         return
     path = f"/steersman.v1.Objects/{method}"
-    verb = _VERBS.get(method, "get")
+    verb = "post" if isinstance(request, pb.UndoRequest) and not request.dry_run else _VERBS.get(method, "get")
     found = _addressed(request, registry)
     if found is None:
         yield Attributes(caller, verb, path, **common), b""
@@ -106,6 +110,26 @@ def attributes_of(
         ),
         _body(request),
     )
+
+
+def simulated_reads(
+    method: str, data: bytes, caller: Caller, registry: Registry, **common: Any
+) -> Iterator[Attributes]:
+    """The reads of real objects that a call inside a simulation amounts to. `data` is its serialized request.
+
+    A simulated write changes nothing, but its response shows the object.
+    """
+    described = pb.DESCRIPTOR.services_by_name["Objects"].methods_by_name.get(method)
+    if described is None:
+        return
+    try:
+        request = GetMessageClass(described.input_type).FromString(data)
+    except DecodeError:
+        return  # the simulation refuses it
+    for attributes, _ in attributes_of(method, request, caller, registry, **common):
+        if attributes.resource and attributes.verb != "create":
+            verb = "list" if attributes.verb in ("list", "watch", "deletecollection") else "get"
+            yield replace(attributes, verb=verb, path=SIMULATE)
 
 
 def _addressed(request: Any, registry: Registry) -> tuple[Any, str, str] | None:

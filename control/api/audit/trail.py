@@ -5,6 +5,7 @@
     annotate("key", "value")                          # at any point during the request
     entry.started(200)                                # a watch or a stream answers: ResponseStarted
     entry.complete(201, body)                         # ResponseComplete; `entry.panic()` for an internal error
+    note_read(caller, "get", resource, ...)           # an object read that the request's own entry does not show
 
 The current request's entry is kept in a context variable, so code that annotates it does not need it as an argument. An
 entry's stages are written once each.
@@ -14,7 +15,8 @@ from __future__ import annotations
 
 import datetime as dt
 from contextvars import ContextVar
-from typing import Any, Final
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -33,11 +35,23 @@ from control.api.audit.policy import (
 )
 from control.api.audit.sink import AuditLog
 from control.identity import Caller
+from control.registry import Resource
 from steersman.clock import Clock, Entropy
+from steersman.errors import ApiError
 
 DECISION: Final = "authorization.k8s.io/decision"
 REASON: Final = "authorization.k8s.io/reason"
 
+
+class _Request(NamedTuple):
+    """The request being served, even if the policy wants no entry for it."""
+
+    auditor: Auditor
+    attributes: Attributes
+    audit_id: str
+
+
+_request: ContextVar[_Request | None] = ContextVar("audited request", default=None)
 _current: ContextVar[Entry | None] = ContextVar("audit entry", default=None)
 _elsewhere: ContextVar[dict[str, str] | None] = ContextVar("annotations of another member's entry", default=None)
 
@@ -80,6 +94,26 @@ def note_request(body: bytes) -> None:
         entry.request = body
 
 
+def begin_part(attributes: Attributes) -> Entry | None:
+    """Start a separate entry, with the current request's audit ID, URI and client, for an access that it performs."""
+    request = _request.get()
+    if request is None or request.attributes.caller != attributes.caller:
+        return None
+    whole = request.attributes
+    part = replace(attributes, path=whole.path, user_agent=whole.user_agent, sources=whole.sources)
+    return request.auditor.entry(part, request.audit_id)
+
+
+def note_read(
+    caller: Caller, verb: str, resource: Resource, namespace: str, name: str, error: ApiError | None = None
+) -> None:
+    """Log a read that the current request performed for its caller, or was refused."""
+    scope = namespace if resource.namespaced else ""
+    entry = begin_part(Attributes(caller, verb, "", resource.group, resource.version, resource.plural, "", scope, name))
+    if entry is not None:
+        entry.finish(error)
+
+
 class Auditor:
     """Decides by the policy and writes to the log."""
 
@@ -91,12 +125,17 @@ class Auditor:
 
     def begin(self, attributes: Attributes, audit_id: str = "") -> Entry | None:
         """Start the entry for a request. Call it from the task that serves the request."""
+        _request.set(_Request(self, attributes, audit_id))
+        entry = self.entry(attributes, audit_id)
+        _current.set(entry)
+        return entry
+
+    def entry(self, attributes: Attributes, audit_id: str) -> Entry | None:
+        """Start an entry without making it the current request's. None: the policy wants none."""
         verdict = self._policy.verdict(attributes)
         if verdict.level == NONE:
-            _current.set(None)
             return None
         entry = Entry(attributes, verdict, audit_id or self._entropy.uid(), self._sink, self._clock)
-        _current.set(entry)
         entry.log(RECEIVED)
         return entry
 
@@ -136,6 +175,15 @@ class Entry:
         self.annotations.setdefault(DECISION, "allow")
         self.annotations.setdefault(REASON, "")
         self.log(COMPLETE, {**status, "code": code}, response)
+
+    def finish(self, error: ApiError | None) -> None:
+        """Record the outcome of an access, without a response document."""
+        if error is None:
+            self.complete(200)
+        else:
+            if error.reason == "Forbidden" and self.attributes.verb in ("get", "list"):  # reads have no admission
+                self.annotations[DECISION] = "forbid"
+            self.complete(error.code, reason=error.reason, message=error.message)
 
     def panic(self) -> None:
         """Record an internal error."""

@@ -13,6 +13,7 @@ from control.api.reports import Reports
 from control.api.simulations import Simulations
 from control.identity import Caller
 from control.rpc import CallerResolver
+from steersman.errors import ApiError
 from steersman.v1 import simulation_pb2, simulation_pb2_grpc
 
 
@@ -28,13 +29,22 @@ class SimulationServicer(simulation_pb2_grpc.SimulationServicer):
         self._calls = calls
 
     async def Simulate(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
+        request: Any = None  # the one that the next response answers
+
         async def receive() -> simulation_pb2.SimulationRequest | None:
+            nonlocal request
             request = await context.read()
             return None if request is grpc.aio.EOF else request
 
+        async def send(response: simulation_pb2.SimulationResponse) -> None:
+            if self._calls is not None and request.HasField("call"):
+                error = ApiError.from_proto(response.error) if response.HasField("error") else None
+                self._calls.simulated(context, request.call.method, request.call.request, caller, error)
+            await context.write(response)
+
         async with rpc.stream("Simulate", context):
             caller = await self._caller(context, "Simulate", "create", "simulations")
-            await self._simulations.serve(caller, receive, context.write)
+            await self._simulations.serve(caller, receive, send)
 
     async def Report(self, request: simulation_pb2.ReportRequest, context: Any) -> None:  # type: ignore[override]  # noqa: N802
         async with rpc.stream("Report", context):

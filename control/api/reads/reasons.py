@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
+from control.api import audit
 from control.api.authorization import Access, denied
 from control.api.context import ApiContext
 from control.api.errors import from_store
@@ -139,10 +140,18 @@ class ReasonReader:
         context = self._context
         now = context.clock.now() if present or point.time is None else point.time
 
+        audited: set[Access] = set()
+
         def may(verb: str, wanted: Resource, namespace: str, name: str) -> bool:
             scope = namespace if wanted.namespaced else ""
             access = Access(verb, wanted.group, wanted.plural, scope, name)
-            return context.authorizer.refusal(caller, access) is None
+            if context.authorizer.refusal(caller, access) is not None:
+                return False
+            # Only Secrets: one answer reads hundreds of other objects, which would flood the log.
+            if (wanted.group, wanted.plural) == ("", "secrets") and access not in audited:
+                audited.add(access)
+                audit.note_read(caller, verb, wanted, namespace, name)
+            return True
 
         state = StateSource(
             self._history.kept(),

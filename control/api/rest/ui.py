@@ -21,6 +21,7 @@ from typing import Any, Final
 from google.protobuf.json_format import MessageToDict
 from multidict import CIMultiDict
 
+from control.api import audit
 from control.api.authentication import unauthorized
 from control.api.handlers import Handlers
 from control.api.requestinfo import unknown_path
@@ -29,6 +30,7 @@ from control.api.rest.query import Query
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
 from control.identity import Caller
+from steersman.errors import ApiError
 from steersman.v1 import objects_pb2 as pb
 
 ROOT: Final = "/ui"
@@ -93,7 +95,13 @@ class PageRoutes:
             name=parameters.get("name", ""),
             limit=query.number(parameters, "limit") or 0,
         )
-        found = await self._handlers.history(wanted, caller)
+        resource = self._handlers.context.resource(wanted.type)
+        try:
+            found = await self._handlers.history(wanted, caller)
+        except ApiError as error:
+            audit.note_read(caller, "get", resource, wanted.namespace, wanted.name, error)
+            raise
+        audit.note_read(caller, "get", resource, wanted.namespace, wanted.name)
         for entry in found.entries:
             entry.ClearField("object")  # it can be read at its revision
         return MessageToDict(found)

@@ -18,6 +18,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from control.ca import files
 from steersman import ApiError
 from steersman.clock import SystemClock
+from steersman.simulation import simulate
+from steersman.v1 import objects_pb2 as pb
 from tests.copies import quick_steer
 from tests.integration.api.conftest import ControlPlane
 from tests.kubectl.versions import chosen
@@ -246,6 +248,36 @@ async def test_the_audit_log_covers_both_interfaces(plane):
     assert (created["requestObject"]["data"], created["responseObject"]["data"]) == ({"a": "b"}, {"a": "b"})
     assert hidden["level"] == "Metadata"
     assert "hunter2" not in plane.audit.read_text()
+
+
+async def test_the_audit_log_shows_what_undo_history_and_simulations_access(plane):
+    def accesses() -> list[dict]:
+        return [event for event in plane.logged() if event.get("objectRef", {}).get("name") == "indirect"]
+
+    def logged(verb: str, uri: str) -> dict:
+        def matching() -> list[dict]:
+            return [event for event in accesses() if event["verb"] == verb and uri in event["requestURI"]]
+
+        wait_until(matching)
+        return matching()[0]
+
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "indirect"}, "stringData": {"a": "hunter3"}}
+    async with plane.client("admin") as client:
+        created = await client.create(secret)
+        async with simulate(client) as simulation:
+            await simulation.client.patch("secrets", "indirect", {"metadata": {"labels": {"a": "b"}}}, "default")
+        await client.changes()
+        await client.undo(pb.ChangeName(revision=int(created["metadata"]["resourceVersion"])))
+    history = "/ui/api/history?apiVersion=v1&kind=Secret&namespace=default&name=indirect"
+    assert plane.members[0].ask(history, "admin")[0] == 200
+
+    assert logged("get", "/Simulate")["annotations"]["steersman.io/simulated-method"] == "Patch"
+    assert logged("get", "/Changes")["objectRef"]["resource"] == "secrets"
+    assert logged("get", "/ui/api/history")["user"]["username"] == "admin"
+    deletion = logged("delete", "/Undo")
+    assert deletion["responseStatus"]["code"] == 200
+    assert plane.logged(auditID=deletion["auditID"], verb="post")
+    assert {event["level"] for event in accesses()} == {"Metadata"}
 
 
 def test_every_answer_has_an_audit_id(plane):

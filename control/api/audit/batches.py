@@ -1,0 +1,44 @@
+"""Logs the writes that a request performs on its caller's behalf, such as those of an undo."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from control.api.audit.messages import attributes_of
+from control.api.audit.trail import Entry, begin_part
+from control.identity import Caller
+from control.registry import Registry
+from steersman.errors import ApiError
+from steersman.v1 import objects_pb2 as pb
+
+
+async def audited_batch(
+    write: Callable[[pb.BatchRequest], Awaitable[pb.BatchResponse]],
+    caller: Caller,
+    registry: Registry,
+    batch: pb.BatchRequest,
+) -> pb.BatchResponse:
+    """Carry out a batch, with one entry for each write under the current request's audit ID. Raises ApiError."""
+    entries: dict[int, Entry] = {}  # by position in the batch; the policy may leave writes out
+    for position, (attributes, body) in enumerate(attributes_of("Batch", batch, caller, registry)):
+        if (entry := begin_part(attributes)) is not None:
+            entry.request = body
+            entries[position] = entry
+    try:
+        response = await write(batch)
+    except BaseException as error:  # the writes may still have been committed
+        for entry in entries.values():
+            if isinstance(error, ApiError):
+                entry.finish(error)
+            elif isinstance(error, Exception):
+                entry.panic()
+            else:
+                entry.complete(499)
+        raise
+    for position, entry in entries.items():
+        result = response.results[position]
+        if result.HasField("error"):
+            entry.finish(ApiError.from_proto(result.error))
+        else:
+            entry.complete(201 if entry.attributes.verb == "create" else 200, result.response.object.json)
+    return response
