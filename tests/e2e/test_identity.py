@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from contextlib import ExitStack
+from itertools import product
 from pathlib import Path
 
 from steersman.types import Pod
-from tests.e2e.raised import Lab, eventually, pod
+from tests.e2e.raised import STEER, Lab, eventually, pod
 from tests.patience import PATIENCE_S
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -111,3 +113,22 @@ def test_an_agent_that_comes_back_keeps_tokens_and_a_lost_member_is_no_endpoint(
         lab.command("start", victim.name)
         lab.settle()
     assert pid in lab.processes(found.spec.node_name), "nothing of this touched the pod"
+
+
+def test_revoking_a_user_ends_the_open_sessions_of_kubectl_and_steer(lab: Lab, namespace: str, tmp_path: Path) -> None:
+    lab.apply(pod("shell", "sleep 3600"), namespace=namespace)
+    lab.wait_ready(namespace, "shell")
+    kubeconfig = tmp_path / "kubeconfig"
+    lab.steer("user", "add", namespace, "-n", namespace, "--role", "edit", "--file", str(kubeconfig))
+    commands = (["exec", "shell", "--", "sh", "-c", "echo open; sleep 3600"], ["get", "pods", "--watch"])
+    with ExitStack() as stack:
+        sessions = []
+        for program, words in product(("kubectl", STEER), commands):
+            argv = [program, "--kubeconfig", str(kubeconfig), *words]
+            sessions.append(stack.enter_context(subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE)))
+            stack.callback(sessions[-1].kill)
+        for session in sessions:
+            assert session.stdout.readline(), session.stderr.read()
+        lab.steer("user", "revoke", namespace)
+        errors = [session.communicate(timeout=PATIENCE_S)[1] for session in sessions]
+    assert all(b"was revoked" in error for error in errors[2:]), errors
