@@ -17,7 +17,7 @@ from typing import Any, NoReturn
 
 import click
 
-from control.ca import files
+from control.ca import files, rotation
 from control.ca.certificates import CertificateError, load_certificate
 from control.config import (
     EMBEDDED,
@@ -583,6 +583,42 @@ def pki_service_account_key(folder: Path, rotate: bool, copy_to: tuple[Path, ...
     """
     for number, key in enumerate(_attempt(lambda: files.change_account_keys(folder, copy_to, rotate=rotate))):
         click.echo(f"{key} {'signs' if not number else 'verifies'}")
+
+
+@pki.command("rotate-ca")
+@click.argument("step", type=click.Choice(["start", "switch", "finish"]))
+@click.option(
+    "--dir", "folder", required=True, type=click.Path(path_type=Path), help="Directory with ca.crt and ca.key."
+)
+@click.option(
+    "--copy-to",
+    multiple=True,
+    type=click.Path(path_type=Path, exists=True, file_okay=False),
+    help="Also update this member's --pki-dir. Repeatable.",
+)
+@click.option(
+    "--force", is_flag=True, help="Finish less than an hour after the switch, which invalidates pods' tokens."
+)
+@click.option("-o", "--output", type=click.Choice(["text", "json"]), default="text", help="Output format.")
+def pki_rotate_ca(step: rotation.Step, folder: Path, copy_to: tuple[Path, ...], force: bool, output: str) -> None:
+    """Replace the cluster's CA without downtime, in three steps.
+
+    `start` adds a new CA to the trusted ones, `switch` signs with it, and `finish` removes the old CA. After each
+    step, give every member the changed files and restart the members one at a time.
+
+    \b
+    Examples:
+      steer-control pki rotate-ca start --dir ca
+    """
+    _attempt(lambda: rotation.rotate(step, folder, copy_to, SystemClock(), force=force))
+    signer = files.PkiFolder(folder).authority(SystemClock()).hash
+    if output == "json":
+        click.echo(json.dumps({"step": step, "caHash": signer}))
+        return
+    click.echo(f"{step} done in {folder}: the signing CA is {signer}")
+    click.echo("Update and restart every member, one at a time (`ansible-playbook site.yml` does that).")
+    if step != "finish":
+        click.echo("Then run `steer cluster ca --wait 5m` before the next step.")
 
 
 @pki.command("hash")

@@ -132,7 +132,8 @@ def stopped_message(name: str) -> str:
 
 def secrets(topology: Topology) -> dict[str, str]:
     """What nodes join with: `join_token` and `ca_hash`."""
-    return json.loads((topology.directory / "secrets.json").read_text())
+    stored: dict[str, str] = json.loads((topology.directory / "secrets.json").read_text())
+    return stored | {"ca_hash": pki.ca_hash(topology)}
 
 
 def save(topology: Topology) -> None:

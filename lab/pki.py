@@ -45,6 +45,11 @@ def create_member(topology: Topology, host: Host, token: str) -> None:
     hosts.write_private(directory / "join-token", token + "\n")
 
 
+def ca_hash(topology: Topology) -> str:
+    """The hash of the CA that signs now, which differs from the stored hash after a rotation."""
+    return files.PkiFolder(topology.directory / "pki").authority(SystemClock()).hash
+
+
 def renew_admin(topology: Topology) -> None:
     """Replace the administrator's certificate if half of its life is over."""
     directory = topology.directory / "pki"

@@ -200,6 +200,7 @@ class Agent:
             welcome.pod_cidr, welcome.cluster_cidr, welcome.service_cidr, welcome.dns_ip, welcome.cluster_domain
         )
         await parts.data_plane.network.set_ranges(ranges)
+        parts.data_plane.mesh.follow_ca(welcome.ca_pem)
         parts.fencer.save_lease()
         parts.assignments.begin()
         parts.workers.report_all()

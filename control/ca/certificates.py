@@ -13,6 +13,7 @@ from __future__ import annotations
 import datetime as dt
 import hashlib
 import ipaddress
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -51,18 +52,32 @@ class CertificatePair:
 
 
 class CertificateAuthority:
-    """Signs certificates. Holds the CA's private key in memory."""
+    """Signs certificates. Holds the CA's private key in memory.
+
+    Attributes:
+        trusted: the CA's certificate, or two during a rotation (`control.ca.rotation`).
+        signer_pem: the certificate of the CA that signs.
+        certificate_pem: all trusted certificates, the signer's first.
+        hash: the signer's hash, which joining nodes pin.
+        digest: identifies `certificate_pem`, and so changes at each step of a rotation.
+    """
 
     def __init__(self, certificate_pem: bytes, key_pem: bytes, clock: Clock) -> None:
         """Load a CA from its certificate and key. Raises CertificateError when the two are not a CA's."""
         self._clock = clock
-        self.certificate_pem = certificate_pem
-        self._certificate = load_certificate(certificate_pem, "the CA's certificate")
-        key = _load_key(key_pem, "the CA's key")
-        if public_bytes(key.public_key()) != public_bytes(self._certificate.public_key()):
+        load_certificate(certificate_pem, "the CA's certificate")
+        trusted = {pem: load_certificate(pem, "the CA's certificate") for pem in pem_blocks(certificate_pem)}
+        self._key = _load_key(key_pem, "the CA's key")
+        public_key = public_bytes(self._key.public_key())
+        signers = [pem for pem, certificate in trusted.items() if public_bytes(certificate.public_key()) == public_key]
+        if not signers:
             raise CertificateError("the CA key does not match the CA certificate")
-        self._key = key
-        self.hash = ca_hash(certificate_pem)
+        self.signer_pem = signers[0]
+        self._certificate = trusted[self.signer_pem]
+        self.trusted = tuple(trusted.values())
+        self.certificate_pem = b"".join(dict.fromkeys((self.signer_pem, *trusted)))
+        self.hash = ca_hash(self.signer_pem)
+        self.digest = hashlib.sha256(self.certificate_pem).hexdigest()
 
     @classmethod
     def create(cls, clock: Clock, name: str = "steersman-ca") -> tuple[CertificateAuthority, CertificatePair]:
@@ -114,13 +129,15 @@ class CertificateAuthority:
         return self._sign(requested_key(csr_pem), NODE_PREFIX + node, (NODES,), NODE_LIFE)
 
     def verified(self, certificate_pem: bytes, what: str) -> x509.Certificate:
-        """A certificate that this CA signed, expired or not. Raises CertificateError, naming it as `what`."""
+        """A certificate that a trusted CA signed, expired or not. Raises CertificateError, naming it as `what`."""
         certificate = load_certificate(certificate_pem, what)
-        try:
-            certificate.verify_directly_issued_by(self._certificate)
-        except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
-            raise CertificateError(f"{what} was not issued by this cluster's CA") from None
+        if not any(_is_issued_by(certificate, authority) for authority in self.trusted):
+            raise CertificateError(f"{what} was not issued by this cluster's CA")
         return certificate
+
+    def is_signer_of(self, certificate_pem: bytes) -> bool:
+        """Whether a certificate is from the CA that signs now. Raises CertificateError."""
+        return _is_issued_by(load_certificate(certificate_pem, "the certificate"), self._certificate)
 
     def renew_user(self, certificate_pem: bytes, what: str) -> bytes:
         """A new certificate with the name, groups and key of a user's old one. Raises CertificateError."""
@@ -193,7 +210,7 @@ class CertificateAuthority:
         if now >= self._certificate.not_valid_after_utc:
             raise CertificateError(
                 f"the cluster CA expired on {self._certificate.not_valid_after_utc:%Y-%m-%d}, and the time on this "
-                f"host is {now:%Y-%m-%d}: correct the clock, or create a new CA with `steer-control pki init`"
+                f"host is {now:%Y-%m-%d}: correct the clock, or replace the CA with `steer-control pki rotate-ca`"
             )
         return (
             x509.CertificateBuilder()
@@ -313,6 +330,19 @@ def ca_hash(certificate_pem: bytes) -> str:
     """What joining nodes pin: "sha256:" and the hash of the certificate's DER."""
     der = load_certificate(certificate_pem, "the CA's certificate").public_bytes(serialization.Encoding.DER)
     return f"sha256:{hashlib.sha256(der).hexdigest()}"
+
+
+def pem_blocks(content: bytes) -> list[bytes]:
+    """The certificates or keys in a PEM file."""
+    return [block + b"\n" for block in re.findall(rb"-----BEGIN .*?-----END [A-Z ]+-----", content, re.DOTALL)]
+
+
+def _is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
+    try:
+        certificate.verify_directly_issued_by(authority)
+    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+        return False
+    return True
 
 
 def load_certificate(pem: bytes, what: str) -> x509.Certificate:

@@ -1,13 +1,14 @@
 """The PKI directory: keys and certificates on a host, readable only by their owner.
 
     ca.crt ca.key            the CA; members hold its key too, so that any leader can sign for nodes
+    ca-rotation.key          the keys of the old and the new CA, while the CA is being rotated (see `rotation`)
     member.crt member.key    of a control-plane member; member.crt is followed by the CA's certificate, so that the chain
                              that TLS presents shows a joining node the CA whose hash it was given
     encryption-keys.json     what secrets are encrypted with in the data folder; every member holds the same
     service-account-keys.pem what service-account tokens are signed with, once that was rotated (see `service_account_keys`)
     NAME.crt NAME.key        of a user
 
-Files are never overwritten by commands (except the encryption keys, to which a rotation adds one): a lost key cannot be
+Files are never overwritten by commands (except by rotations): a lost key cannot be
 made again. Renewal keeps the key and replaces the certificate's file whole, so that a crash leaves a usable pair.
 """
 
@@ -40,6 +41,10 @@ class PkiFolder:
         return self.path / "ca.key"
 
     @property
+    def rotation_keys(self) -> Path:
+        return self.path / service_account_keys.CA_ROTATION_FILE
+
+    @property
     def certificate(self) -> Path:
         return self.path / "member.crt"
 
@@ -57,7 +62,7 @@ class PkiFolder:
 
     def shared_files(self) -> dict[str, bytes]:
         """The files that are the same on all members, by name. Raises CertificateError."""
-        optional = (self.encryption_keys, self.path / service_account_keys.FILE)
+        optional = (self.encryption_keys, self.rotation_keys, self.path / service_account_keys.FILE)
         return {
             path.name: self.read(path) for path in (self.ca_certificate, self.ca_key, *filter(Path.exists, optional))
         }
@@ -94,7 +99,7 @@ def create_member(folder: Path, ca_folder: Path, name: str, addresses: Sequence[
     source, files = PkiFolder(ca_folder), PkiFolder(folder)
     authority = source.authority(clock)
     pair = authority.issue_member(name, addresses)
-    contents = {files.certificate: pair.certificate + authority.certificate_pem, files.key: pair.key}
+    contents = {files.certificate: pair.certificate + authority.signer_pem, files.key: pair.key}
     if folder.resolve() != ca_folder.resolve():
         contents |= {folder / file: content for file, content in source.shared_files().items()}
     write_new(contents)
@@ -113,7 +118,15 @@ def renew_member(files: PkiFolder, name: str, addresses: Sequence[str], clock: C
     """Replace a member's certificate by a fresh one for the same key. Raises CertificateError."""
     authority = files.authority(clock)
     pair = authority.issue_member(name, addresses, files.read(files.key))
-    replace(files.certificate, pair.certificate + authority.certificate_pem)
+    replace(files.certificate, pair.certificate + authority.signer_pem)
+
+
+def replace_member(files: PkiFolder, name: str, addresses: Sequence[str], clock: Clock) -> None:
+    """Give a member a new key and certificate. After a crash in between, the old certificate shows that this is still due."""
+    authority = files.authority(clock)
+    pair = authority.issue_member(name, addresses)
+    replace(files.key, pair.key)
+    replace(files.certificate, pair.certificate + authority.signer_pem)
 
 
 def renew_user(certificate: Path, ca_folder: Path, clock: Clock) -> bytes:

@@ -36,12 +36,14 @@ class KeyRecord(msgspec.Struct, frozen=True, rename="camel"):
     Attributes:
         key: the fingerprint of its public key.
         joined: `not_before` of the certificate that the node got for a join token, if that is known.
+        ca: the digest of the CAs that the node received with it, if that is known.
     """
 
     key: str
     not_before: dt.datetime
     not_after: dt.datetime
     joined: dt.datetime | None = None
+    ca: str = ""
 
 
 def fingerprint(public_key: object) -> str:
@@ -82,7 +84,7 @@ class NodeKeys:
         stored = self._store.peek(PREFIX + node)
         return msgspec.json.decode(stored.value, type=KeyRecord) if stored else None
 
-    async def issued(self, node: str, certificate: x509.Certificate, *, joined: bool = False) -> None:
+    async def issued(self, node: str, certificate: x509.Certificate, *, joined: bool = False, ca: str = "") -> None:
         """Record a certificate that was just signed; `joined`: for a join token. A failure is only logged."""
         before = self.peek(node)
         record = KeyRecord(
@@ -90,6 +92,7 @@ class NodeKeys:
             certificate.not_valid_before_utc,
             certificate.not_valid_after_utc,
             certificate.not_valid_before_utc if joined else before.joined if before else None,
+            ca,
         )
         try:
             await self._store.commit([Txn((Put(PREFIX + node, msgspec.json.encode(record)),), CAUSE)])

@@ -32,11 +32,12 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from jwt.algorithms import ECAlgorithm, RSAAlgorithm
 
-from control.ca.certificates import CertificateError
+from control.ca.certificates import CertificateError, pem_blocks
 
 log = logging.getLogger("control.ca")
 
 FILE: Final = "service-account-keys.pem"
+CA_ROTATION_FILE: Final = "ca-rotation.key"  # both CAs' keys, so that the tokens of both are accepted meanwhile
 
 _CONTEXT: Final = b"steersman service-account tokens, key 1"
 _P256_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
@@ -161,18 +162,20 @@ def load(folder: Path) -> ServiceAccountKeys:
     """The keys of a PKI folder. Raises CertificateError."""
     try:
         first = derived((folder / "ca.key").read_bytes())
+        rotating = (folder / CA_ROTATION_FILE).read_bytes() if (folder / CA_ROTATION_FILE).exists() else b""
     except OSError as error:
-        raise CertificateError(f"cannot read {folder / 'ca.key'}: {error.strerror}") from None
+        raise CertificateError(f"cannot read {error.filename}: {error.strerror}") from None
+    of_both_cas = [derived(key).public_key() for key in pem_blocks(rotating)]
     path = folder / FILE
     if not path.exists():
-        return ServiceAccountKeys(first)
+        return ServiceAccountKeys(first, of_both_cas)
     try:
         keys = parse(path.read_bytes(), str(path))
     except OSError as error:
         raise CertificateError(f"cannot read {path}: {error.strerror}") from None
     signing = next((key for key in keys if not isinstance(key, PublicKey)), first)
     public = [key if isinstance(key, PublicKey) else key.public_key() for key in keys]
-    return ServiceAccountKeys(signing, (*public, first.public_key()))
+    return ServiceAccountKeys(signing, (*public, first.public_key(), *of_both_cas))
 
 
 def rotated(content: bytes) -> bytes:

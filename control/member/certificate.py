@@ -11,7 +11,7 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from control import identity
 from control.ca.certificates import CertificateError, is_past_half, load_certificate, server_names
-from control.ca.files import PkiFolder, renew_member
+from control.ca.files import PkiFolder, renew_member, replace_member
 from control.config import ConfigError
 from steersman.clock import Clock
 
@@ -55,7 +55,7 @@ class ServingCertificate:
 
 
 def ensure_valid(pki: PkiFolder, name: str, clock: Clock) -> None:
-    """Renew this member's certificate if it has expired. Raises ConfigError when it cannot be used."""
+    """Renew this member's certificate if it has expired, or if the CA was rotated. Raises ConfigError when it cannot be used."""
     try:
         pki.read(pki.key)
         pem = pki.read(pki.certificate)
@@ -67,6 +67,13 @@ def ensure_valid(pki: PkiFolder, name: str, clock: Clock) -> None:
         raise ConfigError(
             f"{pki.certificate} was issued to {user!r}, not to member {name}: give this member its own --pki-dir"
         )
+    try:
+        if pki.ca_key.exists() and not pki.authority(clock).is_signer_of(pem):
+            replace_member(pki, name, server_names(pem), clock)
+            log.warning("the certificate of member %s was from another CA, and was replaced", name)
+            return
+    except (CertificateError, OSError) as error:
+        raise ConfigError(f"cannot use the CA in {pki.path}: {error}") from None
     if expires > clock.now():
         return
     problem = f"{pki.certificate} expired on {expires:%Y-%m-%d} and cannot be renewed"

@@ -28,6 +28,7 @@ from control.api.audit.calls import CallLog
 from control.api.authentication.impersonation import impersonated, is_requested
 from control.api.authentication.methods import authentication, openid_pages
 from control.api.authorization import reviews as access_reviews
+from control.api.cluster.authority import AuthorityHandlers
 from control.api.cluster.encryption import EncryptionHandlers, KeyRotation
 from control.api.cluster.members import MemberAddresses, Members
 from control.api.cluster.membership import MembershipHandlers
@@ -245,6 +246,7 @@ class Member:
                 service_cidr=config.service_cidr,
                 dns_ip=config.dns_ip,
                 cluster_domain=config.cluster_domain,
+                ca_pem=self._authority.certificate_pem,
             ),
             callers,
         )
@@ -277,9 +279,10 @@ class Member:
         objects = ObjectsServicer(self.handlers, self._link, callers, self.clock)
         objects.flows = self._flows
         self._forwarded = ForwardingServicer(self.handlers, callers, self.clock)
+        authority = AuthorityHandlers(self.context, self._authority)
         users = UserHandlers(self.context, self._authority)
         cluster = ClusterServicer(
-            self._cluster, self._membership, self._snapshots, users, self._link, callers, self.clock
+            self._cluster, self._membership, self._snapshots, users, authority, self._link, callers, self.clock
         )
         encryption = EncryptionServicer(self._encryption, self._link, callers, self.clock)
         scheduling = SchedulingServicer(

@@ -92,7 +92,9 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             raise unavailable(f"this member is not the leader: try another member ({error})") from None
         except StoreError as error:
             raise unavailable(f"cannot record the use of the join token: {error}") from None
-        await self._keys.issued(name, load_certificate(certificate, "the new certificate"), joined=True)
+        await self._keys.issued(
+            name, load_certificate(certificate, "the new certificate"), joined=True, ca=self._authority.digest
+        )
         log.info("node %s joined", name)
         return self._response(certificate)
 
@@ -151,7 +153,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         except CertificateError as error:
             raise bad_request(str(error)) from None
         await self._exempt(certificate)
-        await self._keys.issued(node, load_certificate(certificate, "the new certificate"))
+        await self._keys.issued(node, load_certificate(certificate, "the new certificate"), ca=self._authority.digest)
         log.info("renewed the certificate of node %s", node)
         return self._response(certificate)
 

@@ -242,6 +242,7 @@ class Sessions:
             cluster_domain=settings.cluster_domain,
             members=members,
             fences_on_request=True,
+            ca_pem=settings.ca_pem,
             reconnect_seconds=self._spread(),
         )
 

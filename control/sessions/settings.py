@@ -13,6 +13,7 @@ class SessionSettings:
     lease_s: a node counts as lost this long after the last heartbeat that was acknowledged; the agent stops pods that
         are fenced by it.
     heartbeat_s: how often agents send one; a lease of fewer than four of them would expire through ordinary delays.
+    ca_pem: the trusted CAs. An agent that has others renews its certificates.
     """
 
     lease_s: float = 8.0
@@ -21,3 +22,4 @@ class SessionSettings:
     service_cidr: str = "10.96.0.0/16"
     dns_ip: str = "10.96.0.10"
     cluster_domain: str = "cluster.local"
+    ca_pem: bytes = b""

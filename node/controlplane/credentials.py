@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import hashlib
+import re
 import ssl
 from dataclasses import dataclass
 from pathlib import Path
@@ -43,7 +44,7 @@ class Identity:
     """A node's certificate and key, the CA it trusts, and the members it knows.
 
     `next_key` is saved before a renewal asks for its certificate. If the answer is lost, the cluster knows the node by
-    that key.
+    that key. `former_cas` has the hashes of the cluster's CAs before rotations, which --ca-hash may still name.
     """
 
     certificate: bytes
@@ -51,6 +52,7 @@ class Identity:
     ca: bytes
     members: tuple[str, ...]
     next_key: bytes = b""
+    former_cas: tuple[str, ...] = ()
 
     def channel_credentials(self) -> grpc.ChannelCredentials:
         return grpc.ssl_channel_credentials(self.ca, self.key, self.certificate)
@@ -232,10 +234,21 @@ async def renew_expired(identity: Identity, server: str, node_name: str) -> Iden
 
 def _renewed(identity: Identity, key: bytes, answer: node_pb2.JoinResponse) -> Identity:
     members = tuple(answer.members) or identity.members
-    return Identity(answer.certificate_pem, key, answer.ca_pem or identity.ca, members)
+    ca = answer.ca_pem or identity.ca
+    former = tuple(known for known in known_hashes(identity) if known not in _hashes(ca))
+    return Identity(answer.certificate_pem, key, ca, members, former_cas=former)
+
+
+def _hashes(cas: bytes) -> list[str]:
+    certificates = re.findall(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", cas.decode(), re.DOTALL)
+    return [hashlib.sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest() for pem in certificates]
+
+
+def known_hashes(identity: Identity) -> list[str]:
+    """The hashes of every CA that the node's cluster has had, beginning with the one that signs."""
+    return [*_hashes(identity.ca), *identity.former_cas]
 
 
 def is_of_cluster(identity: Identity, ca_hash: str) -> bool:
-    """Whether an identity trusts the CA with this hash; "" fits every CA."""
-    der = ssl.PEM_cert_to_DER_cert(identity.ca.decode())
-    return not ca_hash or hashlib.sha256(der).hexdigest() == ca_hash.removeprefix("sha256:").lower()
+    """Whether an identity trusts or has trusted the CA with this hash; "" fits every CA."""
+    return not ca_hash or ca_hash.removeprefix("sha256:").lower() in known_hashes(identity)

@@ -1,6 +1,7 @@
 """The node's identity over time: it joins once, and then renews its certificate, even after that has expired.
 
-A valid certificate is renewed with a new key, over the session, at half of its lifetime. An expired one opens no
+A valid certificate is renewed with a new key, over the session, at half of its lifetime and at each step of a CA
+rotation. An expired one opens no
 connection, so the node asks at the bootstrap port for a new certificate for the key that it has. If the cluster refuses
 that, the node joins again with its token.
 
@@ -101,7 +102,7 @@ class Enrolment:
                     )
                 try:
                     if why_join:
-                        self._use(await credentials.join(server, node_name=name, token=token, ca_hash=ca_hash))
+                        await self._join(server)
                         log.info("joined as %s through %s", name, server)
                     else:
                         assert self.identity is not None
@@ -124,6 +125,15 @@ class Enrolment:
                 return
             await asyncio.sleep(pause * (0.5 + self._entropy.jitter() / 2))
             pause = min(pause * 1.5, MAX_JOIN_RETRY_S)
+
+    async def _join(self, server: str) -> None:
+        """Join with the token. After a CA rotation, the node knows the CA's hash better than --ca-hash does."""
+        name, _, token, ca_hash = self._settings
+        former = self.identity.former_cas if self.identity else ()
+        if self.identity is not None and ca_hash.removeprefix("sha256:").lower() in former:
+            ca_hash = credentials.known_hashes(self.identity)[0]
+        joined = await credentials.join(server, node_name=name, token=token, ca_hash=ca_hash)
+        self._use(replace(joined, former_cas=former))
 
     def _use(self, identity: Identity) -> None:
         """Save an identity and use it from now on. Raises OSError."""
@@ -166,7 +176,8 @@ class Enrolment:
         assert self.identity is not None
         certificate, now = self.identity.certificate, self._clock.now()
         if control.connected and control.channel is not None:
-            if credentials.renewal_due(certificate, now) > 0:
+            is_ca_rotated = control.ca_pem not in (b"", self.identity.ca)
+            if credentials.renewal_due(certificate, now) > 0 and not is_ca_rotated:
                 return
             channel = control.channel
             if not self.identity.next_key:

@@ -120,6 +120,7 @@ class ControlPlane:
         on_members: called with the current members' addresses, to save them.
         on_revoked: called when a member refuses the node's certificate, which happens after the Node is deleted.
         revoked: whether that has happened since the last session.
+        ca_pem: the CAs that the leader trusts; empty if it has not said.
         had_session: whether this process has ever had a session.
     """
 
@@ -136,6 +137,7 @@ class ControlPlane:
         self.members = list(members)
         self.on_members: Callable[[Sequence[str]], None] = lambda _: None
         self.on_revoked: Callable[[], None] = lambda: None
+        self.ca_pem = b""
         self.revoked = False
         self.had_session = False
         self._given = tuple(members)
@@ -220,6 +222,7 @@ class ControlPlane:
             self._spread_s, self._period_s = welcome.reconnect_seconds, welcome.heartbeat_seconds or 1.0
             self.lease.acknowledged = max(self.lease.acknowledged, began)  # the leader counts the Hello as a heartbeat
             self.learn(welcome.members)
+            self.ca_pem = welcome.ca_pem
             await handler.welcomed(welcome)
             welcomed = self.connected = self.had_session = True
             self.revoked = False

@@ -45,6 +45,7 @@ RequestCertificate = Callable[[node_pb2.MeshCertificateRequest], Awaitable[node_
 class Certificate(msgspec.Struct, frozen=True):
     chain: bytes
     key: bytes
+    authority: bytes = b""  # the CAs that were trusted when it was issued
 
 
 class StoredCertificates(msgspec.Struct):
@@ -88,6 +89,7 @@ class Mesh:
         self._changed = changed
         self._in_thread = run_in_thread
         self._kept = self._load()
+        self._cluster_ca = b""
         self._outdated = asyncio.Event()
         self._secured: tuple[tuple[str, ...], object] = ((), None)
 
@@ -148,6 +150,11 @@ class Mesh:
         """Pods or Services changed."""
         self._outdated.set()
 
+    def follow_ca(self, ca_pem: bytes) -> None:
+        """Renew the certificates that were issued with other CAs than these, as at each step of a CA rotation."""
+        self._cluster_ca = ca_pem
+        self.wake()
+
     async def run(self) -> None:
         """Keep a certificate for every service account that pods here run as, while there is a mesh."""
         while True:
@@ -169,8 +176,10 @@ class Mesh:
                 continue
 
     def _is_due(self, account: str) -> bool:
-        held = self._kept.certificates.get(account)
-        return held is None or credentials.renewal_due(held.chain, self._clock.now()) <= 0
+        certificate = self._kept.certificates.get(account)
+        if certificate is None or self._cluster_ca not in (b"", certificate.authority):
+            return True
+        return credentials.renewal_due(certificate.chain, self._clock.now()) <= 0
 
     async def _fetch(self, account: str, pod: Pod | None) -> None:
         """Request and store a certificate for a service account. Raises TokenError."""
@@ -180,7 +189,7 @@ class Mesh:
             request.namespace, request.pod, request.pod_uid = pod.namespace, pod.name, pod.uid
         answer = await self._ask(request)
         self._kept.authority = answer.ca_pem
-        self._kept.certificates[account] = Certificate(answer.certificate_pem, key)
+        self._kept.certificates[account] = Certificate(answer.certificate_pem, key, answer.ca_pem)
         await self._in_thread(self._save)
         self._changed()
 

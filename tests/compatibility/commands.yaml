@@ -173,6 +173,10 @@ steer cluster add --output: {takes: choice, choices: [text, json], default: text
 steer cluster add -o: {takes: choice, choices: [text, json], default: text}
 steer cluster add <1>: {takes: text, required: true}
 steer cluster add <2>: {takes: text, required: true}
+steer cluster ca: {does: command}
+steer cluster ca --output: {takes: choice, choices: [text, json], default: text}
+steer cluster ca --wait: {takes: duration}
+steer cluster ca -o: {takes: choice, choices: [text, json], default: text}
 steer cluster create: {does: command}
 steer cluster create --control: {takes: choice, choices: ['1', '3', '5'], default: '1'}
 steer cluster create --num-nodes: {takes: integer, default: 3}
@@ -2509,6 +2513,13 @@ steer-control pki renew --ca-dir: {takes: path}
 steer-control pki renew --output: {takes: choice, choices: [text, json], default: text}
 steer-control pki renew -o: {takes: choice, choices: [text, json], default: text}
 steer-control pki renew <1>: {takes: file, required: true}
+steer-control pki rotate-ca: {does: command}
+steer-control pki rotate-ca --copy-to: {takes: directory, repeatable: true}
+steer-control pki rotate-ca --dir: {takes: path, required: true}
+steer-control pki rotate-ca --force: {takes: nothing}
+steer-control pki rotate-ca --output: {takes: choice, choices: [text, json], default: text}
+steer-control pki rotate-ca -o: {takes: choice, choices: [text, json], default: text}
+steer-control pki rotate-ca <1>: {takes: choice, choices: [start, switch, finish], required: true}
 steer-control pki service-account-key: {does: command}
 steer-control pki service-account-key --copy-to: {takes: directory, repeatable: true}
 steer-control pki service-account-key --dir: {takes: path, required: true}

@@ -107,6 +107,9 @@ steersman.v1.AttachStart.stderr: 6 bool
 steersman.v1.AttachStart.stdin: 4 bool
 steersman.v1.AttachStart.stdout: 5 bool
 steersman.v1.AttachStart.tty: 7 bool
+steersman.v1.Authority.expires: 2 string
+steersman.v1.Authority.hash: 1 string
+steersman.v1.Authority.signs: 3 bool
 steersman.v1.BatchRequest.Write.apply: 5 steersman.v1.ApplyRequest
 steersman.v1.BatchRequest.Write.create: 1 steersman.v1.CreateRequest
 steersman.v1.BatchRequest.Write.delete: 4 steersman.v1.DeleteRequest
@@ -130,6 +133,8 @@ steersman.v1.CSIDriver.name: 1 string
 steersman.v1.CSIDriver.node_id: 2 string
 steersman.v1.CSIDriver.topology: 3 repeated steersman.v1.CSIDriver.TopologyEntry
 steersman.v1.CSIDrivers.drivers: 1 repeated steersman.v1.CSIDriver
+steersman.v1.CaStatusResponse.authorities: 1 repeated steersman.v1.Authority
+steersman.v1.CaStatusResponse.outdated_nodes: 2 repeated string
 steersman.v1.Cause.actor: 2 string
 steersman.v1.Cause.revision: 1 int64
 steersman.v1.ChangeName.name: 4 string
@@ -152,6 +157,7 @@ steersman.v1.CloseStream.stream_id: 1 string
 steersman.v1.Cluster/AddMember: steersman.v1.AddMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/AddUser: steersman.v1.AddUserRequest -> steersman.v1.AddUserResponse
 steersman.v1.Cluster/Announce: steersman.v1.AnnounceRequest -> steersman.v1.AnnounceResponse
+steersman.v1.Cluster/CaStatus: steersman.v1.CaStatusRequest -> steersman.v1.CaStatusResponse
 steersman.v1.Cluster/CreateJoinToken: steersman.v1.CreateJoinTokenRequest -> steersman.v1.JoinToken
 steersman.v1.Cluster/ExportKeys: steersman.v1.ExportKeysRequest -> steersman.v1.ExportKeysResponse
 steersman.v1.Cluster/ListJoinTokens: steersman.v1.ListJoinTokensRequest -> steersman.v1.ListJoinTokensResponse
@@ -637,6 +643,7 @@ steersman.v1.WatchRequest.type: 1 steersman.v1.Type
 steersman.v1.WatchResponse.events: 1 repeated steersman.v1.WatchEvent
 steersman.v1.WatchResponse.revision: 2 int64
 steersman.v1.WatchResponse.synced: 3 bool
+steersman.v1.Welcome.ca_pem: 11 bytes
 steersman.v1.Welcome.cluster_cidr: 4 string
 steersman.v1.Welcome.cluster_domain: 7 string
 steersman.v1.Welcome.dns_ip: 6 string

@@ -30,6 +30,7 @@ SERVICES: Final[Mapping[str, tuple[str, str]]] = {
     "AddUser": ("create", "users"),
     "ListUsers": ("list", "users"),
     "RevokeUser": ("delete", "users"),
+    "CaStatus": ("get", "members"),
     "TransferLeader": ("update", "members"),
     "Members": ("list", "members"),
     "AddMember": ("create", "members"),

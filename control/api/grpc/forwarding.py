@@ -66,6 +66,7 @@ _REPEATABLE: Final = frozenset(
         "RotateEncryption",
         "RevokeJoinToken",
         "ListUsers",
+        "CaStatus",
         "RevokeUser",
         "Members",
         "AddMember",

@@ -16,6 +16,7 @@ from google.protobuf.message import Message
 
 from control import metrics, rpc
 from control.api.audit.calls import CallLog
+from control.api.cluster.authority import AuthorityHandlers
 from control.api.cluster.encryption import EncryptionHandlers
 from control.api.cluster.membership import MembershipHandlers
 from control.api.cluster.service import ClusterHandlers
@@ -187,6 +188,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         membership: MembershipHandlers,
         snapshots: SnapshotHandlers,
         users: UserHandlers,
+        authority: AuthorityHandlers,
         link: LeaderClient,
         callers: CallerResolver,
         clock: Clock,
@@ -196,6 +198,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         self._membership = membership
         self._snapshots = snapshots
         self._users = users
+        self._authority = authority
         self._link = link
 
     async def Status(self, request: Any, context: Any) -> Any:  # noqa: N802
@@ -218,6 +221,9 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
 
     async def RevokeUser(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("RevokeUser", context, self._users.revoke, request)
+
+    async def CaStatus(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("CaStatus", context, self._authority.status, request)
 
     async def TransferLeader(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("TransferLeader", context, self._cluster.transfer_leader, request)

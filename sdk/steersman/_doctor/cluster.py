@@ -31,7 +31,7 @@ from steersman.version import VERSION
 STATUS_TIMEOUT_S: Final = 3.0  # longer than a leader election
 LIST_TIMEOUT_S: Final = 15.0  # for thousands of nodes
 RETRY_CONNECTION_S: Final = 0.5  # lets a load balancer choose another member
-NEW_CA: Final = "the CA cannot be renewed: create a new cluster, and move the applications to it"
+NEW_CA: Final = "replace the CA with `steer-control pki rotate-ca`"
 
 
 async def check(

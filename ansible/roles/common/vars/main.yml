@@ -4,7 +4,11 @@ common_target: "{{ steersman_home }}/releases/{{ common_release[2] }}"
 common_readers:
   chrony: [/etc/chrony/conf.d/steersman.conf]
   containerd: [/etc/containerd/config.toml] # containers outlive it: each has a process of its own that watches it
-  steersman-control: [/etc/systemd/system/steersman-control.service, "{{ steersman_home }}/current"]
+  steersman-control:
+    - /etc/systemd/system/steersman-control.service
+    - "{{ steersman_home }}/current"
+    - "{{ steersman_etc }}/pki/ca.crt"
+    - "{{ steersman_etc }}/pki/ca.key"
   steersman-node: [/etc/systemd/system/steersman-node.service, "{{ steersman_home }}/current"]
   systemd-modules-load: [/etc/modules-load.d/steersman.conf]
   systemd-sysctl: [/etc/sysctl.d/90-steersman.conf]

@@ -29,8 +29,14 @@
     files:
       - { path: "{{ steersman_data }}/control", directory: true, mode: "0700" }
       - { path: "{{ steersman_etc }}/pki", directory: true, mode: "0700" }
-      - { path: "{{ steersman_etc }}/pki/ca.crt", content: "{{ lookup('ansible.builtin.file', ca ~ '/ca.crt', rstrip=false) }}" }
-      - { path: "{{ steersman_etc }}/pki/ca.key", content: "{{ lookup('ansible.builtin.file', ca ~ '/ca.key', rstrip=false) }}" }
+      # These three change at the steps of `steer-control pki rotate-ca`.
+      - "{{ {'path': steersman_etc ~ '/pki/ca-rotation.key'} | combine(rotation) }}"
+      - path: "{{ steersman_etc }}/pki/ca.crt"
+        content: "{{ lookup('ansible.builtin.file', ca ~ '/ca.crt', rstrip=false) }}"
+        read_by: steersman-control
+      - path: "{{ steersman_etc }}/pki/ca.key"
+        content: "{{ lookup('ansible.builtin.file', ca ~ '/ca.key', rstrip=false) }}"
+        read_by: steersman-control
       # "string": otherwise Ansible would take it for a mapping.
       - path: "{{ steersman_etc }}/pki/encryption-keys.json"
         content: "{{ lookup('ansible.builtin.file', ca ~ '/encryption-keys.json', rstrip=false) | string }}"
@@ -59,6 +65,9 @@
         read_by: steersman-control
   vars:
     ca: "{{ steersman_secrets }}/pki"
+    rotation: >-
+      {{ {'content': lookup('ansible.builtin.file', ca ~ '/ca-rotation.key', rstrip=false)}
+      if (ca ~ '/ca-rotation.key') is file else {'absent': true} }}
     own: "{{ control_secrets }}/member"
     watcher: "{{ hostvars[(groups['monitoring'] | default([]) + [inventory_hostname])[0]].steersman_address }}"
   register: control_written

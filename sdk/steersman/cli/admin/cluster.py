@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from steersman.cli.admin import members, snapshots
+from steersman.cli.admin.ca import ca
 from steersman.cli.admin.encryption import encryption, rotate_encryption
 from steersman.cli.common.durations import seconds_of
 from steersman.cli.common.groups import ExtensibleGroup
@@ -25,7 +26,7 @@ SECTIONS = {
     "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
     "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
     "Backup and recovery commands": ("snapshot", "recover"),
-    "Encryption commands": ("encryption", "rotate-encryption"),
+    "Encryption commands": ("encryption", "rotate-encryption", "ca"),
 }
 
 
@@ -101,6 +102,7 @@ for _command in (
     cluster.add_command(_command)
 
 
+cluster.add_command(ca)
 cluster.add_command(encryption)
 cluster.add_command(rotate_encryption)
 

@@ -1,0 +1,47 @@
+"""Reports the cluster's CAs, and which nodes a rotation of the CA (`control.ca.rotation`) still waits for."""
+
+from __future__ import annotations
+
+from control.api.authorization import Access, require
+from control.api.context import ApiContext
+from control.api.errors import from_store
+from control.ca.certificates import CertificateAuthority, ca_hash, load_certificate, pem_blocks
+from control.ca.node_keys import NodeKeys
+from control.identity import Caller
+from control.store.interface import StoreError
+from steersman.clock import rfc3339
+from steersman.v1 import cluster_pb2 as pb
+
+
+class AuthorityHandlers:
+    """`Cluster.CaStatus`, as `(request, caller) -> response`."""
+
+    def __init__(self, context: ApiContext, authority: CertificateAuthority) -> None:
+        self._context = context
+        self._authority = authority
+        self._keys = NodeKeys(context.store)
+
+    async def status(self, _request: pb.CaStatusRequest, caller: Caller) -> pb.CaStatusResponse:
+        """The CAs that this member trusts, and the nodes whose last certificate came with other CAs."""
+        require(self._context.authorizer, caller, Access("get", "cluster", "members"))
+        try:
+            await self._context.barrier.wait()
+        except StoreError as error:
+            raise from_store(error) from None
+        return pb.CaStatusResponse(
+            authorities=[
+                pb.Authority(
+                    hash=ca_hash(pem),
+                    expires=rfc3339(load_certificate(pem, "a CA certificate").not_valid_after_utc),
+                    signs=pem == self._authority.signer_pem,
+                )
+                for pem in pem_blocks(self._authority.certificate_pem)
+            ],
+            outdated_nodes=self._outdated_nodes() if len(self._authority.trusted) > 1 else (),
+        )
+
+    def _outdated_nodes(self) -> list[str]:
+        prefix = self._context.registry.find(kind="Node").prefix
+        names = (stored.key.removeprefix(prefix) for stored in self._context.store.present(prefix).kvs)
+        # A Node without a record has no agent.
+        return [name for name in names if (record := self._keys.peek(name)) and record.ca != self._authority.digest]

@@ -1,0 +1,96 @@
+"""Replaces the cluster's CA in three steps, between which every member is restarted.
+
+    step     ca.crt      ca.key    effect
+    start    old, new    old       members, nodes and pods learn to trust the new CA
+    switch   old, new    new       members, nodes and users get certificates from the new CA
+    finish   new         new       the old CA's certificates and tokens are refused
+
+Members of neighbouring steps accept each other, so they can restart one at a time. Each step takes effect by replacing one
+file, so it can be repeated after a crash. Both keys are kept in `ca-rotation.key` until the end, because the keys of service
+account tokens are derived from them.
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, Literal
+
+from control.ca import files
+from control.ca.certificates import CertificateAuthority, CertificateError, pem_blocks
+from control.ca.files import PkiFolder
+from steersman.clock import Clock
+
+Step = Literal["start", "switch", "finish"]
+
+# Agents replace a pod's token within this time, and tokens from before the switch stop working at the finish.
+TOKEN_LIFE: Final = dt.timedelta(hours=1)
+
+
+def rotate(step: Step, folder: Path, copies: Sequence[Path], clock: Clock, *, force: bool = False) -> None:
+    """Take a step in `folder`, and copy the result to members' directories. Raises CertificateError."""
+    pki = PkiFolder(folder)
+    authority = pki.authority(clock)
+    try:
+        match step:
+            case "start":
+                _start(pki, authority, clock)
+            case "switch":
+                _switch(pki, authority, clock)
+            case "finish":
+                _finish(pki, authority, clock, force=force)
+        for copy in copies:
+            _copy(pki, PkiFolder(copy))
+    except OSError as error:
+        raise CertificateError(f"cannot write {error.filename}: {error.strerror}") from None
+
+
+def _has_switched(pki: PkiFolder, authority: CertificateAuthority) -> bool:
+    return len(authority.trusted) > 1 and authority.signer_pem != pem_blocks(pki.read(pki.ca_certificate))[0]
+
+
+def _start(pki: PkiFolder, authority: CertificateAuthority, clock: Clock) -> None:
+    if _has_switched(pki, authority):
+        raise CertificateError("a rotation is under way, and its next step is `finish`")
+    if len(authority.trusted) > 1:
+        return
+    # Its own name lets TLS libraries tell the two CAs apart.
+    _, new = CertificateAuthority.create(clock, f"steersman-ca-{clock.now():%Y%m%d%H%M%S%f}")
+    files.replace(pki.rotation_keys, pki.read(pki.ca_key) + new.key, like=pki.ca_key.stat())
+    files.replace(pki.ca_certificate, authority.signer_pem + new.certificate, like=pki.ca_certificate.stat())
+
+
+def _switch(pki: PkiFolder, authority: CertificateAuthority, clock: Clock) -> None:
+    if len(authority.trusted) == 1:
+        raise CertificateError("no rotation is under way: begin with the step `start`")
+    if not _has_switched(pki, authority):
+        files.replace(pki.ca_key, pem_blocks(pki.read(pki.rotation_keys))[-1], like=pki.ca_key.stat())
+    administrator = pki.path / "admin.crt"
+    if administrator.exists():
+        files.renew_user(administrator, pki.path, clock)
+
+
+def _finish(pki: PkiFolder, authority: CertificateAuthority, clock: Clock, *, force: bool) -> None:
+    if len(authority.trusted) > 1:
+        if not _has_switched(pki, authority):
+            raise CertificateError("the new CA does not sign yet: the next step is `switch`")
+        earliest = dt.datetime.fromtimestamp(pki.ca_key.stat().st_mtime, dt.UTC) + TOKEN_LIFE
+        if clock.now() < earliest and not force:
+            raise CertificateError(
+                f"pods may still have service account tokens from before the switch: wait until {earliest:%H:%M} UTC, "
+                "or add --force to invalidate those tokens"
+            )
+        files.replace(pki.ca_certificate, authority.signer_pem, like=pki.ca_certificate.stat())
+    pki.rotation_keys.unlink(missing_ok=True)
+
+
+def _copy(source: PkiFolder, target: PkiFolder) -> None:
+    like = target.ca_key.stat()
+    for path in (source.rotation_keys, source.ca_certificate, source.ca_key):
+        if path.exists():
+            files.replace(target.path / path.name, source.read(path), like=like)
+        else:
+            with suppress(FileNotFoundError):
+                (target.path / path.name).unlink()

@@ -1,0 +1,62 @@
+"""The steps of a CA rotation, on the files of a PKI directory."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from control.ca import files, service_account_keys
+from control.ca.certificates import CertificateError, pem_blocks
+from control.ca.files import PkiFolder
+from control.ca.rotation import rotate
+from control.member.certificate import ensure_valid
+from steersman.clock import SystemClock
+
+CLOCK = SystemClock()
+
+
+@pytest.fixture
+def ca(tmp_path: Path) -> Path:
+    files.create_ca(tmp_path / "ca", CLOCK)
+    files.create_user(tmp_path / "ca", tmp_path / "ca", "admin", ["system:masters"], CLOCK)
+    for name in ("ahead", "behind"):
+        files.create_member(tmp_path / name, tmp_path / "ca", name, ["192.0.2.1"], CLOCK)
+    return tmp_path / "ca"
+
+
+def assert_accepts(verifier: PkiFolder, other: PkiFolder) -> None:
+    verifier.authority(CLOCK).verified(other.read(other.certificate), "the other member's certificate")
+    service_account_keys.load(verifier.path).verified(service_account_keys.load(other.path).sign({}))
+
+
+def test_members_of_neighbouring_steps_accept_each_other_and_the_old_ca_ends(ca: Path) -> None:
+    ahead, behind = PkiFolder(ca.parent / "ahead"), PkiFolder(ca.parent / "behind")
+    old_certificate, old_key = ahead.read(ahead.certificate), ahead.read(ahead.key)
+    old_token = service_account_keys.load(ca).sign({})
+    for step in ("start", "switch", "finish"):
+        for member in (ahead, behind):  # which also repeats each step
+            rotate(step, ca, [member.path], CLOCK, force=True)
+            ensure_valid(member, member.path.name, CLOCK)
+            assert_accepts(ahead, behind)
+            assert_accepts(behind, ahead)
+            member.authority(CLOCK).verified((ca / "admin.crt").read_bytes(), "the administrator's certificate")
+    assert ahead.read(ahead.key) != old_key
+    assert len(pem_blocks(ahead.read(ahead.ca_certificate))) == 1
+    with pytest.raises(CertificateError, match="not issued by this cluster"):
+        ahead.authority(CLOCK).verified(old_certificate, "the old certificate")
+    with pytest.raises(service_account_keys.UnknownKeyError):
+        service_account_keys.load(ahead.path).verified(old_token)
+
+
+def test_steps_out_of_order_or_too_early_are_refused(ca: Path) -> None:
+    with pytest.raises(CertificateError, match="begin with the step `start`"):
+        rotate("switch", ca, [], CLOCK)
+    rotate("start", ca, [], CLOCK)
+    with pytest.raises(CertificateError, match="the next step is `switch`"):
+        rotate("finish", ca, [], CLOCK, force=True)
+    rotate("switch", ca, [], CLOCK)
+    with pytest.raises(CertificateError, match="next step is `finish`"):
+        rotate("start", ca, [], CLOCK)
+    with pytest.raises(CertificateError, match="tokens from before the switch"):
+        rotate("finish", ca, [], CLOCK)
