@@ -23,9 +23,10 @@ import msgspec
 
 import steersman_servers
 from control import admission
+from control.api.authorization import Access
 from control.api.context import ApiContext, ClusterNetwork
 from control.api.errors import from_store
-from control.identity import Caller
+from control.identity import ACCOUNT_PREFIX, Caller
 from control.store import snapshot
 from control.store.interface import KeyValue, StoreError
 from steersman.errors import ApiError
@@ -33,6 +34,8 @@ from steersman.frames import read_frame, write_frame
 from steersman.v1 import simulation_pb2 as pb
 
 AT_ONCE: Final = 2  # concurrent simulations per member; further callers are asked to retry
+RESERVED: Final = 1  # additional simulations for administrators, so that other users cannot lock them out
+HANDOVER_S: Final = 0.5  # a client's next simulation can arrive before the cancellation of its previous one
 RESPONSE_TIMEOUT_S: Final = 60.0  # for one answer
 LIFETIME_S: Final = 300.0  # for all answers together, including the caller's own pauses
 CPU_LIMIT_S: Final = 120  # that a process may compute
@@ -71,8 +74,8 @@ class Simulations:
     def __init__(self, context: ApiContext, settings: Settings) -> None:
         self._context = context
         self._settings = settings
-        self._running = 0
-        self._threads = ThreadPoolExecutor(AT_ONCE, "simulation")
+        self._owners: list[str] = []  # of the running simulations
+        self._threads = ThreadPoolExecutor(AT_ONCE + RESERVED, "simulation")
 
     async def serve(
         self, caller: Caller, receive: Callable[[], Any], send: Callable[[pb.SimulationResponse], Any]
@@ -80,13 +83,11 @@ class Simulations:
         """Answer a caller's requests until `receive` returns None. Raises ApiError."""
         if caller.is_anonymous:
             raise ApiError("Unauthorized", "Unauthorized")
-        if self._running >= AT_ONCE:
-            raise ApiError(
-                "TooManyRequests",
-                f"this member is already running {AT_ONCE} simulations: try again later",
-                retry_after=5,
-            )
-        self._running += 1
+        owner = _owner(caller)
+        if owner in self._owners:
+            await asyncio.sleep(HANDOVER_S)
+        self._require_slot(caller, owner)
+        self._owners.append(owner)
         process: _Process | None = None
         try:
             async with asyncio.timeout(LIFETIME_S):
@@ -99,13 +100,24 @@ class Simulations:
         except TimeoutError:
             raise ApiError("Timeout", f"the simulation was stopped: it ran longer than {LIFETIME_S:g} s") from None
         finally:
-            self._running -= 1
+            self._owners.remove(owner)
             if process is not None:
                 process.kill()
 
     def close(self) -> None:
         """Let the threads end."""
         self._threads.shutdown(wait=False, cancel_futures=True)
+
+    def _require_slot(self, caller: Caller, owner: str) -> None:
+        """Raises ApiError TooManyRequests if the caller may not start another simulation now."""
+        is_administrator = self._context.authorizer.refusal(caller, Access("create", "cluster", "simulations")) is None
+        if not is_administrator and owner in self._owners:
+            problem = f"a simulation of {owner} is already running on this member: try again when it has finished"
+        elif len(self._owners) >= AT_ONCE + (RESERVED if is_administrator else 0):
+            problem = f"this member is already running {len(self._owners)} simulations: try again later"
+        else:
+            return
+        raise ApiError("TooManyRequests", problem, retry_after=5)
 
     def _start(self, caller: Caller, revision: int, state: list[KeyValue]) -> Start:
         size = sum(len(kv.value) for kv in state)
@@ -150,6 +162,13 @@ class Simulations:
 
     async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
+
+
+def _owner(caller: Caller) -> str:
+    """Whose simulation it is. A namespace's service accounts count as one owner, because its users can create more."""
+    if caller.user.startswith(ACCOUNT_PREFIX):
+        return f"the service accounts of namespace {caller.user.removeprefix(ACCOUNT_PREFIX).partition(':')[0]}"
+    return f"user {caller.user}"
 
 
 class _Process:

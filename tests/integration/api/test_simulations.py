@@ -30,6 +30,13 @@ async def test_a_simulation_shows_what_would_be_and_changes_nothing(control: Con
         assert (await client.list("deployments")).items == ()
 
 
+async def test_a_user_can_start_a_simulation_right_after_the_previous_one(control: ControlPlane) -> None:
+    async with control.client("alice") as client:
+        for _ in range(2):
+            async with simulate(client) as copy:
+                assert not (await copy.foretell()).made
+
+
 async def test_nobody_may_or_sees_more_in_a_simulation_than_in_the_cluster(control: ControlPlane) -> None:
     async with control.client("alice") as client, simulate(client) as copy:
         (result,) = await copy.client.apply(WEB)
