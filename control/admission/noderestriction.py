@@ -16,27 +16,11 @@ from typing import Any, Final
 
 from control.admission.chain import CREATE, DELETE, UPDATE, Request, View
 from control.identity import NODE_PREFIX
-from steersman._shared.labels import NODE_RESTRICTION
+from control.nodelabels import may_label
 from steersman.errors import ApiError, not_found
 
 LEASE_NAMESPACE: Final = "kube-node-lease"
 MIRROR: Final = "kubernetes.io/config.mirror"  # annotation of a pod that shows a static one
-_OWN_LABELS: Final = frozenset(
-    (
-        "kubernetes.io/hostname",
-        "kubernetes.io/os",
-        "kubernetes.io/arch",
-        "beta.kubernetes.io/os",
-        "beta.kubernetes.io/arch",
-        "beta.kubernetes.io/instance-type",
-        "node.kubernetes.io/instance-type",
-        "topology.kubernetes.io/zone",
-        "topology.kubernetes.io/region",
-        "failure-domain.beta.kubernetes.io/zone",
-        "failure-domain.beta.kubernetes.io/region",
-    )
-)
-_OWN_LABEL_NAMESPACES: Final = ("kubelet.kubernetes.io", "node.kubernetes.io")
 _CLAIM_STATUS: Final = ("capacity", "conditions", "allocatedResources", "allocatedResourceStatuses")
 
 
@@ -189,20 +173,6 @@ def _node(request: Request, node: str) -> str | None:
     if request.operation == CREATE:
         return f'node "{node}" is not allowed to set the following labels: {denied}'
     return f"is not allowed to modify labels: {denied}"
-
-
-def may_label(key: str) -> bool:
-    """Whether an agent may set a label of this key on its Node: any custom key, and Kubernetes' keys that describe the host."""
-    namespace = key.partition("/")[0] if "/" in key else ""
-    if _within(namespace, NODE_RESTRICTION):
-        return False
-    if not _within(namespace, "kubernetes.io") and not _within(namespace, "k8s.io"):
-        return True
-    return key in _OWN_LABELS or any(_within(namespace, own) for own in _OWN_LABEL_NAMESPACES)
-
-
-def _within(namespace: str, parent: str) -> bool:
-    return namespace == parent or namespace.endswith(f".{parent}")
 
 
 def _claim(request: Request, node: str) -> str | None:

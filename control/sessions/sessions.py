@@ -19,6 +19,7 @@ import grpc.aio
 import msgspec
 
 from control.controllers.nodes.nodelifecycle import heartbeat_period
+from control.nodelabels import may_label
 from control.sessions.documents import NodeDocument
 from control.sessions.feed import Feed, Feeds
 from control.sessions.heartbeats import Heartbeats
@@ -295,7 +296,8 @@ class Sessions:
         """Make the Node object match what the agent reports; returns the node's pod range, and the revision that says
         so.
 
-        The agent's labels are added to what is there; labels and taints of others stay.
+        The agent's labels are added to what is there; labels and taints of others stay. Labels that REST would refuse
+        are ignored rather than refused, so that a node that already has one can still connect.
         """
         try:
             hello = _hello.decode(node_json)
@@ -309,6 +311,13 @@ class Sessions:
                 f"{NODE_RESTRICTION}"
             )
             raise forbidden("nodes", name, why)
+        if ignored := sorted(key for key in labels if not may_label(key)):
+            log.warning(
+                "ignoring labels that node %s may not set on itself: %s. Set them with `steer label node`",
+                name,
+                ", ".join(ignored),
+            )
+            labels = {key: value for key, value in labels.items() if key not in ignored}
         # The cache is good enough to see that there is nothing to write, as for most nodes that come back. What it does
         # not show yet makes a write fail, or the first heartbeat ask for another Hello.
         held = self._feeds.nodes.get("", name)

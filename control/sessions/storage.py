@@ -9,9 +9,9 @@ from typing import Any, Final
 
 import msgspec
 
+from control.nodelabels import may_label
 from control.sessions.documents import ClaimDocument, NodeDocument
 from control.sessions.feed import Feeds
-from steersman._shared.labels import NODE_RESTRICTION
 from steersman.client import AsyncClient
 from steersman.errors import ApiError, forbidden
 from steersman.types import Node
@@ -74,14 +74,14 @@ def _immutable_fields(driver: Mapping[str, Any]) -> tuple[Any, ...]:
 def node_metadata(node: NodeDocument, drivers: Iterable[node_pb2.CSIDriver]) -> Document | None:
     """The patch that gives a Node the labels of its drivers' topology, and their names for it; None: it has them.
 
-    Raises ApiError: a driver asks for a label that only administrators set, or that already has another value.
+    Raises ApiError: a driver asks for a new label that only administrators set, or that already has another value.
     """
     ids = {driver.name: driver.node_id for driver in drivers}
     labels: dict[str, str] = {}
     for driver in drivers:
         for key, value in driver.topology.items():
             there = node.metadata.labels.get(key, value)
-            if key.startswith(NODE_RESTRICTION):
+            if not may_label(key) and key not in node.metadata.labels:
                 raise forbidden("nodes", node.name, f"driver {driver.name} may not set the label {key}")
             if there != value:
                 why = (

@@ -8,8 +8,9 @@ import pytest
 
 from control.admission import CREATE, DELETE, UPDATE, Config, Request, View, validate
 from control.admission import admit as admit_all
-from control.admission.noderestriction import admit, may_label
+from control.admission.noderestriction import admit
 from control.identity import Caller
+from control.nodelabels import may_label
 from control.registry import REGISTRY
 from steersman.errors import ApiError
 

@@ -74,6 +74,16 @@ async def test_an_agent_does_not_set_the_labels_that_are_to_keep_pods_off_it(pla
     assert (await plane.client.get(Node, "node-1")).metadata.labels == {"disk": "ssd"}
 
 
+async def test_an_agent_gets_no_role_label_but_keeps_the_one_that_it_has(plane: Plane) -> None:
+    existing = {"node-role.kubernetes.io/edge": ""}
+    await plane.client.create({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node-1", "labels": existing}})
+    labels = {"node-role.kubernetes.io/edge": "changed", "node-role.kubernetes.io/control-plane": "", "disk": "ssd"}
+    call = Call("node-1", msgspec.json.encode({"metadata": {"labels": labels}}))
+    await begin(sessions(plane), call)
+    assert call.written[0].welcome.pod_cidr
+    assert (await plane.client.get(Node, "node-1")).metadata.labels == {**existing, "disk": "ssd"}
+
+
 async def test_no_session_begins_after_the_end_of_the_leadership_that_it_was_asked_of(plane: Plane) -> None:
     """Else the agent would go on with a member that does not lead, and its node count as lost."""
     held, get = sessions(plane), plane.client.get

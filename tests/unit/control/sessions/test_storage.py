@@ -8,6 +8,8 @@ from typing import Any
 
 import pytest
 
+from control.sessions.storage import node_metadata
+from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import node_pb2
 from tests.unit.control.sessions.plane import Plane, drain
@@ -92,6 +94,16 @@ async def test_the_drivers_of_a_node_are_its_csinode_and_its_labels(plane: Plane
     assert [driver["nodeID"] for driver in await drivers()] == ["n2"]
     await plane.report("node-1", csi_drivers=registered())
     assert await drivers() == []
+
+
+def test_a_driver_cannot_add_a_role_label_but_may_report_an_existing_one() -> None:
+    role = {"node-role.kubernetes.io/storage": "yes"}
+    drivers = [node_pb2.CSIDriver(name="disks", node_id="n1", topology=role)]
+    unlabelled: Any = Node.from_dict({"metadata": {"name": "node-1"}})
+    labelled: Any = Node.from_dict({"metadata": {"name": "node-1", "labels": role}})
+    with pytest.raises(ApiError, match="may not set the label node-role"):
+        node_metadata(unlabelled, drivers)
+    assert node_metadata(labelled, drivers) is not None
 
 
 async def test_a_claim_has_its_new_size_when_its_node_says_so_and_no_other_one(plane: Plane) -> None:
