@@ -228,7 +228,7 @@ def test_a_member_without_disk_space_steps_down_says_so_and_comes_back(
             match = eventually(
                 lambda: re.match("disk full.*", write_on()), f"{victim} says that its disk is full", every=0
             )
-            assert "room" in match[0], match
+            assert "MiB more" in match[0], match
             lab.leader(other_than=victim)
             before = written
             eventually(lambda: write_on() is not None and written >= before + 3, "writes go on without it")

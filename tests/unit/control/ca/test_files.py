@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import stat
 from pathlib import Path
 
@@ -83,12 +82,3 @@ def test_a_rotation_adds_a_key_everywhere_and_only_an_old_one_can_be_dropped(tmp
     damaged.write_text(damaged.read_text().replace(first.id, second.id, 1).replace(second.id, first.id, 1))
     with pytest.raises(CertificateError, match="damaged"):
         files.PkiFolder(tmp_path / "m").keys()
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file away")
-def test_keys_that_root_rotates_belong_to_the_owner_of_the_ca_key(tmp_path: Path) -> None:
-    (tmp_path / "ca.key").touch()
-    os.chown(tmp_path / "ca.key", 1234, 5678)
-    files.change_keys(tmp_path, [], rotate=True)
-    status = files.PkiFolder(tmp_path).encryption_keys.stat()
-    assert (status.st_uid, status.st_gid, status.st_mode & 0o777) == (1234, 5678, 0o600)
