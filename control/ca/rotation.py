@@ -13,6 +13,7 @@ account tokens are derived from them.
 from __future__ import annotations
 
 import datetime as dt
+import hashlib
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -25,6 +26,7 @@ from steersman.clock import Clock
 
 Step = Literal["start", "switch", "finish"]
 
+IDENTITY_PREFIX: Final = b"Cluster identity: "
 # Agents replace a pod's token within this time, and tokens from before the switch stop working at the finish.
 TOKEN_LIFE: Final = dt.timedelta(hours=1)
 
@@ -51,6 +53,17 @@ def _has_switched(pki: PkiFolder, authority: CertificateAuthority) -> bool:
     return len(authority.trusted) > 1 and authority.signer_pem != pem_blocks(pki.read(pki.ca_certificate))[0]
 
 
+def _identity_line(pki: PkiFolder) -> bytes:
+    """A line for the top of ca.crt, where PEM readers skip it, that keeps the cluster's identity through rotations.
+
+    The playbooks identify a cluster by the hash of its first ca.crt (`steersman_identity`), and refuse other clusters' hosts.
+    """
+    content = pki.read(pki.ca_certificate)
+    if content.startswith(IDENTITY_PREFIX):
+        return content.splitlines(keepends=True)[0]
+    return IDENTITY_PREFIX + hashlib.sha256(content.rstrip()).hexdigest()[:12].encode() + b"\n"
+
+
 def _start(pki: PkiFolder, authority: CertificateAuthority, clock: Clock) -> None:
     if _has_switched(pki, authority):
         raise CertificateError("a rotation is under way, and its next step is `finish`")
@@ -59,7 +72,9 @@ def _start(pki: PkiFolder, authority: CertificateAuthority, clock: Clock) -> Non
     # Its own name lets TLS libraries tell the two CAs apart.
     _, new = CertificateAuthority.create(clock, f"steersman-ca-{clock.now():%Y%m%d%H%M%S%f}")
     files.replace(pki.rotation_keys, pki.read(pki.ca_key) + new.key, like=pki.ca_key.stat())
-    files.replace(pki.ca_certificate, authority.signer_pem + new.certificate, like=pki.ca_certificate.stat())
+    files.replace(
+        pki.ca_certificate, _identity_line(pki) + authority.signer_pem + new.certificate, like=pki.ca_certificate.stat()
+    )
 
 
 def _switch(pki: PkiFolder, authority: CertificateAuthority, clock: Clock) -> None:
@@ -82,7 +97,7 @@ def _finish(pki: PkiFolder, authority: CertificateAuthority, clock: Clock, *, fo
                 f"pods may still have service account tokens from before the switch: wait until {earliest:%H:%M} UTC, "
                 "or add --force to invalidate those tokens"
             )
-        files.replace(pki.ca_certificate, authority.signer_pem, like=pki.ca_certificate.stat())
+        files.replace(pki.ca_certificate, _identity_line(pki) + authority.signer_pem, like=pki.ca_certificate.stat())
     pki.rotation_keys.unlink(missing_ok=True)
 
 

@@ -113,7 +113,7 @@ def test_the_ca_is_rotated_without_a_failed_write_or_a_restarted_container(tmp_p
         assert lab.incarnations(pods) == containers
         assert old_hash not in lab.steer("cluster", "ca")
         assert lab.run("--kubeconfig", str(old_user), "get", "pods").returncode == 1
-        new_ca = (lab.topology.directory / "pki" / "ca.crt").read_text()
+        new_ca = (lab.topology.directory / "pki" / "ca.crt").read_text().partition("\n")[2]  # after the identity
         eventually(lambda: lab.in_pod("default", "client", f"cat {ACCOUNT}/ca.crt") == new_ca, "pods have the new CA")
 
         lab.apply(pod("latecomer", node=first))

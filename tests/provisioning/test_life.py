@@ -105,6 +105,24 @@ def test_certificates_are_replaced_while_the_application_is_served(site: Site, t
     assert site.containers() == before
 
 
+def test_the_ca_is_rotated_while_the_application_is_served(site: Site) -> None:
+    tool, pki = str(ROOT / ".venv" / "bin" / "steer-control"), str(site.secrets / "pki")
+    old, before = site.steer("cluster", "ca", "-o", "json"), site.containers()
+    with site.load(PORT) as load:
+        for step in ("start", "switch", "finish"):
+            assert site.run(tool, "pki", "rotate-ca", step, "--dir", pki, "--force").returncode == 0
+            if step == "switch":
+                prometheus = str(site.secrets / "monitoring" / "prometheus.crt")
+                assert site.run(tool, "pki", "renew", prometheus, "--ca-dir", pki).returncode == 0
+            site.must_play("site.yml")
+            site.steer("cluster", "ca", "--wait", "2m")
+    (authority,) = json.loads(site.steer("cluster", "ca", "-o", "json"))["authorities"]
+    assert authority["hash"] not in old
+    site.await_scraped()
+    assert load.refused == []
+    assert site.containers() == before
+
+
 def test_a_backup_brings_back_what_was_deleted(site: Site, tmp_path: Path) -> None:
     site.steer("create", "configmap", "kept", "--from-literal=a=1")
     site.must_play("backup.yml", backup=str(tmp_path / "backup"))

@@ -8,9 +8,11 @@ steersman_release: "{{ playbook_dir }}/../build/steersman-release.tar.gz"
 steersman_secrets: "{{ lookup('ansible.builtin.env', 'HOME') }}/.steersman/clusters/{{ steersman_cluster }}"
 steersman_ca: "{{ steersman_secrets }}/pki/ca.crt"
 # What a host remembers of the cluster it belongs to: two clusters of one name are still two.
+# After a CA rotation, the first line of ca.crt has the identity that the cluster began with.
 steersman_identity: >-
   {{ steersman_cluster }}
-  {{ (lookup('ansible.builtin.file', steersman_ca) | hash('sha256'))[:12] if steersman_ca is file else '(new)' }}
+  {{ ((lookup('ansible.builtin.file', steersman_ca) | regex_search('(?<=^Cluster identity: )[0-9a-f]+'))
+  or (lookup('ansible.builtin.file', steersman_ca) | hash('sha256'))[:12]) if steersman_ca is file else '(new)' }}
 steersman_monitoring: "{{ playbook_dir }}/../monitoring" # what Prometheus and Grafana are to read
 steersman_tools: "{{ playbook_dir }}/../.venv/bin"
 steersman_steer: "{{ steersman_tools }}/steer --config {{ steersman_secrets }}/config.yaml"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from pathlib import Path
 
 import pytest
@@ -33,6 +34,7 @@ def assert_accepts(verifier: PkiFolder, other: PkiFolder) -> None:
 def test_members_of_neighbouring_steps_accept_each_other_and_the_old_ca_ends(ca: Path) -> None:
     ahead, behind = PkiFolder(ca.parent / "ahead"), PkiFolder(ca.parent / "behind")
     old_certificate, old_key = ahead.read(ahead.certificate), ahead.read(ahead.key)
+    identity = hashlib.sha256((ca / "ca.crt").read_bytes().rstrip()).hexdigest()[:12]
     old_token = service_account_keys.load(ca).sign({})
     for step in ("start", "switch", "finish"):
         for member in (ahead, behind):  # which also repeats each step
@@ -41,6 +43,7 @@ def test_members_of_neighbouring_steps_accept_each_other_and_the_old_ca_ends(ca:
             assert_accepts(ahead, behind)
             assert_accepts(behind, ahead)
             member.authority(CLOCK).verified((ca / "admin.crt").read_bytes(), "the administrator's certificate")
+    assert (ca / "ca.crt").read_text().startswith(f"Cluster identity: {identity}\n-----BEGIN")
     assert ahead.read(ahead.key) != old_key
     assert len(pem_blocks(ahead.read(ahead.ca_certificate))) == 1
     with pytest.raises(CertificateError, match="not issued by this cluster"):
