@@ -36,6 +36,7 @@ from lab.topology import (
 )
 from lab.uplink import nodes
 from net.dns.resolvconf import DEFAULT_PATH, ResolvConf
+from node.checks import ports
 from node.volumes import freezer
 
 OPEN_FILES = 65536
@@ -279,14 +280,8 @@ def first_process(topology: Topology, host: Host) -> int:
 def listens(topology: Topology, host: Host, port: int) -> bool:
     """Whether a program on the host listens on this TCP port."""
     pid = first_process(topology, host)
-    for table in ("tcp6", "tcp") if pid else ():
-        with suppress(OSError):  # the host has just stopped, or the kernel has no IPv6
-            sockets = (line.split() for line in Path(f"/proc/{pid}/net/{table}").read_text().splitlines())
-            if any(
-                local.endswith(f":{port:04X}") and state == "0A" for _, local, _, state, *_ in sockets
-            ):  # 0A: LISTEN
-                return True
-    return False
+    listeners = ports.read([port], owners=False, network_of=pid) if pid else []
+    return any(listener.protocol == "tcp" for listener in listeners)
 
 
 def state(topology: Topology, host: Host) -> str:

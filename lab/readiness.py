@@ -44,7 +44,7 @@ class ExitWatch:
         while True:
             began = loop.time()
             self.check()
-            await asyncio.sleep(max(WATCH_S, min(IDLE_FACTOR * (loop.time() - began), LONGEST_WATCH_S)))
+            await _pause_after_check(loop.time() - began, at_least_s=WATCH_S)
 
     def check(self) -> None:
         """Check the lab's processes once. Raises LabError with the end of the log of a process that has exited."""
@@ -73,6 +73,10 @@ class ExitWatch:
             return ""
 
 
+async def _pause_after_check(duration_s: float, *, at_least_s: float) -> None:
+    await asyncio.sleep(max(at_least_s, min(IDLE_FACTOR * duration_s, LONGEST_WATCH_S)))
+
+
 def _failure(what: str, log: Path, output: str) -> LabError:
     lines = [line for line in output.splitlines() if line.strip()][-LOG_TAIL_LINES:] or ["(no output)"]
     return LabError("\n  ".join([f"the lab did not start: {what}. Last lines of {log}:", *lines]))
@@ -85,7 +89,7 @@ async def _member_listening(topology: Topology) -> None:
         began = loop.time()
         if any(hosts.listens(topology, host, GRPC_PORT) for host in topology.controls):
             return
-        await asyncio.sleep(max(POLL_S, min(IDLE_FACTOR * (loop.time() - began), LONGEST_WATCH_S)))
+        await _pause_after_check(loop.time() - began, at_least_s=POLL_S)
 
 
 async def leader(topology: Topology, client: AsyncClient) -> cluster_pb2.ClusterStatus:

@@ -36,13 +36,16 @@ class Port(NamedTuple):
     flag: str  # that changes it
 
 
-def read(ports: Collection[int], *, owners: bool = True) -> list[Listener]:
-    """The sockets that listen on these ports. Finding the `owners` takes a look at every process."""
+def read(ports: Collection[int], *, owners: bool = True, network_of: int | str = "self") -> list[Listener]:
+    """The sockets that listen on these ports, in the network namespace of the process `network_of`.
+
+    Finding the `owners` takes a look at every process.
+    """
     listeners = [
         listener
         for protocol in WAITING
         for table in (protocol, f"{protocol}6")
-        for listener in parse(protocol, read_text(f"/proc/self/net/{table}"))
+        for listener in parse(protocol, read_text(f"/proc/{network_of}/net/{table}"))
         if listener.port in ports
     ]
     for process in processes.directories() if listeners and owners else ():

@@ -6,7 +6,6 @@ other, so it gets this node's kind of size limit whatever kind it had before.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -20,6 +19,7 @@ from node.state.persistentvolumes import PersistentVolume
 from node.volumes import diskimage, inventory, provisioned, shared, staging
 from node.volumes.interface import make_directory
 from node.volumes.transfer.archives import BLOCK_FILE
+from steersman._shared.files import sync_directory
 from steersman._shared.localvolumes import DIRECTORY, IMAGE, SIZE
 
 
@@ -91,7 +91,7 @@ class Restore:
             if not shared.is_shared(self._volume):
                 # Without a UID, the data is listed as orphaned until a PersistentVolume on this node names it.
                 inventory.describe(replace(self._volume, metadata=replace(self._volume.metadata, uid="")), self._notes)
-            _sync_directory(self._path.parent)
+            sync_directory(self._path.parent)
             return IMAGE if image.exists() else DIRECTORY
 
     def _check_block_file(self, file: Path) -> None:
@@ -99,11 +99,3 @@ class Restore:
             raise ConfigError("the archive does not hold a block volume")
         if file.stat().st_size >= provisioned.size_of(self._volume) + diskimage.BLOCK:
             raise ConfigError(f"the block volume has {file.stat().st_size} bytes, which is more than the claim's size")
-
-
-def _sync_directory(path: Path) -> None:
-    handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)

@@ -55,7 +55,7 @@ def open_atomically(
             temporary.unlink()
         raise
     if durable:
-        _sync_directory(path.parent)
+        sync_directory(path.parent)
 
 
 def write_atomically(path: Path, content: str | bytes, mode: int | None = 0o644, *, durable: bool = False) -> None:
@@ -64,7 +64,8 @@ def write_atomically(path: Path, content: str | bytes, mode: int | None = 0o644,
         file.write(content.encode() if isinstance(content, str) else content)
 
 
-def _sync_directory(path: Path) -> None:
+def sync_directory(path: Path) -> None:
+    """Make the renames in a directory survive a power cut. Raises OSError."""
     if sys.platform != "win32":  # Windows cannot open a directory
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
         try:
