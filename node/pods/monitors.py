@@ -6,7 +6,7 @@ import logging
 from typing import Protocol
 
 from node.pods import storage
-from node.pods.container import PodContext
+from node.pods.context import PodContext
 from node.state.tokens import ServiceAccountTokens, TokenError
 from steersman._shared.annotations import JOB_FAILED
 from steersman.clock import parse_time

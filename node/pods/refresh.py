@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from node.pods import backoff
-from node.pods.container import PodContext, Stopping
+from node.pods.context import PodContext, Stopping
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from node.pods import backoff
 from node.pods.allocations import DEFERRED, Refusal
-from node.pods.container import PodContext, Stopping
+from node.pods.context import PodContext, Stopping
 from node.pods.state import ContainerLocal, PodLocal, ResizeLocal, Running
 from node.pods.status import RESIZE_IN_PROGRESS, RESIZE_PENDING
 from node.podspec.resources import larger, pod_resources, resources

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Protocol
 
 from node.host import sysctls
-from node.pods.container import PodContext, Stopping
+from node.pods.context import PodContext, Stopping
 from node.pods.resize import bounds
 from node.pods.state import Running, Terminated
 from node.podspec import etcfiles

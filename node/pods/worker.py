@@ -30,7 +30,8 @@ from typing import Any, TypeVar
 from msgspec import UNSET
 
 from node.pods import admission, backoff, monitors, sandbox, storage
-from node.pods.container import ContainerWorker, Stopping
+from node.pods.container import ContainerWorker
+from node.pods.context import Stopping
 from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
 from node.pods.resize import Resize, amounts, with_amounts

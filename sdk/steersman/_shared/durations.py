@@ -69,3 +69,13 @@ def human_duration(seconds: float) -> str:
 def _two_units(seconds: int, large_s: int, large_unit: str, small_s: int, small_unit: str) -> str:
     rest = seconds % large_s // small_s
     return f"{seconds // large_s}{large_unit}" + (f"{rest}{small_unit}" if rest else "")
+
+
+def go_duration(seconds: float) -> str:
+    """A duration as Go prints it: 20ms, 1.5s, 2m40s."""
+    if seconds < 1:
+        return f"{round(seconds * 1000)}ms"
+    if seconds < 60:
+        return f"{seconds:.3f}".rstrip("0").rstrip(".") + "s"
+    minutes, rest = divmod(seconds, 60)
+    return f"{int(minutes)}m{round(rest)}s"

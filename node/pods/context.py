@@ -1,0 +1,57 @@
+"""The interfaces through which the parts of a pod's lifecycle reach the pod's worker and a container's worker."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable
+from typing import Protocol, TypeVar
+
+from node.pods.host import PodHost
+from node.pods.state import ContainerLocal, PodLocal
+from node.runtime import interface as rt
+from steersman.types.core import Container, Pod
+
+T = TypeVar("T")
+
+
+class Stopping(Exception):  # noqa: N818 - not an error: the pod is being stopped
+    """Whatever was awaited is no longer worth waiting for."""
+
+
+class PodContext(Protocol):
+    """A pod's worker."""
+
+    pod: Pod
+    local: PodLocal
+    host: PodHost
+    sandbox: rt.Sandbox | None
+
+    @property
+    def stopping(self) -> bool: ...
+    @property
+    def grace(self) -> float:
+        """Seconds that the containers of a stopping pod have left."""
+        ...
+
+    async def unless_stopping(self, work: Awaitable[T]) -> T:
+        """Await `work`; Stopping as soon as the pod is to stop (`work` is cancelled)."""
+        ...
+
+    async def pause(self, seconds: float) -> None:
+        """Sleep; Stopping as soon as the pod is to stop; returns early when the pod's surroundings changed."""
+        ...
+
+    def changed(self, *, urgent: bool = False) -> None:
+        """The local state changed: keep it, and report it."""
+        ...
+
+
+class ContainerContext(Protocol):
+    """A container's worker."""
+
+    pod: PodContext
+    spec: Container
+    local: ContainerLocal
+
+    def event(self, reason: str, message: str, *, warning: bool = False) -> None:
+        """Record an event about the container."""
+        ...
