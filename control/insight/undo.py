@@ -108,8 +108,8 @@ def _data_warning(view: View, entry: Inverse) -> str:
 def _concerned(view: View, of: Change) -> Iterator[Written]:
     """The writes to take back: the change's own, and the deletions that it led to.
 
-    A cleaner may name the newest revision that it has seen as its cause, even if it works on something else. So
-    its writes count only in the namespaces of the change, or if the change has a cluster-scoped object.
+    In history written before 0.3.0, a cleaner may name an unrelated revision as its cause. So its writes count only
+    in the namespaces of the change, or if the change has a cluster-scoped object.
     """
     yield from of.writes
     own = {one.revision for one in of.writes}

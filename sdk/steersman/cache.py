@@ -34,6 +34,7 @@ _LABELS = "metadata.labels"  # an index
 K = TypeVar("K", bound=KubeObject)
 Index = Callable[[K], Iterable[str]]
 Subscriber = Callable[[K | None, K | None], None]
+_Change = tuple[K | None, K | None, int]  # old, new, and the revision of the write, or 0 if it is not known
 
 
 class Cache(Generic[K]):
@@ -68,6 +69,7 @@ class Cache(Generic[K]):
     ) -> None:
         self.kind = kind
         self.revision = 0
+        self._change_revision = 0
         self.skip = skip
         self._by_pages = by_pages
         self._client = client
@@ -121,6 +123,15 @@ class Cache(Generic[K]):
         """Whether the initial list has been loaded."""
         return self._synced.is_set()
 
+    @property
+    def change_revision(self) -> int:
+        """While a subscriber runs: the revision of the write that it is told about, including a deletion.
+
+        `revision` can be that of a later, unrelated write. This is 0 outside subscribers, and for a deletion that the
+        cache missed and noticed only when it listed again.
+        """
+        return self._change_revision
+
     async def synced(self) -> None:
         """Wait until the initial list has been loaded."""
         await self._synced.wait()
@@ -146,7 +157,7 @@ class Cache(Generic[K]):
         """
         self._subscribers.append(subscriber)
         for obj in list(self._objects.values()):
-            self._call_subscriber(len(self._subscribers) - 1, None, obj)
+            self._deliver(len(self._subscribers) - 1, (None, obj, obj.metadata.revision))
 
     @renamed_parameters(teller="callback")
     def on_gap(self, callback: Callable[[], None]) -> None:
@@ -190,19 +201,19 @@ class Cache(Generic[K]):
         decoded = (self._decode(one) for one in objects if not (self.skip and self.skip(one)))
         return {obj.key: obj for obj in decoded if obj is not None}
 
-    def _put_all(self, objects: dict[str, K]) -> builtins.list[tuple[K | None, K | None]]:
+    def _put_all(self, objects: dict[str, K]) -> builtins.list[_Change[K]]:
         """Store the objects that changed; return the changes."""
-        changes: builtins.list[tuple[K | None, K | None]] = []
+        changes: builtins.list[_Change[K]] = []
         for key, obj in objects.items():
             old = self._objects.get(key)
             same = old is obj or (old is not None and old.metadata.resource_version == obj.metadata.resource_version)
             if not same and self._put(key, old, obj):
-                changes.append((old, obj))
+                changes.append((old, obj, obj.metadata.revision))
         return changes
 
     def _replace(self, fresh: dict[str, K], revision: int) -> None:
         gone = [key for key in self._objects if key not in fresh]
-        changes = [*((self._remove(key), None) for key in gone), *self._put_all(fresh)]
+        changes = [*((self._remove(key), None, 0) for key in gone), *self._put_all(fresh)]
         self._advance(revision)
         gap = self._synced.is_set() and self.skip is not None
         self._synced.set()
@@ -211,7 +222,7 @@ class Cache(Generic[K]):
             callback()
 
     def _apply(self, response: pb.WatchResponse) -> None:
-        changes: builtins.list[tuple[K | None, K | None]] = []
+        changes: builtins.list[_Change[K]] = []
         for event in response.events:
             if event.kind == pb.WatchEvent.BOOKMARK:
                 continue
@@ -226,14 +237,14 @@ class Cache(Generic[K]):
             if event.kind == pb.WatchEvent.DELETED:
                 if old is not None:
                     self._remove(key)
-                    changes.append((old, None))
+                    changes.append((old, None, event.object.revision))
                 elif self.skip is not None:
-                    changes.append((obj, None))
+                    changes.append((obj, None, event.object.revision))
             elif skipped:
                 self._remove(key)
-                changes.append((old, obj))
+                changes.append((old, obj, event.object.revision))
             elif self._put(key, old, obj):
-                changes.append((old, obj))
+                changes.append((old, obj, event.object.revision))
         self._advance(response.revision)
         self._notify(changes)
 
@@ -284,14 +295,22 @@ class Cache(Generic[K]):
                 else:
                     self._progress.append((wanted, waiter))
 
-    def _notify(self, changes: builtins.list[tuple[K | None, K | None]]) -> None:
-        for old, new in changes:
+    def _notify(self, changes: builtins.list[_Change[K]]) -> None:
+        for change in changes:
             for number in range(len(self._subscribers)):
                 try:
-                    self._call_subscriber(number, old, new)
+                    self._deliver(number, change)
                 except Exception:
-                    key = (new or old).key  # type: ignore[union-attr]
+                    key = (change[1] or change[0]).key  # type: ignore[union-attr]
                     log.exception("a subscriber failed to handle a change to %s %s", self.kind.KIND, key)
+
+    def _deliver(self, number: int, change: _Change[K]) -> None:
+        outer = self._change_revision  # a subscriber may subscribe another
+        old, new, self._change_revision = change
+        try:
+            self._call_subscriber(number, old, new)
+        finally:
+            self._change_revision = outer
 
     def _call_subscriber(self, number: int, old: K | None, new: K | None) -> None:
         self._subscribers[number](old, new)

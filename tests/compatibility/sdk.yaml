@@ -30,6 +30,7 @@ steersman.cache.Cache: 'class (client, kind, *, resource='''', namespace='''', l
 steersman.cache.Cache.__len__: ()
 steersman.cache.Cache.add_index: '(name, function)'
 steersman.cache.Cache.by_index: '(index, value)'
+steersman.cache.Cache.change_revision: property
 steersman.cache.Cache.get: '(namespace, name)'
 steersman.cache.Cache.index_labels: ()
 steersman.cache.Cache.is_synced: property

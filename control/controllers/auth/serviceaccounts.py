@@ -99,12 +99,12 @@ class ServiceAccountController(Controller[str, View]):
 
         def account(old: Any, new: Any) -> None:
             if new is None and old.name == ACCOUNT:
-                enqueue(old.namespace, self._accounts.revision)
+                enqueue(old.namespace, self._accounts.change_revision)
 
         def config_map(old: Any, new: Any) -> None:
             changed = new if new is not None else old
             if changed.name == ROOT_CA and (old is not None or new is None):
-                enqueue(changed.namespace, self._config_maps.revision)
+                enqueue(changed.namespace, self._config_maps.change_revision)
 
         self._namespaces.subscribe(appeared)
         self._accounts.subscribe(account)

@@ -104,7 +104,7 @@ class ServiceAccountTokenController(Controller[NamespacedName, View]):
             changed = new if new is not None else old
             for held in self._secrets.list(changed.namespace):
                 if held.metadata.annotations.get(ACCOUNT_NAME) == changed.name:
-                    enqueue((held.namespace, held.name), self._accounts.revision)
+                    enqueue((held.namespace, held.name), self._accounts.change_revision)
 
         self._secrets.subscribe(secret)
         self._accounts.subscribe(account)

@@ -249,12 +249,12 @@ class GarbageCollector(Controller[Key, View]):
         for one in self._informers:
             for obj in one.cache.list():
                 if obj.metadata.owner_references:
-                    enqueue(Key(one.kind, obj.namespace, obj.name), one.cache.revision)
+                    enqueue(Key(one.kind, obj.namespace, obj.name), 0)
 
     def _gone(self, one: Informer, old: Any, enqueue: Enqueue) -> None:
         """An object was deleted: look at what it owned, and at owners that waited for it."""
         self._remember_absent(old.uid)
-        cause = one.cache.revision
+        cause = one.cache.change_revision
         for dependent in self._dependents(old.uid):
             enqueue(dependent.key, cause)
         self._enqueue_waiting(old.metadata.owner_references, old.namespace, cause, enqueue)

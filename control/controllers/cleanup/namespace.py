@@ -161,7 +161,7 @@ class NamespaceController(Controller[str, View]):
             if new is None and old is not None and old.namespace:
                 namespace = self._namespaces.get("", old.namespace)
                 if namespace is not None and namespace.deleting:
-                    enqueue(old.namespace, informer.cache.revision)
+                    enqueue(old.namespace, informer.cache.change_revision)
 
         informer.cache.subscribe(gone)
 

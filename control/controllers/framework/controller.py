@@ -114,6 +114,6 @@ def enqueue_changed(cache: Cache[Any], enqueue: Enqueue) -> None:
     def changed(old: KubeObject | None, new: KubeObject | None) -> None:
         obj = new or old
         assert obj is not None
-        enqueue((obj.namespace, obj.name), new.metadata.revision if new is not None else cache.revision)
+        enqueue((obj.namespace, obj.name), cache.change_revision)
 
     cache.subscribe(changed)

@@ -52,7 +52,7 @@ class Dependents(Generic[K]):
             before = old.metadata.controller if old is not None else None
             after = new.metadata.controller if new is not None else None
             if old is not None and before is not None and before != after and is_kind(before, kind):
-                enqueue((old.namespace, before.name), new.metadata.revision if new else self.cache.revision)
+                enqueue((old.namespace, before.name), self.cache.change_revision)
             if new is None:
                 return
             if after is not None:

@@ -114,7 +114,7 @@ class ControllerRuntime(Generic[Key, View]):
         """
         if old is not None:
             for key in sorted(self._over_quota.pop((old.namespace, old.name), ()), key=str):
-                self.enqueue(key, self._caches["ResourceQuota"].revision)
+                self.enqueue(key, self._caches["ResourceQuota"].change_revision)
 
     def enqueue(self, key: Key, cause: int = 0, after: float = 0.0) -> None:
         if after:

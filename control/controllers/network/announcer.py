@@ -140,20 +140,20 @@ class Announcer(Controller[str, View]):
     def watch(self, enqueue: Enqueue) -> None:
         def service_changed(old: Service | None, new: Service | None) -> None:
             for address in {address for one in (old, new) if one is not None for address in self._announced(one)}:
-                enqueue(address, self._services.revision)
+                enqueue(address, self._services.change_revision)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
             for namespaced_name in service_of(new or old):  # type: ignore[arg-type]
                 service = self._services.get(*namespaced_name.split("/"))
                 if service is not None and service.spec.external_traffic_policy == "Local":
                     for address in self._announced(service):
-                        enqueue(address, self._slices.revision)
+                        enqueue(address, self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
             if old is not None and new is not None and _fit(old) == _fit(new):
                 return
             for address in {address for service in self._services.list() for address in self._announced(service)}:
-                enqueue(address, self._nodes.revision)
+                enqueue(address, self._nodes.change_revision)
 
         self._services.subscribe(service_changed)
         self._slices.subscribe(slice_changed)

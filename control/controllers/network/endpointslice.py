@@ -333,7 +333,7 @@ class EndpointSliceController(Controller[NamespacedName, View]):
             assert pod is not None
             if old is not None and new is not None and _facts(old) == _facts(new):
                 return
-            cause = new.metadata.revision if new else self._pods.revision
+            cause = self._pods.change_revision
             for service in self._services.list(pod.namespace):
                 selector = service.spec.selector.items()
                 if selector and any(selector <= one.metadata.labels.items() for one in (old, new) if one is not None):
@@ -344,14 +344,14 @@ class EndpointSliceController(Controller[NamespacedName, View]):
             assert one is not None
             name = one.metadata.labels.get(SERVICE_LABEL)
             if name and one.metadata.labels.get(MANAGED_BY_LABEL) == MANAGED_BY:
-                enqueue((one.namespace, name), new.metadata.revision if new else self._slices.revision)
+                enqueue((one.namespace, name), self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
             zones = [one.metadata.labels.get(ZONE_LABEL) if one is not None else None for one in (old, new)]
             moved, weighs = zones[0] != zones[1], _weight(old) != _weight(new)
             for service in self._services.list() if moved or weighs else ():
                 if moved or topologyhints.wants_hints(service.metadata.annotations):
-                    enqueue((service.namespace, service.name), self._nodes.revision)
+                    enqueue((service.namespace, service.name), self._nodes.change_revision)
 
         enqueue_changed(self._services, enqueue)
         self._pods.subscribe(pod_changed)

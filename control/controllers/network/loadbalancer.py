@@ -251,7 +251,7 @@ class LoadBalancerController(Controller[str, View]):
                 return
             if new is not None and (old is None or old.spec != new.spec):
                 self._changed.add(new.key)
-            enqueue(ALL, new.metadata.revision if new is not None else self._services.revision)
+            enqueue(ALL, self._services.change_revision)
 
         self._services.subscribe(changed)
 

@@ -278,21 +278,21 @@ class NodeBalancerController(Controller[str, View]):
     def watch(self, enqueue: Enqueue) -> None:
         def service_changed(old: Service | None, new: Service | None) -> None:
             if any(_marked(service) or _uses_node_ports(service) for service in filter(None, (old, new))):
-                enqueue(ALL, self._services.revision)
+                enqueue(ALL, self._services.change_revision)
 
         def slice_changed(old: EndpointSlice | None, new: EndpointSlice | None) -> None:
             for key in service_of(new or old):  # type: ignore[arg-type]
                 service = self._services.get(*key.split("/"))
                 if service is not None and service.spec.external_traffic_policy == "Local" and condition_of(service):
-                    enqueue(ALL, self._slices.revision)
+                    enqueue(ALL, self._slices.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
             if self._is_enabled() and _host(old) != _host(new):
-                enqueue(ALL, self._nodes.revision)
+                enqueue(ALL, self._nodes.change_revision)
 
         def namespace_changed(_old: Namespace | None, new: Namespace | None) -> None:
             if new is not None and new.name == "kube-system":
-                enqueue(ALL, self._namespaces.revision)
+                enqueue(ALL, self._namespaces.change_revision)
 
         self._services.subscribe(service_changed)
         self._slices.subscribe(slice_changed)

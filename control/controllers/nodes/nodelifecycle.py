@@ -361,7 +361,7 @@ class NodeLifecycle(Controller[str, View]):
                 self._zones.forget(node.name)
             elif old is None or _ready_status(old) != _ready_status(new):
                 self._zones.note(new, ready=_ready_status(new) == "True")
-            enqueue(node.name, new.metadata.revision if new else self._nodes.revision)
+            enqueue(node.name, self._nodes.change_revision)
 
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             if new is None or not new.spec.node_name:

@@ -169,7 +169,7 @@ class AttachDetachController(Controller[str, View]):
             volume = new or old
             assert volume is not None
             if volume.spec.csi is not None:
-                enqueue(volume.name, self._volumes.revision)
+                enqueue(volume.name, self._volumes.change_revision)
 
         def pod_changed(old: Pod | None, new: Pod | None) -> None:
             before = set(_claims(old) if old is not None else ())
@@ -177,11 +177,11 @@ class AttachDetachController(Controller[str, View]):
             for key in before ^ after:
                 claim = self._claims.get(*key.split("/", 1))
                 if claim is not None and claim.spec.volume_name:
-                    enqueue(claim.spec.volume_name, self._pods.revision)
+                    enqueue(claim.spec.volume_name, self._pods.change_revision)
 
         def claim_changed(_old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
             if new is not None and new.spec.volume_name and (_old is None or not _old.spec.volume_name):
-                enqueue(new.spec.volume_name, self._claims.revision)
+                enqueue(new.spec.volume_name, self._claims.change_revision)
 
         def attachment_changed(old: VolumeAttachment | None, new: VolumeAttachment | None) -> None:
             attachment = new or old
@@ -189,21 +189,21 @@ class AttachDetachController(Controller[str, View]):
             if new is None:
                 self._idle.pop(attachment.uid, None)
                 self._reported.pop(attachment.uid, None)
-            enqueue(attachment.spec.source.persistent_volume_name, self._attachments.revision)
+            enqueue(attachment.spec.source.persistent_volume_name, self._attachments.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
             if old is None or new is None or _facts(old) != _facts(new):
                 node = new or old
                 assert node is not None
                 for attachment in self._attachments.by_index("node", node.name):
-                    enqueue(attachment.spec.source.persistent_volume_name, self._nodes.revision)
+                    enqueue(attachment.spec.source.persistent_volume_name, self._nodes.change_revision)
 
         def driver_changed(old: CSIDriver | None, new: CSIDriver | None) -> None:
             driver = new or old
             assert driver is not None
             for volume in self._volumes.list():
                 if volume.spec.csi is not None and volume.spec.csi.driver == driver.name:
-                    enqueue(volume.name, self._drivers.revision)
+                    enqueue(volume.name, self._drivers.change_revision)
 
         self._volumes.subscribe(volume_changed)
         self._pods.subscribe(pod_changed)

@@ -75,7 +75,7 @@ class EphemeralVolumeController(Controller[NamespacedName, View]):
                 and (owner := old.metadata.controller) is not None
                 and owner.kind == "Pod"
             ):
-                enqueue((old.namespace, owner.name), self._claims.revision)
+                enqueue((old.namespace, owner.name), self._claims.change_revision)
 
         self._pods.subscribe(pod_changed)
         self._claims.subscribe(claim_changed)

@@ -304,7 +304,7 @@ class PersistentVolumeController(Controller[Key, View]):
         def claim_changed(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> None:
             claim = new or old
             assert claim is not None
-            cause = self._claims.revision
+            cause = self._claims.change_revision
             enqueue((claim.namespace, claim.name), cause)
             if claim.spec.volume_name:
                 enqueue(("", claim.spec.volume_name), cause)
@@ -312,7 +312,7 @@ class PersistentVolumeController(Controller[Key, View]):
         def volume_changed(old: PersistentVolume | None, new: PersistentVolume | None) -> None:
             volume = new or old
             assert volume is not None
-            cause = self._volumes.revision
+            cause = self._volumes.change_revision
             enqueue(("", volume.name), cause)
             for claim in self._claims.list():
                 if not claim.spec.volume_name or claim.spec.volume_name == volume.name:
@@ -326,24 +326,28 @@ class PersistentVolumeController(Controller[Key, View]):
             if new is None or new.finished:
                 for claim in self._claims.list(pod.namespace):
                     if claim.deleting:
-                        enqueue((claim.namespace, claim.name), self._pods.revision)
+                        enqueue((claim.namespace, claim.name), self._pods.change_revision)
 
         def node_changed(old: Node | None, new: Node | None) -> None:
             if (node := new or old) is not None and (new is None or old is None):
                 for volume in self._volumes.list():
                     if node_of(volume) == node.name and volume.spec.claim_ref is not None:
-                        enqueue((volume.spec.claim_ref.namespace, volume.spec.claim_ref.name), self._nodes.revision)
+                        enqueue(
+                            (volume.spec.claim_ref.namespace, volume.spec.claim_ref.name), self._nodes.change_revision
+                        )
             if new is None or old is None or old.status.volumes_in_use != new.status.volumes_in_use:
                 for volume in self._volumes.list():
                     if volume.deleting and is_local(volume):
-                        enqueue(("", volume.name), self._nodes.revision)
+                        enqueue(("", volume.name), self._nodes.change_revision)
                     elif COPY_OF in volume.metadata.annotations and volume.spec.claim_ref is not None:
-                        enqueue((volume.spec.claim_ref.namespace, volume.spec.claim_ref.name), self._nodes.revision)
+                        enqueue(
+                            (volume.spec.claim_ref.namespace, volume.spec.claim_ref.name), self._nodes.change_revision
+                        )
 
         def class_changed(_old: StorageClass | None, new: StorageClass | None) -> None:
             for claim in self._claims.list():
                 if new is not None and not claim.spec.volume_name and claim.spec.storage_class_name in ("", new.name):
-                    enqueue((claim.namespace, claim.name), self._classes.revision)
+                    enqueue((claim.namespace, claim.name), self._classes.change_revision)
 
         self._nodes.subscribe(node_changed)
         self._classes.subscribe(class_changed)
@@ -359,7 +363,7 @@ class PersistentVolumeController(Controller[Key, View]):
             self._placed.pop(claim, None)
         elif pod.spec.node_name and self._placed.get(claim) != pod.spec.node_name:
             self._placed[claim] = pod.spec.node_name
-            enqueue(claim, self._pods.revision)
+            enqueue(claim, self._pods.change_revision)
 
     async def observe(self, key: Key, failure: Failure | None) -> View | None:  # noqa: ARG002
         namespace, name = key

@@ -61,7 +61,7 @@ class VolumeAttributesClassController(Controller[NamespacedName, View]):
     def watch(self, enqueue: Enqueue) -> None:
         def used_changed(old: PersistentVolumeClaim | PersistentVolume | None, _new: object) -> None:
             for name in set(_named(old)) if old is not None else ():
-                enqueue(("", name), max(self._claims.revision, self._volumes.revision))
+                enqueue(("", name), max(self._claims.change_revision, self._volumes.change_revision))
 
         enqueue_changed(self._classes, enqueue)
         self._claims.subscribe(used_changed)

@@ -305,7 +305,7 @@ class DaemonSetController(Controller[NamespacedName, View]):
         if old is not None and new is not None and _place_facts(old) == _place_facts(new):
             return
         for ds in self._sets.list():
-            enqueue((ds.namespace, ds.name), self._nodes.revision)
+            enqueue((ds.namespace, ds.name), self._nodes.change_revision)
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
         ds = self._sets.get(*key)

@@ -424,7 +424,7 @@ class DeploymentController(Controller[NamespacedName, View]):
             return
         deployment = self._deployments.get(old.namespace, parent.name)
         if deployment is not None and deployment.spec.strategy.type == "Recreate":
-            enqueue((old.namespace, parent.name), self._pods.cache.revision)
+            enqueue((old.namespace, parent.name), self._pods.cache.change_revision)
 
     async def observe(self, key: NamespacedName, failure: Failure | None) -> View | None:
         deployment = self._deployments.get(*key)

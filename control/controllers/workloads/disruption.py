@@ -188,7 +188,7 @@ class DisruptionController(Controller[NamespacedName, View]):
             budgets = self._budgets.list(pod.namespace)
             if not budgets or (old is not None and new is not None and _facts(old) == _facts(new)):
                 return
-            cause = new.metadata.revision if new else self._pods.revision
+            cause = self._pods.change_revision
             for budget in budgets:
                 selector = from_label_selector(budget.spec.selector)
                 if any(selector.matches(one.metadata.labels) for one in (old, new) if one is not None):

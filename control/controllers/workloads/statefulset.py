@@ -307,7 +307,7 @@ class StatefulSetController(Controller[NamespacedName, View]):
             assert one is not None
             for sts in self._sets.list(one.namespace):
                 if is_claim_of(sts, one.name):
-                    enqueue((sts.namespace, sts.name), self._claims.revision)
+                    enqueue((sts.namespace, sts.name), self._claims.change_revision)
 
         self._claims.subscribe(claim_changed)
 

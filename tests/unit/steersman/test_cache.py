@@ -87,6 +87,25 @@ async def test_after_compaction_subscribers_get_the_difference(make: Any, script
         assert transport.watched_from == [0, 0]
 
 
+async def test_a_subscriber_learns_the_revision_of_each_write_and_not_that_of_its_batch(
+    make: Any, scripted: Any
+) -> None:
+    transport = scripted(
+        [
+            make.response(5, make.change("ADDED", make.pod("a", 3)), make.change("ADDED", make.pod("b", 4))),
+            make.response(9, make.change("DELETED", make.pod("a", 6)), make.change("ADDED", make.pod("c", 7))),
+            errors.expired("compacted"),
+        ],
+        [make.response(90, make.change("ADDED", make.pod("c", 7)))],
+    )
+    async with following(transport) as cache:
+        revisions = []
+        cache.subscribe(lambda old, new: revisions.append(((new or old).name, cache.change_revision)))
+        await cache.reached(90)
+        assert revisions == [("a", 3), ("b", 4), ("a", 6), ("c", 7), ("b", 0)]
+        assert cache.change_revision == 0
+
+
 async def test_indexes_follow_changes_and_removals(make: Any, scripted: Any) -> None:
     transport = scripted(
         [
