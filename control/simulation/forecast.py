@@ -42,12 +42,15 @@ def forecast(before: State, after: State, kinds: Registry, may: IsAllowed) -> si
     result = simulation_pb2.Forecast()
     gone: list[tuple[Thing, Document]] = []
     made: list[tuple[Thing, Document]] = []
+    respecified: set[str] = set()  # UIDs of objects whose spec changed
     owners = _Owners(before, after)
     differing = list(_differing(before, after, kinds))
     for resource, old, new in differing:
         was = registry.decode_stored(old.value) if old is not None else None
         now = registry.decode_stored(new.value) if new is not None else None
         metadata = (now or was or {})["metadata"]
+        if was is not None and was["metadata"].get("generation") != metadata.get("generation"):
+            respecified.add(metadata["uid"])
         if resource.plural in DERIVED:
             continue
         if not may(resource, metadata.get("namespace", ""), metadata["name"]):
@@ -64,20 +67,18 @@ def forecast(before: State, after: State, kinds: Registry, may: IsAllowed) -> si
             if document is not None:
                 found.append((thing(resource, document, owners), document))
     _match(result, gone, made)
-    result.refused.extend(_new_refusals(before, differing, kinds, may))
+    result.refused.extend(_new_refusals(before, differing, respecified, kinds, may))
     _add_damage(result, before, after, differing, kinds, may)
     return result
 
 
-def _new_refusals(before: State, differing: Differences, kinds: Registry, may: IsAllowed) -> Iterable[Thing]:
+def _new_refusals(
+    before: State, differing: Differences, respecified: set[str], kinds: Registry, may: IsAllowed
+) -> Iterable[Thing]:
     """The refused writes of controllers, once each, without the retries of those that were being refused already."""
     events = (registry.decode_stored(kv.value) for key, kv in before.items() if key.startswith(EVENTS))
     known = {_refusal(event) for event in events if event.get("reason") in REFUSED}
-    stored = (
-        [registry.decode_stored(kv.value)["metadata"] for kv in (old, new)] for _, old, new in differing if old and new
-    )
-    changed = {new["uid"] for old, new in stored if old.get("generation") != new.get("generation")}
-    known = {refusal for refusal in known if refusal[0] not in changed}
+    known = {refusal for refusal in known if refusal[0] not in respecified}
     for resource, _, kv in differing:
         event = registry.decode_stored(kv.value) if resource.plural == "events" and kv is not None else {}
         if event.get("reason") in REFUSED and _refusal(event) not in known and _is_visible(event, kinds, may):
@@ -130,9 +131,7 @@ def _add_damage(
             "simulated: `steer why` reports them afterwards"
         )
     short_of_room = {one.namespace for one in (*result.pending, *result.refused)}
-    short_of_room |= {
-        one.namespace for one in (*result.made, *result.changed) if one.kind in ("ResourceQuota", "CronJob")
-    }
+    short_of_room |= {one.namespace for one in changed if one.kind in ("ResourceQuota", "CronJob")}
     for namespace in sorted(namespaces):
         result.endangered.extend(visible(damage.new_harm(old, new, namespace, may_read)))
         uncertain = damage.uncertainties(old, new, namespace, short_of_room=namespace in short_of_room)
