@@ -102,6 +102,7 @@ class MemberConfig:
     store_key: Path | None = None
     history_age_s: float = 3600.0
     history_bytes: int = 64 << 20
+    log_bytes: int = 64 << 20  # of the Raft log between two snapshots
     image_storage: int = 20 << 30  # bytes that the cluster's own image registry may take in the data folder
     snapshot_interval_s: float = 6 * 3600.0  # 0: no scheduled snapshots
     snapshot_retention: int = 8

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ctypes
 import faulthandler
 import gc
 import logging
+import os
 import signal
 import sys
 from pathlib import Path
@@ -28,29 +28,27 @@ from control.config import (
     parse_seconds,
 )
 from control.ingress.acme import settings as acme_settings
-from control.member import offline
+from control.member import offline, sizing
 from control.member.clock import SteadyClock
 from control.member.pki import pki
 from control.profile import DEFAULT, PROFILES
 from control.store.encryption import DEFAULT_RESOURCES
-from steersman._shared import logs
+from steersman._shared import logs, memory
 from steersman._shared.limits import allow_all_open_files
 from steersman.clock import SystemClock, SystemEntropy
 from steersman.version import KUBERNETES_VERSION, VERSION
 
 log = logging.getLogger("control.main")
 
-# glibc's malloc: few arenas, or a member with many objects keeps a fifth more memory; and the memory that a long list
-# took is kept for the next one, because memory that comes fresh from the kernel costs more than all that is done with
-# it.
-M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8
 # How many new containers trigger a run of the cycle collector. With Python's 700 it took a tenth of a batch's time:
 # nearly nothing here lives in cycles. A run over this many takes under a ms.
 GC_THRESHOLD = (10_000, 20, 10)
 # How long the event loop waits, after each system call, for a thread that computes (a snapshot, a long table). Python's
 # 5 ms add up to an election.
 SWITCH_S = 0.001
-MALLOC = ((M_ARENA_MAX, 2), (M_TRIM_THRESHOLD, 64 << 20), (M_MMAP_THRESHOLD, 32 << 20))
+# While the member is busy, malloc keeps the memory of a long list for the next list. Fresh pages from the kernel would
+# cost more than all the work that is done with them.
+MALLOC = ((memory.M_ARENA_MAX, memory.ARENAS), (memory.M_TRIM_THRESHOLD, 64 << 20), (memory.M_MMAP_THRESHOLD, 32 << 20))
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120})
@@ -66,6 +64,12 @@ def main() -> None:
       steer-control run --name control-1 --data-dir data --pki-dir pki --raft-listen 10.0.0.11:7444
     """
     faulthandler.enable()  # gRPC and others are C: should they crash, the log says what Python was doing
+
+
+def _history_size(context: click.Context, _option: click.Parameter, size: str) -> str:
+    if context.get_parameter_source("history_size") is click.core.ParameterSource.DEFAULT:
+        return str(sizing.buffer_bytes(sizing.available_memory()))
+    return size
 
 
 @main.command()
@@ -232,7 +236,14 @@ def main() -> None:
 @click.option("--store-cert", type=click.Path(path_type=Path), help="Client certificate file for etcd.")
 @click.option("--store-key", type=click.Path(path_type=Path), help="Private key file for --store-cert.")
 @click.option("--history-age", default="1h", show_default=True, help="How long to retain the history of changes.")
-@click.option("--history-size", default="64Mi", show_default=True, help="Maximum memory for the history of changes.")
+@click.option(
+    "--history-size",
+    default="64Mi",
+    show_default=True,
+    callback=_history_size,
+    help="Maximum memory for the history of changes. Without this flag, a host with less than 4Gi uses 1/64 of "
+    "its memory, and at least 8Mi.",
+)
 @click.option(
     "--image-storage",
     default="20Gi",
@@ -367,6 +378,7 @@ def member_config(initial_cluster: str, join: str, node_lease: str, history_age:
         node_lease_s=parse_seconds("--node-lease", node_lease),
         history_age_s=parse_seconds("--history-age", history_age),
         history_bytes=parse_bytes("--history-size", flags.pop("history_size")),
+        log_bytes=sizing.buffer_bytes(sizing.available_memory()),
         image_storage=parse_bytes("--image-storage", flags.pop("image_storage")),
         snapshot_interval_s=parse_seconds("--snapshot-interval", flags.pop("snapshot_interval")),
         autoscaler_sync_s=parse_seconds("--autoscaler-sync-period", flags.pop("autoscaler_sync_period")),
@@ -427,10 +439,9 @@ def _serve(config: MemberConfig) -> int:
     allow_all_open_files()
     sys.setswitchinterval(SWITCH_S)
     gc.disable()  # nothing that starting makes is garbage; `_run` turns it on
-    libc = ctypes.CDLL(None)
-    if hasattr(libc, "mallopt"):
-        for option, value in MALLOC:
-            libc.mallopt(option, value)
+    for option, value in MALLOC:
+        memory.configure_malloc(option, value)
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # NumPy would start a thread for each core, and we use none
     WATCHDOG.start(config.data_dir)
     try:
         with asyncio.Runner(loop_factory=EventLoop) as runner:
@@ -487,7 +498,9 @@ async def _run(config: MemberConfig) -> int:
     gc.enable()
     gc.collect()
     gc.freeze()
+    trimming = asyncio.create_task(memory.trim_after_bursts())
     await stop.wait()
+    trimming.cancel()
     log.info("stopping")
     await member.stop()
     return 0

@@ -313,7 +313,7 @@ def services(topology: Topology, host: Host) -> dict[str, int]:
         except OSError:
             continue
         for name, marks in SERVICE_MARKS.items():
-            if any(part.endswith(marks) for part in program[:3]):
+            if any(part.endswith(marks) for part in program[:4]):
                 found[name] = pid
     return found
 

@@ -40,7 +40,7 @@ from node.runtime.images.sources import PullSettings
 from node.runtime.runtime import ContainerdRuntime
 from node.runtime.stdio import standby
 from node.volumes.csi import manager as csi
-from steersman._shared import logs
+from steersman._shared import logs, memory
 from steersman.clock import SystemClock, SystemEntropy
 
 log = logging.getLogger("node")
@@ -241,6 +241,7 @@ def run(
     )
     # Containers run as any user and read what is made here for them. Private files are given an explicit mode.
     os.umask(0o022)
+    memory.configure_malloc(memory.M_ARENA_MAX, memory.ARENAS)
     try:
         data_dir.mkdir(parents=True, exist_ok=True, mode=0o711)
         try:
@@ -349,6 +350,7 @@ async def _run(
     )
     monitor = HostMonitor(data_dir, lambda: parts.data_plane.network.facts, parts.events, clock)
     checks = asyncio.ensure_future(keep_running("host checks", monitor.run))
+    trimming = asyncio.ensure_future(memory.trim_after_bursts())
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, work.cancel)
     try:
@@ -357,6 +359,7 @@ async def _run(
     finally:
         renewal.cancel()
         checks.cancel()
+        trimming.cancel()
         await server.stop()
 
 

@@ -58,4 +58,6 @@ def _raft_config(config: MemberConfig, pki: PkiFolder) -> RaftConfig:
         members=members,
         cluster_id=config.cluster_id,
         tls=TlsFiles(pki.ca_certificate, pki.certificate, pki.key),
+        snapshot_bytes=config.log_bytes,
+        trailing_bytes=config.log_bytes // 8,
     )

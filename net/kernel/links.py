@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import errno
 import ipaddress
-import logging
 import os
 import socket
 from collections.abc import Callable, Iterable, Mapping
@@ -20,11 +19,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from pyroute2 import IPRoute
-from pyroute2.netlink.exceptions import NetlinkError
-
 from net.kernel import wireguard
 from net.kernel.netns import NamespaceThread
+from net.kernel.pyroute import IPRoute, NetlinkError
 from net.plan import (
     BRIDGE,
     OWN_LINKS,
@@ -50,8 +47,6 @@ from net.plan import (
     mac_of,
     pod_link,
 )
-
-logging.getLogger("pyroute2").setLevel(logging.INFO)  # its debug lines hold every message whole
 
 IFF_UP = 0x1
 NUD_PERMANENT = 0x80

@@ -7,10 +7,7 @@ import errno
 from contextlib import closing
 from typing import Any, Final
 
-from pyroute2.netlink.exceptions import NetlinkError
-from pyroute2.netlink.generic import GenericNetlinkSocket
-from pyroute2.netlink.generic.wireguard import WireGuard
-
+from net.kernel.pyroute import GenericNetlinkSocket, NetlinkError, WireGuard
 from net.plan import WIREGUARD_LINKS, WIREGUARD_PORTS, WireGuardKey, WireGuardPeer
 
 HOW_TO_GET: Final = "install the kernel module wireguard, or boot your distribution's standard kernel"

@@ -15,7 +15,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-import aiohttp
 import msgspec
 from msgspec.structs import replace
 
@@ -101,7 +100,7 @@ class EnvoyManager:
         """Envoy's own page for Prometheus, without unused series."""
         try:
             return await self.process.ask("/stats/prometheus?usedonly") if self.process.pid else b""
-        except (OSError, aiohttp.ClientError):
+        except OSError:
             return b""
 
     async def run(self) -> None:
@@ -190,7 +189,7 @@ class EnvoyManager:
                 if wanted <= self.open_ports:
                     self._set_open_ports(wanted)
                     break
-                with suppress(OSError, aiohttp.ClientError):
+                with suppress(OSError):
                     listeners = {
                         line.partition("::")[0] for line in (await self.process.ask("/listeners")).decode().split()
                     }

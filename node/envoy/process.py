@@ -19,8 +19,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-import aiohttp
-
 import steersman_servers
 from node.envoy import sandbox
 from steersman._shared.files import write_atomically
@@ -171,19 +169,24 @@ class EnvoyProcess:
                 await asyncio.sleep(RETRY_S)
 
     async def ask(self, path: str, *, method: str = "GET") -> bytes:
-        """A page of Envoy's admin interface. Raises OSError, aiohttp.ClientError."""
+        """A page of Envoy's admin interface. Raises OSError."""
+        import aiohttp  # noqa: PLC0415 - 6 MB that only nodes with Envoy need
+
         connector = aiohttp.UnixConnector(path=str(self.folder / "admin.sock"))
-        async with (
-            aiohttp.ClientSession(connector=connector) as session,
-            session.request(method, f"http://envoy{path}") as answer,
-        ):
-            answer.raise_for_status()
-            return await answer.read()
+        try:
+            async with (
+                aiohttp.ClientSession(connector=connector) as session,
+                session.request(method, f"http://envoy{path}") as answer,
+            ):
+                answer.raise_for_status()
+                return await answer.read()
+        except aiohttp.ClientError as error:
+            raise OSError(f"Envoy's admin interface: {error}") from error
 
     async def rotate_log(self) -> None:
         """Rotate the access log when it is full."""
         current = self.folder / "access.log"
-        with suppress(OSError, aiohttp.ClientError):
+        with suppress(OSError):
             if current.stat().st_size > MAX_ACCESS_LOG_BYTES:
                 current.replace(self.folder / "access.log.1")
                 self._create_access_log()

@@ -1,9 +1,9 @@
 """Drains containers' output while no agent runs. Otherwise a container would block once its pipe is full.
 
-Each agent starts such a process beside itself. It waits for the agent's end, which closes its standard input, and costs
-a few megabytes meanwhile. Most agents are back within `PAUSE_S`, and it just ends. Otherwise it takes the lock that an
-agent holds as long as it lives, writes its process id into it, and does what the agent's `LogWriter` did. The next
-agent stops it before it reads itself.
+Each agent starts such a process beside itself. It begins as a shell, which needs almost no memory, and waits for the
+agent's exit to close its standard input. Then it runs `main`. Most agents are back within `PAUSE_S`, and it just ends.
+Otherwise it takes the lock that an agent holds as long as it lives, writes its process id into it, and does what the
+agent's `LogWriter` did. The next agent stops it before it reads itself.
 """
 
 from __future__ import annotations
@@ -36,8 +36,9 @@ LOG: Final = "log"  # beside a container's pipes: a link to its log file
 def start(data_dir: Path) -> None:
     """Start a standby process for as long as this one lives. The agent runs even without one."""
     waiting, _living = os.pipe()  # the second end stays open as long as this process, and nobody else has it
+    reader = steersman_servers.command("steer-standby", str(data_dir.absolute()))
     # `setsid --fork`: it is not our child, so we need not reap it.
-    argv = ["setsid", "--fork", *steersman_servers.command("steer-standby", str(data_dir.absolute()))]
+    argv = ["setsid", "--fork", "sh", "-c", 'read -r _; exec "$@"', "steer-standby", *reader]
     try:
         subprocess.run(argv, stdin=waiting, cwd="/", check=True)
     except (OSError, subprocess.SubprocessError) as error:
@@ -73,9 +74,8 @@ def _sign(held: int, holder: int) -> None:
 
 
 def main() -> None:
-    """Wait for the end of the agent, and read until the next one comes."""
+    """Read from shortly after an agent's exit until the next agent starts."""
     data_dir = Path(sys.argv[1])
-    os.read(0, 1)
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     signal.sigtimedwait([signal.SIGTERM], PAUSE_S)
     with suppress(BlockingIOError, FileNotFoundError):  # there is an agent, or the node has left the cluster

@@ -1,0 +1,38 @@
+"""Sizes a member's history and Raft log by the memory of its host.
+
+Both are held in memory, and both fill up to their limits in any cluster with steady writes. The limits that suit a
+server would take a quarter of a host with 512 MB.
+"""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from pathlib import Path, PurePosixPath
+from typing import Final
+
+MIB: Final = 1 << 20
+HOST_SHARE: Final = 64  # the history and the log may each use this fraction of the memory
+MIN_BYTES: Final = 8 * MIB  # on a host with 512 MiB; the history then covers the whole life of a few hundred pods
+MAX_BYTES: Final = 64 * MIB  # from 4 GiB on
+
+
+def buffer_bytes(memory: int) -> int:
+    """The limit for the history, and for the log between two snapshots, on a host with this much memory."""
+    return max(MIN_BYTES, min(MAX_BYTES, memory // HOST_SHARE))
+
+
+def available_memory(root: Path = Path("/")) -> int:
+    """The host's memory in bytes, or the lowest limit of this process's cgroup and its parents if that is less."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    with suppress(OSError):
+        for line in (root / "proc/self/cgroup").read_text().splitlines():
+            _, controllers, path = line.split(":", 2)
+            if controllers not in ("", "memory"):
+                continue
+            name = "memory.limit_in_bytes" if controllers else "memory.max"  # cgroup v1 names the controller
+            cgroup = PurePosixPath(path.lstrip("/"))
+            for directory in (cgroup, *cgroup.parents):
+                with suppress(OSError, ValueError):  # no limit: the file is missing, or says "max"
+                    limits.append(int((root / "sys/fs/cgroup" / controllers / directory / name).read_text()))
+    return min(limits)

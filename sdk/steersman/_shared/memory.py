@@ -1,0 +1,51 @@
+"""Keeps the memory of members and agents close to what they use.
+
+glibc's malloc returns memory to the kernel only from the top of its heap. After a burst, such as a large list or a
+rollout, a few surviving objects therefore pin everything below them. `malloc_trim` also returns the free pages in
+between. With another C library, this module does nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+M_TRIM_THRESHOLD, M_MMAP_THRESHOLD, M_ARENA_MAX = -1, -3, -8  # options of mallopt(3)
+# By default each thread gets its own arena, and keeps its own free memory: a fifth more in a member with many objects.
+ARENAS: Final = 2
+CHECK_PERIOD_S: Final = 5.0
+BUSY_SHARE: Final = 0.25  # of a core. A busy process keeps its free memory, because fresh pages cost CPU time.
+WORK_BETWEEN_TRIMS_S: Final = 0.5  # of CPU time; a trim walks all free memory, so an idle process rarely repeats it
+
+
+def configure_malloc(option: int, value: int) -> None:
+    """Set an option of mallopt(3). Call this before any thread starts."""
+    libc = ctypes.CDLL(None)
+    if hasattr(libc, "mallopt"):
+        libc.mallopt(option, value)
+
+
+def trim() -> None:
+    """Return the free pages of malloc's heaps to the kernel."""
+    libc = ctypes.CDLL(None)
+    if hasattr(libc, "malloc_trim"):
+        libc.malloc_trim(0)
+
+
+async def trim_after_bursts(
+    cpu_time: Callable[[], float] = time.process_time,
+    sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+    trim: Callable[[], None] = trim,
+) -> None:
+    """Trim whenever this process has worked and is quiet again, until cancelled."""
+    trimmed_at = 0.0
+    while True:
+        before = cpu_time()
+        await sleep(CHECK_PERIOD_S)
+        now = cpu_time()
+        if now - before < BUSY_SHARE * CHECK_PERIOD_S and now - trimmed_at >= WORK_BETWEEN_TRIMS_S:
+            await asyncio.to_thread(trim)
+            trimmed_at = now
