@@ -3,7 +3,6 @@
 - name: Prepare the hosts
   hosts: nodes
   become: true
-  environment: { SYSTEMD_BUS_TIMEOUT: "120" }
   gather_facts: false
   roles: [common]
 

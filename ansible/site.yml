@@ -3,7 +3,6 @@
 - name: Prepare every host
   hosts: control:nodes:monitoring:storage
   become: true
-  environment: { SYSTEMD_BUS_TIMEOUT: "120" } # s; an emulated or very busy host answers systemctl late
   gather_facts: false
   any_errors_fatal: true
   roles: [common]
@@ -11,7 +10,7 @@
 - name: Set up the control plane
   hosts: control
   become: true
-  environment: { SYSTEMD_BUS_TIMEOUT: "120" }
+  environment: { SYSTEMD_BUS_TIMEOUT: "120" } # s; an emulated or very busy host answers systemctl late
   gather_facts: false
   any_errors_fatal: true
   roles: [control]

@@ -139,6 +139,7 @@ def read(required: Requirements) -> dict[str, Any]:
         "other_owner": other_owner(required.address, links or []),
         "pythons": pythons(),
         "releases": sorted(path.parent.name for path in releases.glob("*/VERSION")),
+        "time": time.time(),
         "taken_ports": [] if has_member else listening(required.ports),
         "uses_dnf": Path("/etc/redhat-release").exists(),
     }

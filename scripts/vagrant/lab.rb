@@ -49,12 +49,18 @@ module Steersman
 
     def inventory(user)
       hosts = machines.transform_values { |address| { "ansible_host" => address, "steersman_address" => address } }
-      groups = { "control" => controls.keys, "nodes" => nodes.keys, "monitoring" => self["monitoring"] ? [MONITORING_HOST] : [] }
+      groups = {
+        "control" => controls.keys,
+        "nodes" => nodes.keys,
+        "monitoring" => self["monitoring"] ? [MONITORING_HOST] : [],
+        "storage" => [], # Ansible warns about a group that does not exist
+      }
       variables = {
         "ansible_user" => user,
         "ansible_ssh_private_key_file" => "~/.ssh/steersman",
         "ansible_ssh_timeout" => 300, # seconds; an emulated builder is slow to answer itself while it runs Ansible
-        "ansible_ssh_common_args" => "-o UserKnownHostsFile=/dev/null -o LogLevel=ERROR", # a recreated machine has a new key
+        # A recreated machine has a new key. The default key exchange is very slow on an emulated processor.
+        "ansible_ssh_common_args" => "-o UserKnownHostsFile=/dev/null -o LogLevel=ERROR -o KexAlgorithms=curve25519-sha256",
         "steersman_cluster" => self["cluster"],
         "steersman_registry_mirrors" => @mirrors,
       }

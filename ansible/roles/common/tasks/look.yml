@@ -13,6 +13,10 @@
     common_problems: >-
       {{ (lookup('ansible.builtin.template', 'inventory-problems.j2') | default('', true)).splitlines() | select | list }}
 
+- name: Note the time
+  ansible.builtin.set_fact:
+    common_asked_at: "{{ now().timestamp() }}"
+
 - name: Run the installer's checks on the host
   ansible.builtin.raw: >-
     /usr/bin/python3 -I -S -c {{ lookup('ansible.builtin.file', role_path ~ '/../../../installer/hostfacts.py') | quote }}
@@ -21,7 +25,6 @@
     required:
       address: "{{ steersman_address }}"
       cluster: "{{ steersman_identity }}"
-      now: "{{ now().timestamp() }}"
       ports: >-
         {{ [steersman_rest_port | int, steersman_grpc_port | int, steersman_raft_port | int, steersman_grpc_port | int + 2]
         if inventory_hostname in groups['control'] else [] }}
@@ -31,7 +34,6 @@
       home: "{{ steersman_home }}"
       kernel_min: "{{ common_kernel_min }}"
       disk_min_mib: "{{ common_disk_min_mib }}"
-      clock_limit_s: "{{ common_clock_limit_s }}"
   register: common_looked
   changed_when: false
   check_mode: false
@@ -39,12 +41,22 @@
 - name: Save the facts
   ansible.builtin.set_fact:
     common_look: "{{ common_looked.stdout | from_json }}"
+    common_answered_at: "{{ now().timestamp() }}"
 
 - name: Check the host
   ansible.builtin.assert:
-    that: common_look.problems | length == 0
+    that: problems | length == 0
     fail_msg: >-
-      {{ inventory_hostname }}: {{ common_look.problems | join('; ') }}
+      {{ inventory_hostname }}: {{ problems | join('; ') }}
       {%- if common_look.cluster not in ('', steersman_identity) %}. If it is the same cluster, copy its
       {{ steersman_secrets }} to this machine{% endif %}
     quiet: true
+  vars:
+    # The host read its clock at some moment between the question and the answer. Logging in can take a minute.
+    ahead_s: "{{ (common_look.time - common_answered_at | float) | int }}"
+    behind_s: "{{ (common_asked_at | float - common_look.time) | int }}"
+    off_s: "{{ [ahead_s | int, behind_s | int, 0] | max }}"
+    clock_problem: >-
+      its clock is {{ off_s }} s {{ 'ahead' if ahead_s | int > 0 else 'behind' }}: set it (chronyc makestep, or
+      timedatectl set-time), or certificates will be rejected
+    problems: "{{ common_look.problems + ([clock_problem] if off_s | int > common_clock_limit_s | int else []) }}"

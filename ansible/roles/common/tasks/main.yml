@@ -11,6 +11,7 @@
 
 - name: Install packages
   ansible.builtin.import_tasks: packages.yml
+  environment: { SYSTEMD_BUS_TIMEOUT: "120" }
   vars:
     packages_missing: "{{ common_look.missing + ([] if common_look.pythons else [common_python]) }}"
 
@@ -18,6 +19,7 @@
   ansible.builtin.import_tasks: release.yml
 
 - name: Install the container runtime, configure the kernel and the clock, and record the host's cluster
+  environment: { SYSTEMD_BUS_TIMEOUT: "120" } # not on the play, because `raw` warns about an environment
   steersman_step:
     step: prepare
     host: "{{ steersman_host }}"
