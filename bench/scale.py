@@ -17,6 +17,8 @@ from typing import Final, NamedTuple
 
 from bench.crowd import IMAGE, POD_RANGE, Crowd, bystander, called_lost, crowd_of, scaled
 from bench.harness import CLOCK, Figure, at_most, cpu_s, raised, rss_mb
+from control.controllers.nodes.nodelifecycle import LEASE_S
+from control.sessions.lease import lease_for
 from lab import hosts
 from lab.topology import Topology
 from steersman.client import AsyncClient
@@ -36,9 +38,9 @@ class Size(NamedTuple):
     pods: int
 
     @property
-    def lease_s(self) -> int:
-        """What docs/reference/performance.md advises."""
-        return 8 if self.nodes < 1_000 else 40 if self.nodes < 5_000 else 120
+    def lease_s(self) -> float:
+        """The lease that the leader chooses."""
+        return lease_for(self.nodes + 1, LEASE_S)
 
 
 async def _create(client: AsyncClient, name: str) -> float:
@@ -161,6 +163,6 @@ def run() -> list[Figure]:
     smaller: dict[str, float] = {}
     for text in os.environ.get("STEERSMAN_SCALE", SIZES).split(","):
         size = Size(*map(int, text.split("x")))
-        with raised(size.members, 1, control_flags=(POD_RANGE, f"--node-lease={size.lease_s}s")) as topology:
+        with raised(size.members, 1, control_flags=(POD_RANGE,)) as topology:
             figures += asyncio.run(_measure(topology, size, smaller))
     return figures

@@ -199,7 +199,8 @@ def _history_size(context: click.Context, _option: click.Parameter, size: str) -
     "--node-lease",
     default="8s",
     show_default=True,
-    help="Time without a heartbeat after which a node is considered unreachable.",
+    help="Time without a heartbeat after which a node is considered unreachable. From 400 nodes on, the leader "
+    "lengthens it as needed.",
 )
 @click.option(
     "--default-unreachable-toleration",

@@ -399,6 +399,7 @@ class Member:
         await bootstrap.ensure(
             self.client, config.service_cidr, config.dns_ip, balance_on_nodes=not config.load_balancer_addresses
         )
+        await self.sessions.lease.load()
         self._prepared_term = self.leadership.term
         parts: dict[str, Part] = {
             "join tokens": self._keep_tokens,
@@ -455,10 +456,10 @@ class Member:
         root_ca = self.context.root_ca
         pool = parse_pool(self.config.load_balancer_addresses)
         options = (
-            announcer.Options(self.heartbeats, pool, self.config.node_lease_s),
+            announcer.Options(self.heartbeats, pool, lambda: self.sessions.lease.assumed_s),
             certificates.Options(self._sign_certificate),
             loadbalancer.Options(pool),
-            nodelifecycle.Options(self.heartbeats, self.config.node_lease_s),
+            nodelifecycle.Options(self.heartbeats, lambda: self.sessions.lease.assumed_s),
             podautoscaler.Options(
                 self.metrics_cache, self._prometheus, self._ask_adapter, self.config.autoscaler_sync_s
             ),

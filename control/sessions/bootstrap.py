@@ -20,6 +20,7 @@ from control.ca.users import UserRecord, UserRecords
 from control.identity import MEMBER_PREFIX, NODE_PREFIX, holder_of
 from control.rpc import unary
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.lease import NodeLease
 from control.store.interface import NoLeaderError, StoreError
 from steersman.client import AsyncClient
 from steersman.clock import Clock, rfc3339
@@ -50,7 +51,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         heartbeats: Heartbeats,
         members: Callable[[], Sequence[str]],
         clock: Clock,
-        lease_s: float,
+        lease: NodeLease,
         serving: Callable[[], object],
     ) -> None:
         self._authority = authority
@@ -61,7 +62,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         self._heartbeats = heartbeats
         self._members = members
         self._clock = clock
-        self._lease_s = lease_s
+        self._lease = lease
         self._serving = serving  # raises ApiError while this member serves no sessions
         self.pki: PkiFolder | None = None  # this member's, with the keys and settings for joining hosts
 
@@ -99,7 +100,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
 
     def _is_connected(self, node: str) -> bool:
         last_heartbeat = self._heartbeats.last(node)
-        return last_heartbeat is not None and self._clock.monotonic() - last_heartbeat < self._lease_s
+        return last_heartbeat is not None and self._clock.monotonic() - last_heartbeat < self._lease.assumed_s
 
     async def PrepareJoin(self, request: node_pb2.PrepareJoinRequest, context: Any) -> node_pb2.PrepareJoinResponse:  # noqa: N802
         """Check that a host may join, and give it the cluster's settings. A new member also gets the shared keys."""

@@ -32,6 +32,7 @@ from control.sessions.bootstrap import Bootstrap
 from control.sessions.documents import PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.lease import ADAPT_PERIOD_S, NodeLease
 from control.sessions.reports import StatusWriter
 from control.sessions.sessions import Sessions, TakeSamples, hello_of
 from control.sessions.settings import SessionSettings
@@ -91,6 +92,7 @@ class _Term:
         client: AsyncClient,
         store: Store,
         heartbeats: Heartbeats,
+        lease: NodeLease,
         settings: SessionSettings,
         entropy: Entropy,
         members: Callable[[], Sequence[str]],
@@ -98,7 +100,7 @@ class _Term:
     ) -> None:
         self.feeds = Feeds(client, store)
         self.writer = StatusWriter(client, self.feeds)
-        self.sessions = Sessions(client, self.feeds, self.writer, heartbeats, settings, members, take_samples)
+        self.sessions = Sessions(client, self.feeds, self.writer, heartbeats, lease, settings, members, take_samples)
         self.bridges = Bridges(self.feeds, self.sessions, entropy)
 
 
@@ -133,6 +135,7 @@ class SessionService:
     ) -> None:
         self.settings = settings or SessionSettings()
         self.heartbeats = heartbeats
+        self.lease = NodeLease(store, self.settings.lease_s)
         self.clock = clock
         self._client = client
         self._store = store
@@ -153,7 +156,7 @@ class SessionService:
             heartbeats,
             cluster.member_addresses,
             clock,
-            self.settings.lease_s,
+            self.lease,
             self.term,
         )
 
@@ -182,6 +185,7 @@ class SessionService:
             self._client,
             self._store,
             self.heartbeats,
+            self.lease,
             self.settings,
             self._entropy,
             members,
@@ -192,6 +196,7 @@ class SessionService:
                 group.create_task(self.heartbeats.watch())
                 group.create_task(term.feeds.run())
                 await term.feeds.synced()
+                await term.sessions.adapt_lease()
                 group.create_task(term.writer.run())
                 group.create_task(term.writer.drivers.run())
                 group.create_task(term.writer.local_volumes.run())
@@ -199,6 +204,9 @@ class SessionService:
                     group.create_task(publish(term.feeds))
                 self._term = term
                 log.info("serving node sessions: %d pods, %d nodes", len(term.feeds.pods), len(term.feeds.nodes))
+                while True:
+                    await asyncio.sleep(ADAPT_PERIOD_S)
+                    await term.sessions.adapt_lease()
         finally:
             self._term = None
             term.sessions.end_all(unavailable(NOT_LEADING))

@@ -22,6 +22,7 @@ from control.controllers.nodes.nodelifecycle import heartbeat_period
 from control.sessions.documents import NodeDocument
 from control.sessions.feed import Feed, Feeds
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.lease import NodeLease
 from control.sessions.reports import StatusWriter, node_status_request
 from control.sessions.settings import SessionSettings
 from steersman._shared.labels import NODE_RESTRICTION
@@ -90,12 +91,18 @@ class Session:
 
     Attributes:
         since: the revision at which the Node object said what the agent's Hello says.
+        lease_s: the longest lease that this session has granted.
+        takes_longer_lease: whether the lease can grow after the Welcome. Agents of version 0.2.0 ignore that.
+        confirmed: whether a heartbeat has shown that the agent received the Welcome.
     """
 
-    def __init__(self, node: str, feed: Feed, since: int) -> None:
+    def __init__(self, node: str, feed: Feed, since: int, lease_s: float, *, takes_longer_lease: bool) -> None:
         self.node = node
         self.feed = feed
         self.since = since
+        self.lease_s = lease_s
+        self.takes_longer_lease = takes_longer_lease
+        self.confirmed = False
         self.problem: ApiError | None = None  # why the leader ended it
         self._urgent: deque[node_pb2.GatewayMessage] = deque()
         self._ended = asyncio.Event()
@@ -141,6 +148,7 @@ class Sessions:
         feeds: Feeds,
         writer: StatusWriter,
         heartbeats: Heartbeats,
+        lease: NodeLease,
         settings: SessionSettings,
         members: Callable[[], Sequence[str]],
         take_samples: TakeSamples | None = None,
@@ -151,6 +159,7 @@ class Sessions:
         self._feeds = feeds
         self._writer = writer
         self._heartbeats = heartbeats
+        self._lease = lease
         self._settings = settings
         self._sessions: dict[str, Session] = {}
         self._over: ApiError | None = None  # why there are none any more
@@ -165,6 +174,15 @@ class Sessions:
 
     def get(self, node: str) -> Session | None:
         return self._sessions.get(node)
+
+    async def adapt_lease(self) -> None:
+        """Give the lease the length that the number of nodes needs."""
+        await self._lease.adapt(len(self._feeds.nodes), self._longest_lease)
+
+    def _longest_lease(self) -> float:
+        """The longest lease that an agent holds. A node without a confirmed session may hold any lease."""
+        sessions = [self._sessions.get(node.name) for node in self._feeds.nodes.list()]
+        return max((session.lease_s if session and session.confirmed else math.inf for session in sessions), default=0)
 
     def end_all(self, problem: ApiError) -> None:
         """The member no longer leads: every session ends, and none begins."""
@@ -183,10 +201,11 @@ class Sessions:
         if before is not None:
             before.end(ApiError("Conflict", f'node "{node}" opened a new session'))
         feed = self._feeds.open(node, takes_packed=hello.takes_packed_changes)
-        session = self._sessions[node] = Session(node, feed, since)
+        session = Session(node, feed, since, self._lease.granted_s, takes_longer_lease=hello.takes_longer_lease)
+        self._sessions[node] = session
         log.info("node %s opened a session (agent %s)", node, hello.agent_version)
         session.known_members = tuple(self._members())
-        session.send(node_pb2.GatewayMessage(welcome=self._welcome(pod_cidr, session.known_members)))
+        session.send(node_pb2.GatewayMessage(welcome=self._welcome(session, pod_cidr)))
         writing = asyncio.create_task(session.write(context))
         others = [asyncio.create_task(self._read(session, context)), asyncio.create_task(session.ended())]
         try:
@@ -216,7 +235,7 @@ class Sessions:
             now = asyncio.get_running_loop().time()
             self._booked_until = max(self._booked_until, now + self._queue / SESSIONS_PER_S) + 1 / SESSIONS_PER_S
             # asking counts as a heartbeat
-            self._booked_until = min(self._booked_until, now + self._settings.lease_s / 2)
+            self._booked_until = min(self._booked_until, now + self._lease.granted_s / 2)
             wait = math.ceil(self._booked_until - now)
             raise ApiError(
                 "ServiceUnavailable",
@@ -230,24 +249,24 @@ class Sessions:
         finally:
             self._queue -= 1
 
-    def _period(self) -> float:
-        return heartbeat_period(len(self._feeds.nodes), self._settings.lease_s, self._settings.heartbeat_s)
+    def _period(self, session: Session) -> float:
+        return heartbeat_period(len(self._feeds.nodes), session.lease_s, self._settings.heartbeat_s)
 
     def _spread(self) -> float:
         """Seconds over which agents spread themselves when all have lost their sessions."""
-        return min(len(self._feeds.nodes) / SESSIONS_PER_S, self._settings.lease_s / 2)
+        return min(len(self._feeds.nodes) / SESSIONS_PER_S, self._lease.granted_s / 2)
 
-    def _welcome(self, pod_cidr: str, members: Sequence[str]) -> node_pb2.Welcome:
+    def _welcome(self, session: Session, pod_cidr: str) -> node_pb2.Welcome:
         settings = self._settings
         return node_pb2.Welcome(
-            lease_seconds=settings.lease_s,
-            heartbeat_seconds=self._period(),
+            lease_seconds=session.lease_s,
+            heartbeat_seconds=self._period(session),
             pod_cidr=pod_cidr,
             cluster_cidr=settings.cluster_cidr,
             service_cidr=settings.service_cidr,
             dns_ip=settings.dns_ip,
             cluster_domain=settings.cluster_domain,
-            members=members,
+            members=session.known_members,
             fences_on_request=True,
             ca_pem=settings.ca_pem,
             confine_by_default=settings.confine_by_default,
@@ -272,9 +291,13 @@ class Sessions:
                         # A new Hello says what the node is, its Ready condition too.
                         session.end(ApiError("ServiceUnavailable", why, retry_after=1))
                         return
+                    session.confirmed = True
+                    if session.takes_longer_lease:
+                        session.lease_s = max(session.lease_s, self._lease.granted_s)
                     ack = node_pb2.HeartbeatAck(
+                        lease_seconds=session.lease_s,
                         sequence=message.heartbeat.sequence,
-                        heartbeat_seconds=self._period(),
+                        heartbeat_seconds=self._period(session),
                         reconnect_seconds=self._spread(),
                     )
                     members = tuple(self._members())
@@ -297,7 +320,7 @@ class Sessions:
         its Hello. Its agent then has nothing new to report, and would never correct that.
         """
         silence = self._heartbeats.beat(session.node)
-        if silence > self._settings.lease_s:
+        if silence > session.lease_s:
             return f'node "{session.node}" sent no heartbeat for {silence:.1f} s, which is longer than its lease'
         node = self._feeds.nodes.get("", session.node)
         if node is not None and node.lost and node.metadata.revision > session.since:

@@ -11,7 +11,7 @@ class SessionSettings:
 
     Attributes:
     lease_s: a node counts as lost this long after the last heartbeat that was acknowledged; the agent stops pods that
-        are fenced by it.
+        are fenced by it. This is the minimum: see `lease`.
     heartbeat_s: how often agents send one; a lease of fewer than four of them would expire through ordinary delays.
     ca_pem: the trusted CAs. An agent that has others renews its certificates.
     confine_by_default: pods that name no seccomp or AppArmor profile get the default one.

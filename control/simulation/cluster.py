@@ -186,7 +186,7 @@ class SimulatedCluster:
 
 
 def _options(settings: Settings, nodes: SimulatedNodes, autoscaler: podautoscaler.Options) -> Iterable[object]:
-    yield nodelifecycle.Options(nodes, settings.node_lease_s)
+    yield nodelifecycle.Options(nodes, lambda: settings.node_lease_s)
     yield autoscaler
     if settings.root_ca:
         yield serviceaccounts.Options(settings.root_ca)

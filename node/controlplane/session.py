@@ -206,7 +206,7 @@ class ControlPlane:
         call = node_pb2_grpc.NodeGatewayStub(channel).Session()
         outbox = self._outbox = Outbox()
         hello = handler.hello()
-        hello.takes_packed_changes = True
+        hello.takes_packed_changes = hello.takes_longer_lease = True
         outbox.put(node_pb2.AgentMessage(hello=hello))
         tasks: list[asyncio.Task[Any]] = []
         welcomed = False
@@ -292,6 +292,7 @@ class ControlPlane:
                     self.learn(message.heartbeat_ack.members)
                     self._period_s = message.heartbeat_ack.heartbeat_seconds or self._period_s
                     self._spread_s = message.heartbeat_ack.reconnect_seconds or self._spread_s
+                    self.lease.lease_s = message.heartbeat_ack.lease_seconds or self.lease.lease_s
                     sent = self.lease.confirm(message.heartbeat_ack.sequence)
                     if sent is not None:
                         self._metrics.heartbeat.observe(self._clock.monotonic() - sent)

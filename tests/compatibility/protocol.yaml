@@ -282,12 +282,14 @@ steersman.v1.GrownClaim.namespace: 1 string
 steersman.v1.GrownClaim.uid: 3 string
 steersman.v1.Heartbeat.sequence: 1 uint64
 steersman.v1.HeartbeatAck.heartbeat_seconds: 3 double
+steersman.v1.HeartbeatAck.lease_seconds: 10 double
 steersman.v1.HeartbeatAck.members: 2 repeated string
 steersman.v1.HeartbeatAck.reconnect_seconds: 4 double
 steersman.v1.HeartbeatAck.sequence: 1 uint64
 steersman.v1.Hello.agent_version: 3 string
 steersman.v1.Hello.node_json: 2 bytes
 steersman.v1.Hello.node_name: 1 string
+steersman.v1.Hello.takes_longer_lease: 10 bool
 steersman.v1.Hello.takes_packed_changes: 4 bool
 steersman.v1.HistoryEntry.before_forgotten: 7 bool
 steersman.v1.HistoryEntry.cause: 4 steersman.v1.Cause

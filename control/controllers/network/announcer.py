@@ -15,7 +15,7 @@ from __future__ import annotations
 import datetime as dt
 import hashlib
 import ipaddress
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -104,12 +104,12 @@ class Options:
     Attributes:
     heartbeats: when each node was last heard from.
     pool: addresses outside of it are announced by others.
-    lease: the nodes' lease duration, which bounds the time between their heartbeats.
+    lease: returns the nodes' lease duration, which bounds the time between their heartbeats.
     """
 
     heartbeats: Heartbeats
     pool: AddressPool
-    lease: float = LEASE_S
+    lease: Callable[[], float] = lambda: LEASE_S
 
 
 class Announcer(Controller[str, View]):
@@ -175,7 +175,7 @@ class Announcer(Controller[str, View]):
         serving = tuple(self._serving(one) for one in services if one.spec.external_traffic_policy == "Local")
         if any(service.key == API_SERVICE for service in services):
             serving += (self._control_hosts(nodes),)
-        silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease)
+        silent_s = SILENT_S * heartbeat_period(len(nodes), self._lease())
         return View(key, services, silences, serving, self._heartbeats.deaf, silent_s)
 
     def _control_hosts(self, nodes: Iterable[Node]) -> frozenset[str]:

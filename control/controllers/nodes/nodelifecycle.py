@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import datetime as dt
 import math
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
@@ -326,12 +327,11 @@ class Options:
 
     Attributes:
     heartbeats: when each node was last heard from.
-    lease: seconds after its last acknowledged heartbeat that an agent may run pods; the leader gives agents the same
-    value.
+    lease: returns the longest lease that any agent may hold, in seconds. It changes with the size of the cluster.
     """
 
     heartbeats: Heartbeats
-    lease: float = LEASE_S
+    lease: Callable[[], float] = lambda: LEASE_S
 
 
 class NodeLifecycle(Controller[str, View]):
@@ -383,7 +383,7 @@ class NodeLifecycle(Controller[str, View]):
                 self._missing.pop(key, None)
                 return None
             since = self._missing.setdefault(key, now)
-            return View(key, None, pods, 0.0, self._lease, now - since, failure)
+            return View(key, None, pods, 0.0, self._lease(), now - since, failure)
         self._missing.pop(key, None)
         last_heartbeat = self._heartbeats.last(key)
         expected = self._began + math.floor(len(self._nodes) * REUNION_S)
@@ -393,7 +393,7 @@ class NodeLifecycle(Controller[str, View]):
         if last_heartbeat is None:  # a node that someone wrote by hand has as long as any other to be heard from
             age = (self._clock.now() - parse_time(node.metadata.creation_timestamp)).total_seconds()
             silence = min(silence, max(age, 0.0))
-        view = View(key, node, pods, silence, self._lease, 0.0, failure)
+        view = View(key, node, pods, silence, self._lease(), 0.0, failure)
         ready = not view.silent and _ready_status(node) == "True"
         self._zones.note(node, ready=ready)
         if ready:

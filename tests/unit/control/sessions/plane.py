@@ -16,6 +16,7 @@ from control.api.local import LocalTransport
 from control.identity import member
 from control.sessions.feed import Feed, Feeds
 from control.sessions.heartbeats import Heartbeats
+from control.sessions.lease import NodeLease
 from control.sessions.reports import StatusWriter
 from control.sessions.sessions import Sessions
 from control.sessions.settings import SessionSettings
@@ -37,6 +38,7 @@ class Plane:
         self.client = AsyncClient(LocalTransport(Handlers(context), member("control-1")), actor="test")
         self.feeds = Feeds(self.client, self.store, self._yield)
         self.writer = StatusWriter(self.client, self.feeds, self._yield)
+        self.lease = NodeLease(self.store, SessionSettings().lease_s)
         self.tasks: list[asyncio.Task[Any]] = []
         self.members = ["a:7443"]
 
@@ -105,5 +107,11 @@ def observed(pod: Pod, status: dict[str, Any], **fields: Any) -> node_pb2.PodSta
 
 def sessions(plane: Plane) -> Sessions:
     return Sessions(
-        plane.client, plane.feeds, plane.writer, Heartbeats(plane.clock), SessionSettings(), lambda: plane.members
+        plane.client,
+        plane.feeds,
+        plane.writer,
+        Heartbeats(plane.clock),
+        plane.lease,
+        SessionSettings(),
+        lambda: plane.members,
     )

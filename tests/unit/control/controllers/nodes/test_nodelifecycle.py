@@ -205,7 +205,7 @@ async def test_a_node_written_by_hand_has_its_grace_from_its_creation() -> None:
     clock = ManualClock(dt.datetime(2026, 1, 1, 12, 0, tzinfo=dt.UTC))
     nodes, pods = MagicMock(), Mock()
     context = Mock(clock=clock, cache=lambda view, **_: nodes if view is Node else pods)
-    controller = NodeLifecycle(context, Options(Mock(last=lambda _: None, deaf=False), LEASE))
+    controller = NodeLifecycle(context, Options(Mock(last=lambda _: None, deaf=False), lambda: LEASE))
     clock.advance(200.0)
     nodes.get.return_value = Node.from_dict(
         {"metadata": {"name": "n1", "creationTimestamp": rfc3339(clock.now() - dt.timedelta(seconds=3))}}
@@ -239,6 +239,6 @@ async def test_a_new_leader_waits_the_longer_the_more_nodes_must_find_it(count: 
     clock, cache = ManualClock(), MagicMock(__len__=lambda _: count)
     cache.get.return_value = Node.from_dict({"metadata": {"name": "n1", "creationTimestamp": rfc3339(clock.now())}})
     context = Mock(clock=clock, cache=lambda _view, **_: cache)
-    controller = NodeLifecycle(context, Options(Mock(last=lambda _: None, deaf=False), LEASE))
+    controller = NodeLifecycle(context, Options(Mock(last=lambda _: None, deaf=False), lambda: LEASE))
     clock.advance(30.0)
     assert (await controller.observe("n1", None)).silent == silent
