@@ -33,6 +33,7 @@ AGENT_CONDITIONS = frozenset(
         "ContainersReady",
         "PodResizePending",
         "PodResizeInProgress",
+        "AllContainersRestarting",
         HEALTHY,
     }
 )

@@ -4,6 +4,7 @@ Reports that arrive within a few milliseconds form one batch. The next batch acc
 committed. Each status write is based on the cached object, and carries its UID and revision as preconditions. After a
 conflict, the write is rebuilt from the newer object. A report replaces a pod's whole status, except for the conditions
 that other components own. A report about a pod that was deleted or replaced is dropped.
+A deleted pod's final status is committed before the pod is removed, so watchers see its exit codes.
 
 These writes have the control plane's permissions, so this module limits what an agent can change. An agent may write
 the status of its pods and its Node, its CSI drivers, the capacity of the claims that its pods use, and Events. Anything
@@ -20,14 +21,16 @@ from typing import Any
 
 import msgspec
 
-from control.sessions.documents import AGENT_CONDITIONS, NodeDocument, PodDocument
+from control.sessions.documents import NodeDocument, PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.localvolumes import LocalVolumeReports
+from control.sessions.podstatus import final_status, merged_status
 from control.sessions.storage import NodeDrivers, expanded_claim
 from control.timeslice import TimeSlice
 from steersman._shared import podencryption
 from steersman._shared.nodebalancer import PORTS_IN_USE
 from steersman.client import AsyncClient, WriteResult
+from steersman.clock import Clock, rfc3339
 from steersman.errors import ApiError, conflict, forbidden, not_found
 from steersman.types import Event, Pod
 from steersman.v1 import node_pb2
@@ -73,7 +76,7 @@ class _Intent:
 
     build: Callable[[], Write | None]
     report: _PendingReport
-    then: _Intent | None = None  # the write to make after this one succeeds
+    then: _Intent | None = None  # the write to make next, even if this one is refused
     attempts: int = 0
 
 
@@ -90,13 +93,15 @@ class StatusWriter:
     """Writes status reports. `submit` never blocks, and a report is acknowledged when all its writes have finished."""
 
     def __init__(
-        self, client: AsyncClient, feeds: Feeds, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
+        self, client: AsyncClient, feeds: Feeds, clock: Clock, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
     ) -> None:
         self._client = client
         self._feeds = feeds
+        self._clock = clock
         self._sleep = sleep
         self._waiting: list[_Intent] = []
         self._written: set[str] = set()  # UIDs of the pods whose status is in the current batch
+        self._has_follow_ups = False  # the next batch continues a report, so it does not wait for more reports
         self._ready = asyncio.Event()
         self.drivers = NodeDrivers(client, feeds, sleep)
         self.local_volumes = LocalVolumeReports(client, feeds)
@@ -127,7 +132,8 @@ class StatusWriter:
         """Write batches until cancelled."""
         while True:
             await self._ready.wait()
-            await self._sleep(WINDOW_S)
+            await self._sleep(0 if self._has_follow_ups else WINDOW_S)
+            self._has_follow_ups = False
             batch, self._waiting = self._waiting[:MAX_WRITES], self._waiting[MAX_WRITES:]
             if not self._waiting:
                 self._ready.clear()
@@ -197,12 +203,16 @@ class StatusWriter:
     def _finish(self, intent: _Intent, *, error: ApiError | None = None, revision: int = 0) -> None:
         report = intent.report
         report.revision = max(report.revision, revision)
-        if error is not None and not (error.reason == "NotFound" and intent.then is None):
-            report.errors.append(error.to_proto())
-        if error is None and intent.then is not None:
+        if intent.then is not None:
+            # A refused status, for example because the store is full, must not keep a pod from being deleted.
+            if error is not None and error.reason not in ("NotFound", "Conflict"):
+                log.warning("deleting a pod without its final status: %s", error.message)
             self._waiting.append(intent.then)
+            self._has_follow_ups = True
             self._ready.set()
             return
+        if error is not None and error.reason != "NotFound":
+            report.errors.append(error.to_proto())
         report.remaining -= 1
         if report.remaining == 0:
             report.acknowledge(
@@ -228,26 +238,10 @@ class StatusWriter:
             body: dict[str, Any] = msgspec.json.decode(pod.raw)
             reported: dict[str, Any] = msgspec.json.decode(status.status_json)
             old_status = body.get("status") or {}
-            foreign = [
-                condition
-                for condition in old_status.get("conditions") or ()
-                if condition.get("type") not in AGENT_CONDITIONS
-            ]
-            own = [
-                condition for condition in reported.get("conditions") or () if condition.get("type") in AGENT_CONDITIONS
-            ]
-            evicted = [
-                condition
-                for condition in reported.get("conditions") or ()
-                if condition.get("reason") == "TerminationByKubelet"
-            ]
-            # Jobs' pod failure policies need this condition.
-            if evicted and evicted[0].get("type") == "DisruptionTarget":
-                foreign = [
-                    *(condition for condition in foreign if condition.get("type") != "DisruptionTarget"),
-                    evicted[0],
-                ]
-            body["status"] = {**reported, "conditions": [*own, *foreign]}
+            new_status = merged_status(reported, old_status)
+            if status.terminated:
+                new_status = final_status(new_status, old_status.get("phase", ""), rfc3339(self._clock.now()))
+            body["status"] = new_status
             if (
                 pod.uid not in self._written
                 and _matches_stored(body["status"], old_status)
@@ -264,7 +258,7 @@ class StatusWriter:
         return build
 
     def _pod_deletion(self, node: str, status: node_pb2.PodStatus, pending: _PendingReport) -> _Intent:
-        """Delete a pod that its node has cleaned up. If finalizers will keep the pod, write its final status first."""
+        """Write the final status of a pod that its node has cleaned up, and then delete the pod."""
 
         def remove() -> Write:
             self._reported_pod(node, status)
@@ -274,11 +268,7 @@ class StatusWriter:
             request.options.CopyFrom(_options(node, status.observed_revision))
             return request
 
-        pod = self._feeds.pods.get(status.namespace, status.name)
-        deletion = _Intent(remove, pending)
-        if pod is not None and pod.metadata.finalizers:
-            return _Intent(self._pod_status_write(node, status), pending, then=deletion)
-        return deletion
+        return _Intent(self._pod_status_write(node, status), pending, then=_Intent(remove, pending))
 
     def _node_status_write(self, node: str, status_json: bytes) -> Callable[[], Write | None]:
         def build() -> Write | None:

@@ -91,6 +91,7 @@ class _Term:
         self,
         client: AsyncClient,
         store: Store,
+        clock: Clock,
         heartbeats: Heartbeats,
         lease: NodeLease,
         settings: SessionSettings,
@@ -99,7 +100,7 @@ class _Term:
         take_samples: TakeSamples | None,
     ) -> None:
         self.feeds = Feeds(client, store)
-        self.writer = StatusWriter(client, self.feeds)
+        self.writer = StatusWriter(client, self.feeds, clock)
         self.sessions = Sessions(client, self.feeds, self.writer, heartbeats, lease, settings, members, take_samples)
         self.bridges = Bridges(self.feeds, self.sessions, entropy)
 
@@ -184,6 +185,7 @@ class SessionService:
         term = _Term(
             self._client,
             self._store,
+            self.clock,
             self.heartbeats,
             self.lease,
             self.settings,

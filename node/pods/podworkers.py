@@ -118,9 +118,8 @@ class PodWorkers(Mapping[str, PodWorker]):
                 worker.stop(0.0)
                 self._forget_if_gone(worker)
             case ReportGone(pod=pod):
-                self._gone[pod.uid] = Observation(
-                    pod.namespace, pod.name, pod.uid, pod.status.encode(), True, pod.metadata.revision
-                )
+                status = msgspec.json.encode(msgspec.json.decode(documents[pod.key]).get("status", {}))
+                self._gone[pod.uid] = Observation(pod.namespace, pod.name, pod.uid, status, True, pod.metadata.revision)
                 self._reporter.changed(pod.uid, True)
 
     def _waits_for_same_name(self, pod: Pod) -> bool:

@@ -37,7 +37,7 @@ class Plane:
         context = ApiContext(self.store, Leadership("control-1", alone=True), clock, SeededEntropy(1))
         self.client = AsyncClient(LocalTransport(Handlers(context), member("control-1")), actor="test")
         self.feeds = Feeds(self.client, self.store, self._yield)
-        self.writer = StatusWriter(self.client, self.feeds, self._yield)
+        self.writer = StatusWriter(self.client, self.feeds, clock, self._yield)
         self.lease = NodeLease(self.store, SessionSettings().lease_s)
         self.tasks: list[asyncio.Task[Any]] = []
         self.members = ["a:7443"]

@@ -226,3 +226,62 @@ async def test_a_status_that_fails_its_whole_batch_costs_the_others_nothing(plan
     ack = await plane.report("node-1", pods=[observed(pod, {"phase": "Running"}) for pod in (good, bad)])
     assert [error.reason for error in ack.errors] == ["RequestEntityTooLarge"]
     assert (await plane.client.get(Pod, "good", "default")).status.phase == "Running"
+
+
+def container(state: str, name: str = "c", **details: Any) -> dict[str, Any]:
+    return {"name": name, "state": {state: details}, "ready": state == "running"}
+
+
+async def delete_and_watch(plane: Plane, pod: Pod, status: dict[str, Any]) -> Pod:
+    """Delete a pod, report it as terminated, and return the last version that a watcher sees."""
+    await plane.client.delete(Pod, pod.name, "default", grace=30)
+    await plane.caught_up()
+    versions: list[bytes] = []
+    plane.feeds.pods.subscribe(lambda old, new: versions.append((new or old).raw))
+    assert not (await plane.report("node-1", pods=[observed(pod, status, terminated=True)])).errors
+    assert plane.feeds.pods.get("default", pod.name) is None
+    return Pod.decode(versions[-1])
+
+
+@pytest.mark.parametrize(
+    ("state", "phase", "exit_code"),
+    [
+        (container("terminated", exitCode=7), "Failed", 7),
+        (container("terminated", exitCode=0), "Succeeded", 0),
+        (container("waiting", reason="ImagePullBackOff"), "Failed", 137),
+        (container("running"), "Failed", 137),  # the node lost the pod
+    ],
+)
+async def test_a_deleted_pod_gets_a_terminal_phase_and_exit_codes_before_it_is_removed(
+    plane: Plane, state: dict[str, Any], phase: str, exit_code: int
+) -> None:
+    status = {"phase": "Running", "containerStatuses": [state], "conditions": [{"type": "Ready", "status": "True"}]}
+    last = await delete_and_watch(plane, await plane.pod("web"), status)
+    assert (last.status.phase, last.ready) == (phase, False)
+    assert last.status.container_statuses[0].state.terminated.exit_code == exit_code
+
+
+async def test_containers_behind_a_failed_init_container_stay_waiting_in_the_final_status(plane: Plane) -> None:
+    pod = await plane.pod("web", initContainers=[{"name": name, "image": "i"} for name in "ab"])
+    status = {
+        "phase": "Pending",
+        "initContainerStatuses": [container("terminated", "a", exitCode=1), container("waiting", "b")],
+        "containerStatuses": [container("waiting")],
+    }
+    last = (await delete_and_watch(plane, pod, status)).status
+    assert last.phase == "Failed"
+    statuses = (*last.init_container_statuses, *last.container_statuses)
+    assert [status.state.waiting is not None for status in statuses] == [False, True, True]
+
+
+async def test_a_final_status_that_is_refused_does_not_block_the_deletion(plane: Plane) -> None:
+    last = await delete_and_watch(plane, await plane.pod("web"), {"qosClass": "Guaranteed"})
+    assert last.status.phase == "Pending"
+
+
+async def test_the_condition_pod_scheduled_follows_the_generation_that_the_node_observed(plane: Plane) -> None:
+    pod = await plane.pod("web")
+    scheduled = {"type": "PodScheduled", "status": "True", "observedGeneration": 1}
+    await plane.client.patch(Pod, "web", {"status": {"conditions": [scheduled]}}, "default", subresource="status")
+    await plane.report("node-1", pods=[observed(pod, {"observedGeneration": 2})])
+    assert (await plane.client.get(Pod, "web", "default")).condition("PodScheduled").observed_generation == 2

@@ -1,0 +1,95 @@
+"""Builds the pod status to store from an agent's report and the stored pod. Pure.
+
+The leader does this, and not the agent, because only the leader has the newest conditions of other components. It also
+completes the last status of a deleted pod, so that the status is the same for agents of every release.
+
+Source: k8s.io/kubernetes/pkg/kubelet/status (mergePodStatus, TerminatePod).
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from control.sessions.documents import AGENT_CONDITIONS
+
+Document = dict[str, Any]
+
+FINISHED = ("Succeeded", "Failed")
+RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")
+FALSE_WHEN_FINISHED = ("Ready", "ContainersReady", "AllContainersRestarting")
+# The state of a container whose exit nobody saw, or that never started.
+STATUS_UNKNOWN = {
+    "exitCode": 137,
+    "reason": "ContainerStatusUnknown",
+    "message": "The container could not be located when the pod was terminated",
+}
+
+
+def merged_status(reported: Document, stored: Document) -> Document:
+    """Return the reported status, with the stored conditions that other components own."""
+    conditions = reported.get("conditions") or ()
+    own = [condition for condition in conditions if condition.get("type") in AGENT_CONDITIONS]
+    foreign = [
+        condition for condition in stored.get("conditions") or () if condition.get("type") not in AGENT_CONDITIONS
+    ]
+    if generation := reported.get("observedGeneration"):
+        foreign = [
+            {**condition, "observedGeneration": generation} if condition.get("type") == "PodScheduled" else condition
+            for condition in foreign
+        ]
+    for condition in conditions:
+        # Jobs' pod failure policies need this condition.
+        if (condition.get("type"), condition.get("reason")) == ("DisruptionTarget", "TerminationByKubelet"):
+            foreign = [*(other for other in foreign if other.get("type") != "DisruptionTarget"), condition]
+    return {**reported, "conditions": [*own, *foreign]}
+
+
+def final_status(status: Document, stored_phase: str, now: str) -> Document:
+    """Return the last status of a deleted pod that its node has cleaned up.
+
+    The phase is terminal, whatever the restart policy: Succeeded if every regular container exited with 0. Containers
+    keep their waiting state only if they were still waiting for an init container.
+    """
+    final = dict(status)
+    init, regular = status.get("initContainerStatuses") or [], status.get("containerStatuses") or []
+    if init:
+        reached = max((index for index, container in enumerate(init) if _has_run(container)), default=0) + 1
+        final["initContainerStatuses"] = [*map(_terminated, init[:reached]), *init[reached:]]
+    if regular and (not init or _exit_code(init[-1]) == 0 or any(map(_has_run, regular))):
+        final["containerStatuses"] = regular = [_terminated(container) for container in regular]
+    if stored_phase in FINISHED:
+        final["phase"] = stored_phase
+    elif status.get("phase") not in FINISHED:
+        succeeded = regular and all(_exit_code(container) == 0 for container in regular)
+        final["phase"] = "Succeeded" if succeeded else "Failed"
+    reason = "PodCompleted" if final["phase"] == "Succeeded" else "PodFailed"
+    final["conditions"] = [
+        _false(condition, reason, now) if condition.get("type") in FALSE_WHEN_FINISHED else condition
+        for condition in status.get("conditions") or ()
+        if condition.get("type") not in RESIZE_CONDITIONS
+    ]
+    return final
+
+
+def _has_run(container: Document) -> bool:
+    return "waiting" not in container.get("state", {}) or bool(container.get("lastState"))
+
+
+def _exit_code(container: Document) -> int | None:
+    code: int | None = container.get("state", {}).get("terminated", {}).get("exitCode")
+    return code
+
+
+def _terminated(container: Document) -> Document:
+    if "terminated" in container.get("state", {}):
+        return container
+    return {**container, "state": {"terminated": STATUS_UNKNOWN}, "ready": False, "started": False}
+
+
+def _false(condition: Document, reason: str, now: str) -> Document:
+    changed = {} if condition.get("status") == "False" else {"lastTransitionTime": now}
+    return (
+        {key: value for key, value in condition.items() if key != "message"}
+        | {"status": "False", "reason": reason}
+        | changed
+    )
