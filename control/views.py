@@ -101,6 +101,7 @@ class PodStatus(View, frozen=True):
     pod_ips: tuple[PodIP, ...] = field(default=(), name="podIPs")
     container_statuses: tuple[ContainerStatus, ...] = ()
     init_container_statuses: tuple[ContainerStatus, ...] = ()
+    resources: ResourceRequirements | None = None  # applied to the pod as a whole, with its overhead
 
 
 NODE_NOT_READY = "NodeNotReady"  # why pods of a silent node are not ready, as the node life cycle writes it

@@ -25,6 +25,7 @@ from control.admission import (
     namespacelifecycle,
     noderestriction,
     nodetaint,
+    podresize,
     podsecurity,
     priority,
     proxysettings,
@@ -68,6 +69,7 @@ VALIDATING: Final[tuple[Step, ...]] = (
     serviceaccount.validate,
     limitranger.validate,
     podsecurity.admit,
+    podresize.validate,
     externalips.validate,
     ingressannotations.validate,
     tracecollectors.validate,
@@ -86,6 +88,7 @@ RESOURCES_BY_STEP: Final[Mapping[Step, frozenset[tuple[str, str]]]] = {
     certificates.admit: frozenset((("certificatesigningrequests", certificates.GROUP),)),
     runtimeclass.admit: frozenset((_PODS,)),
     defaulttolerations.admit: frozenset((_PODS,)),
+    podresize.validate: frozenset((_PODS,)),
     limitranger.admit: frozenset((_PODS,)),
     limitranger.validate: frozenset((_PODS, _CLAIMS)),
     priority.admit: frozenset((_PODS, ("priorityclasses", "scheduling.k8s.io"))),
@@ -111,6 +114,8 @@ def _about(
     idle = set() if by_agent else {noderestriction.admit}
     if operation == UPDATE:
         idle.add(namespacelifecycle.admit)
+    if subresource != "resize":
+        idle.add(podresize.validate)
     return tuple(
         step
         for step in steps

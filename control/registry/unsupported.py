@@ -1,7 +1,7 @@
 """Warnings for valid Kubernetes fields and kinds that Steersman stores but does not implement yet.
 
-They round-trip unchanged; a client that writes one gets a warning. A path names a field that is set, `[]` stands for
-every member of a list, and `=value` narrows it to one value. A pod's host ports are named only where it has a network
+They round-trip unchanged; a client that writes one gets a warning. A path names a field that is set, and `[]` stands for
+every member of a list. A pod's host ports are named only where it has a network
 of its own: in the host's they need nobody's help. The list is meant to shrink: remove an entry with the commit that
 acts on its field.
 
@@ -20,7 +20,6 @@ from steersman._shared.intree import DRIVERS
 
 _CONTAINER: Final = (
     "env[].valueFrom.fileKeyRef",
-    "restartPolicyRules[].action=RestartAllContainers",
     "securityContext.windowsOptions",
 )
 _VOLUMES: Final = (
@@ -87,14 +86,14 @@ class _Place:
     """Where listed fields are in a document: their paths as a tree, so that only what a document has is looked at.
 
     Attributes:
-        listed: the entries of `NOT_ACTED_ON` that end here: their number in the list, and the value that is meant (empty: any).
+        listed: the entries of `NOT_ACTED_ON` that end here, by their number in the list.
         below: the places of an object's members by name, of a list's members as "[]".
     """
 
     __slots__ = ("below", "listed")
 
     def __init__(self) -> None:
-        self.listed: list[tuple[int, str]] = []
+        self.listed: list[int] = []
         self.below: dict[str, _Place] = {}
 
 
@@ -102,11 +101,10 @@ class _Place:
 def _places(group: str, kind: str) -> _Place:
     root = _Place()
     for number, entry in enumerate(NOT_ACTED_ON.get((group, kind), ())):
-        path, _, value = entry.partition("=")
         place = root
-        for part in _parts(path):
+        for part in _parts(entry):
             place = place.below.setdefault(part, _Place())
-        place.listed.append((number, value))
+        place.listed.append(number)
     return root
 
 
@@ -137,9 +135,7 @@ def _find(place: _Place, holder: Any, found: set[int]) -> None:
     """Collect the numbers of the listed fields that are set in a value."""
     if holder in (None, "", [], {}):
         return
-    for number, value in place.listed:
-        if not value or str(holder) == value:
-            found.add(number)
+    found.update(place.listed)
     if isinstance(holder, dict):
         for name in place.below.keys() & holder.keys():
             _find(place.below[name], holder[name], found)

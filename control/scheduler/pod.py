@@ -192,10 +192,11 @@ def pod_requests(pod: Pod) -> dict[str, int]:
             return promised(container)
         return _parsed(status.resources.requests)
 
+    pending = pod.condition("PodResizePending")
+    infeasible = pending is not None and pending.reason == "Infeasible"
     containers = (*pod.spec.init_containers, *pod.spec.containers) if statuses else ()
     if any(not _amounts(one) == promised(one) == had(one) for one in containers):
-        pending = pod.condition("PodResizePending")
-        if pending is not None and pending.reason == "Infeasible":
+        if infeasible:
             total = {}
         for amounts in (_together(pod, promised), _together(pod, had)):
             for name, amount in amounts.items():
@@ -203,6 +204,10 @@ def pod_requests(pod: Pod) -> dict[str, int]:
     total |= _parsed(pod.spec.resources.requests)  # of the pod as one: counts before its containers' (KEP-2837)
     for name, text in pod.spec.overhead.items():
         total[name] = total.get(name, 0) + quantity.amount(name, text)
+    if pod.spec.resources.requests and pod.status.resources is not None:
+        for name, applied in _parsed(pod.status.resources.requests).items():
+            if name in pod.spec.resources.requests:
+                total[name] = applied if infeasible else max(total[name], applied)
     total[PODS] = 1
     return total
 

@@ -13,6 +13,7 @@ from steersman.types.core import Pod
 
 CRITICAL_PRIORITY = 2_000_000_000  # of system-cluster-critical
 MEMORY_TAINT = "node.kubernetes.io/memory-pressure"
+OS_LABEL, NODE_OS = "kubernetes.io/os", "linux"
 SHUTTING_DOWN = "Pod was rejected as the node is shutting down."
 
 
@@ -50,6 +51,13 @@ def rejection(host: PodHost, pod: Pod, *, adopted: bool) -> tuple[str, str] | No
         return "SysctlForbidden", message
     if adopted:
         return None
+    if pod.metadata.labels.get(OS_LABEL, NODE_OS) != NODE_OS:
+        return (
+            "PodOSSelectorNodeLabelDoesNotMatch",
+            f"Failed to admit pod as the `{OS_LABEL}` label doesn't match node label",
+        )
+    if pod.spec.os is not None and pod.spec.os.name != NODE_OS:
+        return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
     if _needs_apparmor(pod) and (problem := host.node.apparmor_problem()):
         return "AppArmor", f"Cannot enforce AppArmor: {problem}"
     if host.shutting_down:

@@ -36,12 +36,16 @@ def crashes_after(crashes: int, ran_s: float) -> int:
     return 1 if ran_s >= RESET_AFTER_S else crashes + 1
 
 
-def restarts(container: Container, pod_policy: str, exit_code: int) -> bool:
-    """Whether another instance follows: by the container's own rules and policy, else by its pod's (KEP-5307)."""
+def rule_action(container: Container, exit_code: int) -> str:
+    """The action of the container's first restart rule that matches the exit code, or "" (KEP-5307)."""
     for rule in container.restart_policy_rules:
-        if rule.action == "Restart" and rule.exit_codes is not None:
-            listed = exit_code in rule.exit_codes.values
-            if listed == (rule.exit_codes.operator == "In"):
-                return True
+        codes = rule.exit_codes
+        if codes is not None and (exit_code in codes.values) == (codes.operator == "In"):
+            return rule.action
+    return ""
+
+
+def restarts(container: Container, pod_policy: str, exit_code: int) -> bool:
+    """Whether another instance follows: by the container's own rules and policy, else by its pod's."""
     policy = container.restart_policy or pod_policy
-    return policy == "Always" or (policy == "OnFailure" and exit_code != 0)
+    return bool(rule_action(container, exit_code)) or policy == "Always" or (policy == "OnFailure" and exit_code != 0)

@@ -18,6 +18,9 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 
 from node.pods import backoff, healthcheck, termination
 from node.pods.context import PodContext, Stopping
@@ -37,6 +40,7 @@ from steersman.types.core import Container
 
 log = logging.getLogger(__name__)
 
+RESTARTING_ALL = "RestartingAllContainers"
 EPOCH = "1970-01-01T00:00:00Z"  # what the kubelet gives as start of an instance that never started
 EXITED_PAUSE_S = 3600.0  # between looks at a container that stays terminated; a stop of its pod ends the pause
 PULL_ERROR_SHOWN_S = 2.0  # how long ErrImagePull is shown before it becomes ImagePullBackOff
@@ -46,7 +50,14 @@ class ContainerWorker:
     """One container. `name` and `local` stay, `spec` follows the pod's document (its image may be changed in place)."""
 
     def __init__(
-        self, pod: PodContext, spec: Container, local: ContainerLocal, *, init: bool, ephemeral: bool = False
+        self,
+        pod: PodContext,
+        spec: Container,
+        local: ContainerLocal,
+        *,
+        init: bool,
+        ephemeral: bool = False,
+        restart_all: Callable[[], None] | None = None,
     ) -> None:
         self._ephemeral = ephemeral
         self.pod = pod
@@ -54,6 +65,8 @@ class ContainerWorker:
         self.local = local
         self.init = init
         self.running = asyncio.Event()  # set when an instance runs (and, of a sidecar, has passed its startup probe)
+        self.starting = asyncio.Lock()  # held while an instance is being started
+        self._restart_all = restart_all
         self._host = pod.host
         self._images = ContainerImages(self)
         self._instance: RunningInstance | None = None  # the latest instance that ran
@@ -72,7 +85,7 @@ class ContainerWorker:
         """Run instances until the container ended for good or the pod stops. Failures affect only this container."""
         failures = 0
         try:
-            while not self.local.done:
+            while not self.local.done and (self._ephemeral or not self.pod.local.restarting):
                 try:
                     await self._run_instance()
                     failures = 0
@@ -94,9 +107,7 @@ class ContainerWorker:
         container = await self._adopt_or_start()
         if container is None:
             return  # it did not start, which counted as an instance
-        ended = await self._live(container)
-        self._ended(container.id, ended, rfc3339(container.started_at), self._ran_seconds(container, ended))
-        await self._host.exits.remove(container.id)
+        await self._retire(container, await self._live(container))
         if self.pod.stopping:
             raise Stopping
 
@@ -194,7 +205,7 @@ class ContainerWorker:
         """Show why no instance can be started, and wait before the next try."""
         self._failures += 1
         if reason in (rt.ERR_IMAGE_PULL, rt.INVALID_IMAGE_NAME, rt.ERR_IMAGE_NEVER_PULL):
-            image = self._images.requested
+            image, spec_image = self._images.requested, self.spec.image
             if reason == rt.ERR_IMAGE_PULL:
                 self.event("Failed", f'Failed to pull image "{image}": {message}', warning=True)
             else:
@@ -204,6 +215,8 @@ class ContainerWorker:
             self._waiting(reason, message, urgent=True)
             delay = backoff.retry_delay(self._failures)
             await self.pod.pause(min(delay, PULL_ERROR_SHOWN_S))
+            if self.spec.image != spec_image:
+                return
             if reason == rt.ERR_IMAGE_PULL:
                 self.event("BackOff", f'Back-off pulling image "{image}"')
                 self.event("Failed", "Error: ImagePullBackOff", warning=True)
@@ -216,9 +229,14 @@ class ContainerWorker:
 
     async def _start(self) -> rt.Container:
         """Start the instance `local.attempt`."""
-        host, local, spec = self._host, self.local, self.spec
+        spec = self.spec
         image = await self._images.ensure(spec.image, spec.image_pull_policy)
         await self._images.prepare_volumes()
+        async with self.starting:
+            return await self._start_from(spec, image)
+
+    async def _start_from(self, spec: Container, image: rt.Image) -> rt.Container:
+        host, local, pod_level = self._host, self.local, self.pod.pod.spec.resources
         local.healthcheck = healthcheck.resolve(options_for(self.pod.pod, spec), spec, image.healthcheck)
         local.health = "Starting" if local.healthcheck is not None else ""
         again = self._consumed
@@ -240,7 +258,8 @@ class ContainerWorker:
         if isinstance(local.state, Terminated):
             local.last = local.state
         local.state = default_waiting_state(self.pod.pod)
-        local.applied = spec.resources
+        local.applied, local.applied_pod_level = spec.resources, pod_level
+        local.probed_at_pod_ip = True
         self.pod.changed()  # the attempt is on disk before the instance exists
         async with host.starts:
             if self.pod.stopping:
@@ -293,8 +312,30 @@ class ContainerWorker:
 
     # --- the end of an instance ---
 
-    def _ran_seconds(self, container: rt.Container, ended: rt.Exit) -> float:
-        return max(0.0, (ended.finished_at - container.started_at).total_seconds())
+    async def record_exit(self) -> None:
+        """Record the exit of an instance that ended or was lost while `run` was not running."""
+        with suppress(Stopping):
+            container = await self._adopt()
+            if container is not None and container.exit is not None:
+                await self._retire(container, container.exit)
+
+    async def reset(self) -> None:
+        """Kill the instance without a grace period, for a restart of all containers. `run` must not be running."""
+        local, container = self.local, await self._adopt()
+        if container is not None:
+            self.event("Killing", f"Stopping container {self.spec.name} to restart all containers")
+            ended = container.exit or replace(await self._host.runtime.stop(container.id, 0.0), reason=RESTARTING_ALL)
+            await self._retire(container, ended)
+        local.ready = False
+        if isinstance(local.state, Terminated):
+            self._waiting(RESTARTING_ALL, "The container is removed because RestartAllContainers in place")
+
+    async def _retire(self, container: rt.Container, ended: rt.Exit) -> None:
+        """Record an instance's exit, and then remove the instance from the runtime."""
+        self.local.container_id = container.id
+        ran_s = max(0.0, (ended.finished_at - container.started_at).total_seconds())
+        self._ended(container.id, ended, rfc3339(container.started_at), ran_s)
+        await self._host.exits.remove(container.id)
 
     def _ended(self, container_id: str, ended: rt.Exit, started_at: str, ran: float) -> None:
         """Record how an instance ended, and whether another will follow."""
@@ -332,11 +373,18 @@ class ContainerWorker:
         local = self.local
         local.state = terminated
         renewing, local.renewing = local.renewing and not self.pod.stopping, False
-        local.done = not renewing and not self._restarts(terminated.exit_code)
+        # The agent stopped the instance in order to replace it, so the exit is not a crash and matches no rule.
+        replaced = renewing or (self.pod.local.restarting and not self._ephemeral)
+        restarts_all = backoff.rule_action(self.spec, terminated.exit_code) == "RestartAllContainers"
+        if restarts_all and self._restart_all is not None and not (replaced or self.pod.stopping):
+            self._restart_all()
+        else:
+            local.done = not replaced and not self._restarts(terminated.exit_code)
         # An init container is ready when it succeeded.
         local.ready = self.init and local.done and terminated.exit_code == 0
         local.started = False
-        local.crashes = 0 if renewing else backoff.crashes_after(local.crashes, ran)
+        # A container that is done has no back-off when a restart of all containers runs it again.
+        local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran)
         termination.forget_old_logs(self._host, self._key())
         self.pod.changed(urgent=True)
 

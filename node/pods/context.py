@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
-from typing import Protocol, TypeVar
+import asyncio
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Protocol, TypeVar
 
 from node.pods.host import PodHost
 from node.pods.state import ContainerLocal, PodLocal
@@ -11,6 +12,7 @@ from node.runtime import interface as rt
 from steersman.types.core import Container, Pod
 
 T = TypeVar("T")
+Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]  # starts a task that ends with the pod's worker
 
 
 class Stopping(Exception):  # noqa: N818 - not an error: the pod is being stopped

@@ -12,4 +12,4 @@ async def run_hook(handler: LifecycleHandler, target: probes.Target, host: PodHo
     if handler.sleep is not None:
         await host.sleep(float(handler.sleep.get("seconds", 0)))
         return probes.ProbeResult(True)
-    return await probes.act(handler, target, any_answer=True)
+    return await probes.notify(handler, target)

@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from dataclasses import replace
 
 from node.pods import backoff, probes
 from node.pods.context import ContainerContext
 from node.pods.hooks import run_hook
 from node.pods.killing import ContainerKiller
+from node.pods.loopback import LoopbackFallback
 from node.pods.prober import Prober
 from node.pods.state import Running
 from node.runtime import interface as rt
@@ -33,8 +35,12 @@ class RunningInstance:
         self._local = worker.local
         self._container = container
         self._started = started
-        address = "127.0.0.1" if self._pod.pod.spec.host_network else self._pod.local.ip
-        self._target = probes.Target(self._host.runtime, worker.spec, container.id, address)
+        self._target = probes.Target(self._host.runtime, worker.spec, container.id, self._pod.local.ip)
+        if self._pod.pod.spec.host_network:
+            fallback = LoopbackFallback(
+                self._host.clock, self._warn, after_any_failure=not self._local.probed_at_pod_ip
+            )
+            self._target = replace(self._target, address=self._host.node.ip, fallback=fallback)
         self._killer = ContainerKiller(self._host, self._target, self._warn)
         self._prober: Prober | None = None
         self._stops: set[asyncio.Task[None]] = set()

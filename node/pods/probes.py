@@ -10,8 +10,10 @@ import asyncio
 import errno
 import logging
 import ssl
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Protocol
 from urllib.parse import urljoin, urlsplit
 
@@ -33,12 +35,14 @@ class ProbeResult:
     """How one probe went; `message` says why it failed, or, with `warning`, what to look at though it did not.
 
     `unknown`: it could not be made (no such command in the image, a runtime that is away), which says nothing of the container.
+    `unreachable`: no connection could be made.
     """
 
     ok: bool
     message: str = ""
     warning: bool = False
     unknown: bool = False
+    unreachable: bool = False
 
     @property
     def name(self) -> str:
@@ -57,6 +61,14 @@ class Action(Protocol):
     def tcp_socket(self) -> TCPSocketAction | None: ...
 
 
+class Fallback(Protocol):
+    """Repeats a failed request at another address: see `node/pods/loopback.py`."""
+
+    async def request(
+        self, send: Callable[[str], Awaitable[ProbeResult]], pod_ip: str, port: int, *, repeatable: bool
+    ) -> ProbeResult: ...
+
+
 @dataclass(frozen=True, slots=True)
 class Target:
     """Where a probe goes."""
@@ -64,7 +76,8 @@ class Target:
     runtime: Runtime
     container: Container
     container_id: str
-    address: str  # the pod's
+    address: str  # the pod's IP
+    fallback: Fallback | None = None
 
 
 def port_number(container: Container, port: IntOrString) -> int:
@@ -87,7 +100,7 @@ async def check(probe: Probe, target: Target) -> ProbeResult:
     """Perform one probe within its time-out; one that could not be made is tried a few times."""
     for _ in range(TRIES):
         try:
-            outcome = await _check(probe, target)
+            outcome = await _with_fallback(partial(_check, probe), probe, target)
         except Exception as error:  # the next probe must come all the same
             log.exception("cannot run a probe of container %s", target.container.name)
             outcome = ProbeResult(False, str(error) or type(error).__name__, unknown=True)
@@ -96,12 +109,40 @@ async def check(probe: Probe, target: Target) -> ProbeResult:
     return outcome
 
 
+async def notify(hook: Action, target: Target) -> ProbeResult:
+    """Perform a hook's action, without a time limit. An HTTP server may respond with any status."""
+    return await _with_fallback(partial(_act, hook, any_answer=True), hook, target)
+
+
+async def _with_fallback(
+    attempt: Callable[[Target], Awaitable[ProbeResult]], action: Action, target: Target
+) -> ProbeResult:
+    if target.fallback is None or (port := _port_at_pod_ip(action, target.container)) is None:
+        return await attempt(target)
+    return await target.fallback.request(
+        lambda address: attempt(replace(target, address=address)),
+        target.address,
+        port,
+        repeatable=isinstance(action, Probe),
+    )
+
+
+def _port_at_pod_ip(action: Action, container: Container) -> int | None:
+    """The port that an action connects to, unless the action names its own host."""
+    if isinstance(action, Probe) and action.grpc is not None:
+        return action.grpc.port
+    request = action.http_get or action.tcp_socket
+    with suppress(ValueError):
+        return port_number(container, request.port) if request is not None and not request.host else None
+    return None
+
+
 async def _check(probe: Probe, target: Target) -> ProbeResult:
     try:
         async with asyncio.timeout(max(1, probe.timeout_seconds)):
             if probe.grpc is not None:
                 return await _grpc(probe.grpc, target.address)
-            return await act(probe, target)
+            return await _act(probe, target)
     except TimeoutError:
         if probe.exec is not None:
             return ProbeResult(
@@ -110,7 +151,7 @@ async def _check(probe: Probe, target: Target) -> ProbeResult:
         return ProbeResult(False, "context deadline exceeded (probe timed out while awaiting an answer)")
 
 
-async def act(action: Action, target: Target, *, any_answer: bool = False) -> ProbeResult:
+async def _act(action: Action, target: Target, *, any_answer: bool = False) -> ProbeResult:
     """Perform what a probe or a hook asks for, without a time limit of its own.
 
     With `any_answer` an HTTP server need only respond, with any status: a hook is a notification, not a check.
@@ -144,7 +185,7 @@ async def _tcp(host: str, port: int) -> ProbeResult:
     try:
         _, writer = await asyncio.open_connection(host, port)
     except OSError as error:
-        return ProbeResult(False, _dial_error(host, port, error))
+        return ProbeResult(False, _dial_error(host, port, error), unreachable=True)
     writer.close()
     return ProbeResult(True)
 
@@ -156,6 +197,10 @@ _ERRORS = {
     errno.EHOSTUNREACH: "no route to host",
     errno.ECONNRESET: "connection reset by peer",
 }
+
+
+class _DialError(ConnectionError):
+    """No connection could be made."""
 
 
 def _dial_error(host: str, port: int, error: OSError) -> str:
@@ -188,7 +233,7 @@ async def _http(action: HTTPGetAction, target: Target, *, any_answer: bool) -> P
         try:
             answer = await _get(url, headers)
         except (OSError, EOFError, ValueError) as error:
-            return ProbeResult(False, f'Get "{url}": {error}')
+            return ProbeResult(False, f'Get "{url}": {error}', unreachable=isinstance(error, _DialError))
         if not 300 <= answer.status < 400:
             well = any_answer or 200 <= answer.status < 300
             return ProbeResult(well, f"HTTP probe failed with statuscode: {answer.status}")
@@ -207,7 +252,7 @@ async def _get(url: str, headers: Mapping[str, str]) -> _Answer:
     try:
         reader, writer = await asyncio.open_connection(host, port, ssl=_unverified() if secure else None)
     except OSError as error:
-        raise ConnectionError(_dial_error(host, port, error)) from error
+        raise _DialError(_dial_error(host, port, error)) from error
     own = {"host": parts.netloc, "user-agent": USER_AGENT, "accept": "*/*", "connection": "close"}
     target = f"{parts.path or '/'}?{parts.query}" if parts.query else parts.path or "/"
     lines = [f"GET {target} HTTP/1.1", *(f"{name}: {value}" for name, value in {**own, **headers}.items()), "", ""]
@@ -250,6 +295,7 @@ async def _grpc(action: GRPCAction, address: str) -> ProbeResult:
                 health_pb2.HealthCheckRequest(service=action.service)
             )
         except grpc.aio.AioRpcError as error:
-            return ProbeResult(False, f"rpc error: {error.code().name}: {error.details()}")
+            unreachable = error.code() == grpc.StatusCode.UNAVAILABLE
+            return ProbeResult(False, f"rpc error: {error.code().name}: {error.details()}", unreachable=unreachable)
     status = health_pb2.HealthCheckResponse.ServingStatus.Name(answer.status)
     return ProbeResult(status == "SERVING", f"service unhealthy (responded with {status!r})")

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any
 
 from node.pods import backoff
-from node.pods.context import PodContext, Stopping
-
-Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+from node.pods.context import PodContext, Spawn, Stopping
 
 
 class Refresh:

@@ -1,4 +1,4 @@
-"""Changes a running pod's cpu and memory in place (KEP-1287).
+"""Changes a running pod's cpu and memory in place: of its containers (KEP-1287), and of the pod itself (KEP-5419).
 
     asked for, in the document ─► allocated, when the node has room ─► applied, to the cgroups or by a restart
 
@@ -10,54 +10,24 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, Protocol
 
 import msgspec
-from msgspec.structs import replace
 
 from node.pods import backoff
 from node.pods.allocations import DEFERRED, Refusal
-from node.pods.context import PodContext, Stopping
-from node.pods.state import ContainerLocal, PodLocal, ResizeLocal, Running
+from node.pods.amounts import allocated_pod, amounts, bounds
+from node.pods.context import PodContext, Spawn, Stopping
+from node.pods.state import ContainerLocal, ResizeLocal, Running
 from node.pods.status import RESIZE_IN_PROGRESS, RESIZE_PENDING
-from node.podspec.resources import larger, pod_resources, resources
+from node.podspec.resources import pod_resources, resources
 from node.runtime import interface as rt
 from steersman import quantity
 from steersman.clock import rfc3339
 from steersman.types.core import Container, Pod, ResourceRequirements
 
 log = logging.getLogger(__name__)
-
-Amounts = Mapping[str, ResourceRequirements]  # by container
-Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
-
-
-def amounts(pod: Pod) -> dict[str, ResourceRequirements]:
-    """What a pod's containers ask for and are limited to."""
-    return {container.name: container.resources for container in (*pod.spec.init_containers, *pod.spec.containers)}
-
-
-def with_amounts(pod: Pod, given: Amounts) -> Pod:
-    """The pod with these amounts instead of its own."""
-    if all(given.get(name, own) == own for name, own in amounts(pod).items()):
-        return pod
-
-    def changed(containers: Iterable[Container]) -> tuple[Container, ...]:
-        return tuple(replace(one, resources=given.get(one.name, one.resources)) for one in containers)
-
-    spec = pod.spec
-    return replace(
-        pod,
-        spec=replace(spec, containers=changed(spec.containers), init_containers=changed(spec.init_containers)),
-    )
-
-
-def bounds(pod: Pod, local: PodLocal) -> rt.Resources:
-    """What all containers of a pod may use together while some still run with what they had before."""
-    applied = {one.name: one.applied for one in local.every() if isinstance(one.state, Running) and one.applied}
-    return larger(pod_resources(pod), pod_resources(with_amounts(pod, applied)))
 
 
 class ResizedPod(PodContext, Protocol):
@@ -85,7 +55,7 @@ class Resize:
         pod, host = self._pod, self._pod.host
         if pod.stopping:
             return
-        if amounts(pod.desired) == pod.local.allocated:
+        if allocated_pod(pod.desired, pod.local) is pod.desired:
             if pod.local.resizes.pop(RESIZE_PENDING, None) is not None:  # the request was withdrawn
                 host.allocations.give(pod.pod)
                 pod.changed(urgent=True)
@@ -95,7 +65,7 @@ class Resize:
             self._refused(refusal)
             return
         pod.local.resizes.pop(RESIZE_PENDING, None)
-        pod.local.allocated = amounts(pod.desired)
+        pod.local.allocated, pod.local.allocated_pod_level = amounts(pod.desired), pod.desired.spec.resources
         pod.follow_document()
         self._note(RESIZE_IN_PROGRESS, "", "")
         self._record_event("ResizeStarted", "Pod resize started")
@@ -129,12 +99,14 @@ class Resize:
 
     def _behind(self) -> list[tuple[Container, ContainerLocal]]:
         """The containers whose resources differ from the pod's allocation."""
-        spec, found = self._pod.pod.spec, []
+        spec, behind = self._pod.pod.spec, []
         for container in (*spec.init_containers, *spec.containers):
             local = self._pod.local.find(container.name)
-            if local is not None and isinstance(local.state, Running) and local.applied != container.resources:
-                found.append((container, local))
-        return found
+            if local is None or not isinstance(local.state, Running):
+                continue
+            if (local.applied, local.applied_pod_level) != (container.resources, spec.resources):
+                behind.append((container, local))
+        return behind
 
     async def _run(self) -> None:
         pod, failures = self._pod, 0
@@ -159,27 +131,28 @@ class Resize:
     async def _apply(self) -> bool:
         """Apply the pod's allocation to its running containers. False: containers must end first."""
         pod, runtime = self._pod, self._pod.host.runtime
-        uid, whole = pod.pod.uid, True
-        await runtime.update_sandbox(uid, bounds(pod.pod, pod.local))  # never less than one of its containers has
+        await runtime.update_sandbox(pod.pod.uid, bounds(pod.pod, pod.local))  # never less than a container has
+        allocated, complete = pod.pod, True
         for container, local in self._behind():
-            if _needs_restart(container, local.applied):
+            if _needs_restart(container, allocated.spec.resources, local):
                 pod.renew(container.name, f"Container {container.name} resize requires restart")
-                whole = False
+                complete = False
                 continue
             try:
-                enforced = resources(pod.pod, container, pod.host.node.memory_bytes)
+                enforced = resources(allocated, container, pod.host.node.memory_bytes)
                 await runtime.update_container(local.container_id, enforced)
             except rt.NotFound:
-                whole = False
+                complete = False
             else:
-                local.applied = container.resources
-        if whole:
-            await runtime.update_sandbox(uid, bounds(pod.pod, pod.local))
-        return whole
+                local.applied, local.applied_pod_level = container.resources, allocated.spec.resources
+        if complete:
+            await runtime.update_sandbox(allocated.uid, pod_resources(allocated))
+            pod.local.applied_pod_level = allocated.spec.resources
+        return complete
 
     def _applied(self) -> None:
         pod = self._pod
-        if self._behind():
+        if self._behind() or pod.local.applied_pod_level != pod.pod.spec.resources:
             return  # its allocation changed meanwhile
         if pod.local.resizes.pop(RESIZE_IN_PROGRESS, None) is not None:
             self._record_event("ResizeCompleted", "Pod resize completed")
@@ -202,6 +175,8 @@ class Resize:
             for key, containers in (("initContainers", pod.spec.init_containers), ("containers", pod.spec.containers))
             if containers
         }
+        if pod_level := pod.spec.resources.to_dict():
+            summary["resources"] = pod_level
         summary["generation"] = pod.metadata.generation
         if error:
             summary["error"] = error
@@ -209,17 +184,19 @@ class Resize:
         self._pod.host.events.pod(pod, reason, text, warning=bool(error))
 
 
-def _needs_restart(container: Container, before: ResourceRequirements | None) -> bool:
-    """Whether a container's resize policy requires a restart for this change."""
-    if before is None:
+def _needs_restart(container: Container, pod_level: ResourceRequirements, local: ContainerLocal) -> bool:
+    """Whether a container's resize policy requires a restart. A limit that it inherits from the pod counts too."""
+    if local.applied is None:
         return False
-    now = container.resources
+    before, now = local.applied, container.resources
+    old_limits = {**(local.applied_pod_level or pod_level).limits, **before.limits}
     changed = {
         name
         for name in ("cpu", "memory")
-        for old, new in ((before.limits, now.limits), (before.requests, now.requests))
+        for old, new in ((old_limits, {**pod_level.limits, **now.limits}), (before.requests, now.requests))
         if quantity.parse(old.get(name, "0")) != quantity.parse(new.get(name, "0"))
     }
     return any(
-        one.restart_policy == "RestartContainer" and one.resource_name in changed for one in container.resize_policy
+        policy.restart_policy == "RestartContainer" and policy.resource_name in changed
+        for policy in container.resize_policy
     )

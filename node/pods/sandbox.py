@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Protocol
 
 from node.host import sysctls
+from node.pods.amounts import bounds
 from node.pods.context import PodContext, Stopping
-from node.pods.resize import bounds
 from node.pods.state import Running, Terminated
 from node.podspec import etcfiles
 from node.runtime import interface as rt
@@ -66,6 +66,9 @@ async def set_up(context: SandboxedPod) -> None:
             )
         )
         local.netns = context.sandbox.netns
+        if context.sandbox.is_new and local.sandbox_ready and pod.spec.init_containers:
+            local.sandbox_replaced = True
+            context.changed()
         sandbox_ready_at = clock()
         phase.labels("sandbox").observe(sandbox_ready_at - started_at)
         if own_network:

@@ -59,6 +59,8 @@ class ContainerLocal(Struct):
     applied: ResourceRequirements | None = None  # the limits last applied to the instance; None: not recorded
     healthcheck: Healthcheck | None = None  # of the instance; it may come from the image
     health: Health = ""
+    applied_pod_level: ResourceRequirements | None = None  # the pod's own resources at the time of `applied`
+    probed_at_pod_ip: bool = False  # False: an earlier release started the instance (see `loopback`)
 
     @property
     def succeeded(self) -> bool:
@@ -103,6 +105,10 @@ class PodLocal(Struct):
     ephemeral: dict[str, ContainerLocal] = field(default_factory=dict)  # added to the running pod, for debugging
     allocated: dict[str, ResourceRequirements] = field(default_factory=dict)
     resizes: dict[str, ResizeLocal] = field(default_factory=dict)  # by the condition's type
+    allocated_pod_level: ResourceRequirements | None = None  # like `allocated`, for the pod's `spec.resources`
+    applied_pod_level: ResourceRequirements | None = None  # as last applied to the pod's cgroup and all containers
+    restarting: bool = False  # a RestartAllContainers rule matched, and the containers are being killed
+    sandbox_replaced: bool = False  # the host restarted, and the init containers have to prepare the new sandbox
 
     def every(self) -> list[ContainerLocal]:
         """All containers, init containers first."""

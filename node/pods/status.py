@@ -11,8 +11,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from node.pods.amounts import applied_pod
 from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
-from node.podspec.resources import qos_class
+from node.podspec.resources import pod_totals, qos_class
 from steersman._shared.containeroptions import HEALTHY
 from steersman.images import _namespaces
 from steersman.types.core import Container, Pod, VolumeMount
@@ -20,14 +21,25 @@ from steersman.types.core import Container, Pod, VolumeMount
 READY_TO_START = "PodReadyToStartContainers"
 INITIALIZED, READY, CONTAINERS_READY = "Initialized", "Ready", "ContainersReady"
 RESIZE_PENDING, RESIZE_IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
-OWN_CONDITIONS = (READY_TO_START, INITIALIZED, READY, CONTAINERS_READY, RESIZE_PENDING, RESIZE_IN_PROGRESS, HEALTHY)
+ALL_RESTARTING = "AllContainersRestarting"
+OWN_CONDITIONS = (
+    ALL_RESTARTING,
+    READY_TO_START,
+    INITIALIZED,
+    READY,
+    CONTAINERS_READY,
+    RESIZE_PENDING,
+    RESIZE_IN_PROGRESS,
+    HEALTHY,
+)
 LOW_ON_RESOURCE = "The node was low on resource"  # starts the message of a node-pressure eviction
 NODE_SHUTDOWN = "Pod was terminated in response to imminent node shutdown."
 REJECTED = "Pod was rejected: "  # starts the message of a pod that was not admitted
+FINISHED = ("Succeeded", "Failed")  # phases
 RUNTIME_PREFIX = "containerd://"
 
 Document = dict[str, Any]
-Verdict = tuple[bool, str, str]  # whether a condition holds, and when not: reason and message
+Verdict = tuple[bool, str, str]  # whether a condition holds, with its reason and message
 
 
 def is_sidecar(container: Container) -> bool:
@@ -83,6 +95,8 @@ def _ran(state: ContainerLocal) -> bool:
 
 def _verdicts(pod: Pod, local: PodLocal, now_phase: str) -> dict[str, Verdict]:
     verdicts: dict[str, Verdict] = {READY_TO_START: (local.sandbox_ready, "", "")}
+    if _can_restart_all(pod):
+        verdicts[ALL_RESTARTING] = _restart_verdict(local, now_phase)
     if now_phase == "Succeeded":
         completed = (False, "PodCompleted", "")
         return verdicts | {INITIALIZED: (True, "PodCompleted", ""), READY: completed, CONTAINERS_READY: completed}
@@ -109,6 +123,19 @@ def _verdicts(pod: Pod, local: PodLocal, now_phase: str) -> dict[str, Verdict]:
         worst = min(healths, key=("Unhealthy", "Starting", "Healthy").index)
         verdicts[HEALTHY] = (worst == "Healthy", worst, "")
     return verdicts
+
+
+def _can_restart_all(pod: Pod) -> bool:
+    containers = (*pod.spec.init_containers, *pod.spec.containers)
+    return any(rule.action == "RestartAllContainers" for spec in containers for rule in spec.restart_policy_rules)
+
+
+def _restart_verdict(local: PodLocal, now_phase: str) -> Verdict:
+    if now_phase in FINISHED:
+        return False, "PodCompleted" if now_phase == "Succeeded" else "PodFailed", ""
+    if local.restarting:
+        return True, "RestartAllContainersStarted", "container exited with restart policy rule"
+    return False, "", ""
 
 
 def _counted(pod: Pod, local: PodLocal) -> Iterable[tuple[str, ContainerLocal | None]]:
@@ -166,10 +193,11 @@ def _container_status(container: Container, local: ContainerLocal | None, *, def
     if local.container_id:
         document["containerID"] = RUNTIME_PREFIX + local.container_id
     document["started"] = bool(local.started)
-    if isinstance(local.state, Running):
+    if local.container_id:
         if container.resources.requests:
             document["allocatedResources"] = container.resources.requests
-        document["resources"] = (local.applied or container.resources).to_dict()
+        applied = local.applied if isinstance(local.state, Running) else None
+        document["resources"] = (applied or container.resources).to_dict()
     if container.volume_mounts:
         document["volumeMounts"] = [_mount_status(mount) for mount in container.volume_mounts]
     return document
@@ -240,6 +268,10 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
         status_document["reason"], status_document["message"] = local.ended
         if local.ended[1].startswith(REJECTED):  # `get pods` would show a waiting container's reason instead
             return status_document
+    if (allocated := pod_totals(pod)).requests:
+        status_document["allocatedResources"] = allocated.requests
+        applied = pod if now_phase in FINISHED else applied_pod(pod, local)
+        status_document["resources"] = (allocated if applied is pod else pod_totals(applied)).to_dict()
     address = host_ip if pod.spec.host_network else local.ip
     if address:
         status_document |= {"podIP": address, "podIPs": [{"ip": address}]}

@@ -14,7 +14,7 @@ Every step is idempotent, and is recorded in the checkpoint before it takes a re
 crash, the agent repeats the steps and adopts the resources that already exist.
 
 This module defines the order of the steps and their retries. `admission` decides whether the pod may start, `sandbox`
-sets it up and tears it down, `container` runs one container, and `monitors` has the pod's background tasks.
+sets it up and tears it down, `group` runs its containers, and `monitors` has its background tasks.
 """
 
 from __future__ import annotations
@@ -30,13 +30,14 @@ from typing import Any, TypeVar
 from msgspec import UNSET
 
 from node.pods import admission, backoff, monitors, sandbox, storage
-from node.pods.container import ContainerWorker
+from node.pods.amounts import allocated_pod, record_initial_amounts
 from node.pods.context import Stopping
+from node.pods.group import ContainerGroup
 from node.pods.host import NoAddressError, PodHost
 from node.pods.refresh import Refresh
-from node.pods.resize import Resize, amounts, with_amounts
-from node.pods.state import ContainerLocal, PodLocal, Waiting
-from node.pods.status import REJECTED, default_waiting_state, is_sidecar, pod_status
+from node.pods.resize import Resize
+from node.pods.state import ContainerLocal, PodLocal
+from node.pods.status import REJECTED, is_sidecar, pod_status
 from node.podspec.environment import ConfigError
 from node.runtime import interface as rt
 from node.state.tokens import TokenError, projected_tokens
@@ -61,21 +62,19 @@ class PodWorker:
         self.desired = pod  # the pod as the API has it
         self.document = document
         self.local = local or _initial_local_state(pod, rfc3339(host.clock.now()))
-        self.local.allocated = self.local.allocated or amounts(pod)
+        record_initial_amounts(pod, self.local)
         # The pod with the resources that this node has allocated.
-        self.pod = with_amounts(pod, self.local.allocated)
+        self.pod = allocated_pod(pod, self.local)
         host.allocations.give(self.pod)
         self.sandbox: rt.Sandbox | None = None
         self.torn_down = False  # true once only the pod's checkpoint and logs remain
         self._assigned_at = host.clock.monotonic()
         self._adopted = local is not None
-        self._workers: dict[str, ContainerWorker] = {}
+        self._containers = ContainerGroup(self, self._spawn, None if self._adopted else self._assigned_at)
         self._stop = asyncio.Event()
         self._retry_now = asyncio.Event()
         self._grace_deadline = 0.0  # the end of the grace period, by the monotonic clock
         self._stopping_task: asyncio.Task[None] | None = None
-        self._running: list[asyncio.Task[None]] = []  # the tasks of the container workers
-        self._containers_started = False  # ephemeral containers may start once this is true
         self._failures = 0
         self._tasks: set[asyncio.Task[None]] = set()
         self._refresh = Refresh(self, self._spawn)
@@ -95,7 +94,7 @@ class PodWorker:
     def update(self, pod: Pod, document: bytes) -> None:
         """Handle a new version of the pod. Often, only its status has changed."""
         old, self.desired, self.document = self.desired, pod, document
-        self.pod = with_amounts(pod, self.local.allocated)
+        self.pod = allocated_pod(pod, self.local)
         if pod.deleting:
             self.stop(_grace_of(pod))
             if self.torn_down:
@@ -114,16 +113,16 @@ class PodWorker:
         if not self.torn_down:
             self._resize.decide()
             self.changed()
-            self._start_ephemeral()
+            self._containers.start_ephemeral()
             if old.spec.active_deadline_seconds != pod.spec.active_deadline_seconds:
                 self._follow_deadline()
         self.surroundings_changed()
 
     def follow_document(self) -> None:
         """Apply the desired spec with the allocated resources, and restart containers whose definition changed."""
-        self.pod = with_amounts(self.desired, self.local.allocated)
+        self.pod = allocated_pod(self.desired, self.local)
         for spec in (*self.pod.spec.init_containers, *self.pod.spec.containers):
-            worker = self._workers.get(spec.name)
+            worker = self._containers.workers.get(spec.name)
             if worker is not None and worker.replace(spec):
                 worker.renew(f"Container {spec.name} definition changed, will be restarted")
 
@@ -173,8 +172,8 @@ class PodWorker:
 
     def renew(self, container: str, reason: str) -> None:
         """Restart a running container."""
-        if container in self._workers:
-            self._workers[container].renew(reason)
+        if (worker := self._containers.workers.get(container)) is not None:
+            worker.renew(reason)
 
     def directory(self) -> Path:
         return self.host.checkpoint.directory(self.pod.uid)
@@ -241,8 +240,7 @@ class PodWorker:
                     await self._set_up()
                     if self.host.tokens is not None and projected_tokens(self.pod):
                         monitor_tasks.append(self._spawn(monitors.renew_tokens(self, self.host.tokens)))
-                    await self._run_init_containers()
-                    await self._run_containers()
+                    await self._containers.run()
         finally:
             for monitor in (*monitor_tasks, *([self._deadline] if self._deadline is not None else ())):
                 monitor.cancel()
@@ -313,107 +311,27 @@ class PodWorker:
     def _record_warning(self, reason: str, message: str) -> None:
         self.host.events.pod(self.pod, reason, message, warning=True)
 
-    async def _run_init_containers(self) -> None:
-        """Run the init containers in order. For a sidecar, wait only until it has started."""
-        for spec in self.pod.spec.init_containers:
-            local = self.local.init.setdefault(
-                spec.name, ContainerLocal(spec.name, image=spec.image, state=Waiting("PodInitializing"))
-            )
-            if local.done and not is_sidecar(spec):
-                if local.succeeded:
-                    continue
-                raise Stopping
-            worker = self._workers[spec.name] = ContainerWorker(self, spec, local, init=True)
-            task = self._spawn(worker.run())
-            self._running.append(task)
-            if is_sidecar(spec):
-                await self.unless_stopping(worker.running.wait())
-                continue
-            await task
-            if self.stopping or not local.succeeded:
-                self._grace_deadline = self.host.clock.monotonic() + self.pod.spec.termination_grace_period_seconds
-                raise Stopping
-
-    async def _run_containers(self) -> None:
-        """Run the regular containers concurrently, until all have exited and will not be restarted."""
-        tasks = []
-        for spec in self.pod.spec.containers:
-            local = self.local.containers.setdefault(
-                spec.name, ContainerLocal(spec.name, image=spec.image, state=default_waiting_state(self.pod))
-            )
-            if local.done:
-                continue
-            worker = self._workers[spec.name] = ContainerWorker(self, spec, local, init=False)
-            tasks.append(self._spawn(worker.run()))
-        if not self._adopted:
-            self._spawn(self._observe_start())
-        self._running += tasks
-        self._containers_started = True
-        self._start_ephemeral()
-        await asyncio.gather(*tasks)
-
-    def _start_ephemeral(self) -> None:
-        """Start each new ephemeral container once, but not before the regular containers."""
-        if not self._containers_started or self.stopping:
-            return
-        for spec in self.pod.spec.ephemeral_containers:
-            local = self.local.ephemeral.setdefault(spec.name, ContainerLocal(spec.name, image=spec.image))
-            if spec.name not in self._workers and not local.done:
-                worker = self._workers[spec.name] = ContainerWorker(self, spec, local, init=False, ephemeral=True)
-                self._running.append(self._spawn(self._run_ephemeral(worker)))
-
-    async def _run_ephemeral(self, worker: ContainerWorker) -> None:
-        with suppress(Stopping):
-            while worker.spec.volume_mounts:  # it may mount volumes that no other container uses
-                try:
-                    await sandbox.set_up_volumes(self)
-                    break
-                except VolumeError as error:
-                    self._failures += 1
-                    self._record_warning("FailedMount", str(error))
-                    await self.pause(backoff.setup_delay(self._failures))
-            await worker.run()
-
-    async def _observe_start(self) -> None:
-        workers = [self._workers[spec.name] for spec in self.pod.spec.containers if spec.name in self._workers]
-        with suppress(Stopping):
-            for worker in workers:
-                await self.unless_stopping(worker.running.wait())
-            self.host.metrics.phase.labels("total").observe(self.host.clock.monotonic() - self._assigned_at)
-
     # --- stopping ---
 
     async def _stop_with_retries(self) -> None:
         """Stop the containers, and retry until that succeeds, because `run` waits for them to exit."""
         while True:
             try:
-                await self._stop_containers(self.grace)
+                await self._stop_containers()
                 return
             except Exception as error:
                 log.warning("cannot stop pod %s, will retry: %s", self.pod.key, error)
                 self._record_warning("FailedKillPod", f"error killing pod: {error}")
                 await self.host.sleep(TEARDOWN_RETRY_S)
 
-    async def _stop_containers(self, grace: float) -> None:
-        """Stop the regular containers, and then the sidecars in reverse order.
+    async def _stop_containers(self) -> None:
+        """Stop the containers, but update the Service rules first.
 
-        The Service rules are updated first. After a network partition, a node learns of a pod's deletion and of its
-        replacement at the same time, and must route clients to the replacement before it stops the pod.
+        After a network partition, a node learns of a pod's deletion and of its replacement at the same time, and
+        must route clients to the replacement before it stops the pod.
         """
         await self.host.network.wait_until_synced()
-        init_names = {spec.name for spec in self.pod.spec.init_containers}
-        regular = [
-            worker for name, worker in self._workers.items() if name not in init_names or not is_sidecar(worker.spec)
-        ]
-        sidecars = [
-            self._workers[spec.name]
-            for spec in reversed(self.pod.spec.init_containers)
-            if is_sidecar(spec) and spec.name in self._workers
-        ]
-        deadline = self.host.clock.monotonic() + grace
-        for group in (regular, *([worker] for worker in sidecars)):
-            remaining_s = min(deadline, self._grace_deadline) - self.host.clock.monotonic()
-            await asyncio.gather(*(worker.stop(max(0.0, remaining_s)) for worker in group))
+        await self._containers.stop()
 
     async def _tear_down(self) -> None:
         """Stop the remaining containers and release the pod's resources, retrying until that succeeds."""
@@ -424,8 +342,8 @@ class PodWorker:
         while True:
             try:
                 if self._stopping_task is None or self._stopping_task.done():
-                    await self._stop_containers(self.grace)
-                await asyncio.gather(*self._running, return_exceptions=True)
+                    await self._stop_containers()
+                await self._containers.wait_until_stopped()
                 await sandbox.tear_down(self)
                 break
             except ConfigError as error:  # a volume could not be unmounted

@@ -104,6 +104,22 @@ def pod_request(pod: Pod, resource: str) -> int:
     return int(_whole_request(pod, resource) + quantity.parse(pod.spec.overhead.get(resource, "0")))
 
 
+def pod_totals(pod: Pod) -> ResourceRequirements:
+    """The requests and limits of the pod as a whole, with its overhead. A limit appears only if it bounds the whole pod."""
+    spec, totals = pod.spec, ResourceRequirements()
+    sources = (spec.resources, *(container.resources for container in (*spec.init_containers, *spec.containers)))
+    for name in sorted({*spec.overhead, *(name for source in sources for name in (*source.requests, *source.limits))}):
+        overhead = quantity.parse(spec.overhead.get(name, "0"))
+        totals.requests[name] = _rendered(name, _whole_request(pod, name) + overhead)
+        if (limit := _whole_limit(pod, name)) is not None:
+            totals.limits[name] = _rendered(name, limit + overhead)
+    return totals
+
+
+def _rendered(resource: str, value: Decimal) -> str:
+    return quantity.canonical(quantity.render(resource, quantity.amount(resource, f"{value:f}")))
+
+
 def _whole_request(pod: Pod, resource: str) -> Decimal:
     return _request(pod.spec.resources, resource) or _together(pod, resource, effective_request)
 

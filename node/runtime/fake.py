@@ -157,6 +157,7 @@ class FakeRuntime:
 
     async def create_sandbox(self, spec: SandboxSpec) -> Sandbox:
         self._raise("create_sandbox")
+        is_new = spec.pod_uid not in self._sandboxes
         self._sandboxes[spec.pod_uid] = spec
         home = f"/fake/{spec.pod_uid}"
         return Sandbox(
@@ -166,6 +167,7 @@ class FakeRuntime:
             "" if spec.host_network else f"{home}/uts",
             f"{home}/shm",
             spec.host_pid,
+            is_new=is_new,
         )
 
     async def show_image(self, pod_uid: str, image: Image, place: Path) -> None:

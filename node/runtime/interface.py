@@ -167,6 +167,7 @@ class Sandbox:
     runtime: str = ""
     userns: str = ""
     host_id: int = 0  # what user and group 0 of its user namespace are on the host
+    is_new: bool = field(default=False, compare=False)  # none of its namespaces existed before this call
 
 
 # --- containers ---------------------------------------------------------------------------------------------------

@@ -155,9 +155,7 @@ class Cgroups:
         if limit and not self.memory:
             raise OSError(errno.ENOTSUP, NO_MEMORY_CONTROLLER)
         if limit and used.memory_working_set_bytes > limit:
-            raise OSError(
-                errno.EBUSY, f"memory limit ({limit}) is below current usage ({used.memory_working_set_bytes})"
-            )
+            raise OSError(errno.EBUSY, f"memory limit ({limit}) below current usage ({used.memory_working_set_bytes})")
         self._bound(path, resources, swap=swap)
 
     def _bound(self, path: str, resources: Resources, *, swap: bool = False) -> None:

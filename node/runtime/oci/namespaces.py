@@ -124,6 +124,7 @@ class Namespaces:
             spec.runtime,
             paths["user"],
             host_id,
+            is_new=missing == own,
         )
 
     def _host_id(self, home: Path) -> int:

@@ -503,6 +503,12 @@ class PodReadinessGate(View, frozen=True):
     condition_type: str
 
 
+class PodOS(View, frozen=True):
+    """The operating system that a pod needs: linux or windows."""
+
+    name: str = ""
+
+
 class PodSpec(View, frozen=True):
     containers: tuple[Container, ...] = ()
     init_containers: tuple[Container, ...] = ()
@@ -541,6 +547,7 @@ class PodSpec(View, frozen=True):
     hostname_override: str = ""
     host_users: bool = True
     resources: ResourceRequirements = field(default_factory=ResourceRequirements)  # of all containers together
+    os: PodOS | None = None
 
 
 # --- Pod: what it is --------------------------------------------------------------------------------------------

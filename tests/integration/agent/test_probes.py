@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -16,7 +17,7 @@ from node.metrics import MetricsServer, NodeMetrics
 from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
 from node.metrics.usage import Reader, Size
-from node.pods.probes import Target, act, check
+from node.pods.probes import Target, check, notify
 from node.runtime.fake import FakeRuntime
 from steersman.clock import ManualClock
 from steersman.types.core import Container, LifecycleHandler, Probe
@@ -50,6 +51,13 @@ async def server(answers: Sequence[bytes], requests: list[bytes], *, reads_reque
         yield listening.sockets[0].getsockname()[1]
         if reads_request:
             await done.wait()
+
+
+@pytest.mark.parametrize("kind", ["httpGet", "tcpSocket", "grpc"])
+async def test_a_refused_connection_counts_as_unreachable(kind: str) -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        assert (await check(probe(**{kind: {"port": closed.getsockname()[1]}}), target())).unreachable
 
 
 @pytest.mark.parametrize(
@@ -100,7 +108,7 @@ async def test_a_hook_has_reached_a_server_that_answers_whatever_it_says() -> No
     for answer, ok in ((b"HTTP/1.1 404 Not Found\r\n\r\n", True), (b"", False)):
         async with server([answer], []) as port:
             hook = LifecycleHandler.from_dict({"httpGet": {"port": port}})
-            assert (await act(hook, target(), any_answer=True)).ok is ok
+            assert (await notify(hook, target())).ok is ok
 
 
 async def test_a_closed_port_is_reported_as_the_kubelet_does() -> None:

@@ -62,6 +62,8 @@ def default_pod(document: Dict) -> None:
     spec = document.setdefault("spec", {})
     default_pod_spec(spec)
     spec.setdefault("enableServiceLinks", True)
+    if spec["terminationGracePeriodSeconds"] < 0:
+        spec["terminationGracePeriodSeconds"] = 1
     for container in containers(spec):
         resources = container.get("resources", {})
         if resources.get("limits"):

@@ -62,8 +62,6 @@ def initial_status(document: Mapping[str, Any]) -> dict[str, Any]:
 def prepare(document: dict[str, Any]) -> None:
     """Make the silent corrections that Kubernetes makes on create."""
     spec = document["spec"]
-    if spec["terminationGracePeriodSeconds"] < 0:
-        spec["terminationGracePeriodSeconds"] = 1
     labels = document["metadata"].get("labels", {})
     if "affinity" in spec or "topologySpreadConstraints" in spec:
         for term in _selecting(spec):

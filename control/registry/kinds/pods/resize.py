@@ -1,4 +1,4 @@
-"""In-place resize of the CPU and memory of a pod's containers.
+"""In-place resize of the CPU and memory of a pod and of its containers.
 
 Only amounts change, never which are named at all, nor the pod's quality-of-service class: that decides where the pod's cgroups
 are. Source: KEP-1287, Kubernetes' core validation.
@@ -12,7 +12,7 @@ from typing import Any
 from control.registry.codec import copy
 from control.registry.fielderrors import ErrorList, at
 from control.registry.kinds.pods.lifecycle import FINISHED, qos_class
-from control.registry.kinds.pods.resources import validate_resources
+from control.registry.kinds.pods.resources import validate_pod_level, validate_resources
 from control.registry.resources import SubresourceUpdate
 
 RESIZABLE = ("cpu", "memory")
@@ -52,12 +52,15 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
             return
         for index, (ours, theirs) in enumerate(zip(requested.get(kind, ()), given.get(kind, ()), strict=True)):
             where = f"{at(f'spec.{kind}', index)}.resources"
-            if kind == "initContainers" and theirs.get("restartPolicy") != "Always" and ours != theirs:
-                errors.forbidden(at(f"spec.{kind}", index), "only sidecars among init containers can be resized")
-                continue
             _validate_amounts(ours.get("resources", {}), theirs.get("resources", {}), where, errors)
             validate_resources(ours.get("resources", {}), where, errors)
             same[kind][index]["resources"] = theirs.get("resources", {})
+    if requested.get("resources") != given.get("resources"):
+        _validate_pod_level_change(requested, given, errors)
+        same["resources"] = given.get("resources")
+        if same["resources"] is None:
+            del same["resources"]
+    validate_pod_level(requested, "spec", errors)
     if len(errors.causes) > before:
         return
     if same != given:
@@ -69,6 +72,14 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
             qos_class(requested),
             f"Pod QOS Class may not change as a result of resizing: it is {qos_class(given)}",
         )
+
+
+def _validate_pod_level_change(requested: Document, given: Document, errors: ErrorList) -> None:
+    if "resources" not in requested:
+        errors.forbidden("spec.resources", "pod-level resources cannot be removed")
+        return
+    _validate_amounts(requested["resources"], given.get("resources", {}), "spec.resources", errors)
+    validate_resources(requested["resources"], "spec.resources", errors)
 
 
 def _validate_amounts(requested: Mapping[str, Any], given: Mapping[str, Any], path: str, errors: ErrorList) -> None:

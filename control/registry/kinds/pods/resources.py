@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from control.registry import formats
 from control.registry.fielderrors import ErrorList, at, keyed
+from control.registry.kinds.pods.amounts import format_quantity, of_containers
 from steersman import quantity
 
 STANDARD: Final = ("cpu", "memory", "ephemeral-storage")
@@ -39,6 +40,26 @@ def validate_resources(
         errors.forbidden(path, "HugePages require cpu or memory")
     if "claims" in resources:
         _validate_claims(resources["claims"], f"{path}.claims", claims, errors)
+
+
+def validate_pod_level(spec: Mapping[str, Any], path: str, errors: ErrorList) -> None:
+    """Check that a pod's own requests and limits cover those of its containers. `path` is that of the spec."""
+    pod_level, path = spec.get("resources", {}), f"{path}.resources"
+    for kind in ("requests", "limits"):
+        if not pod_level.get(kind):
+            continue
+        for name, total in of_containers(spec, kind).items():
+            amount = pod_level[kind].get(name)
+            is_summed = kind == "requests" or name.startswith(HUGE_PAGES)
+            if is_summed and amount is not None and total > quantity.parse(amount):
+                why = f"must be greater than or equal to aggregate container {kind} of {format_quantity(total, str(amount))}"
+                errors.invalid(keyed(f"{path}.{kind}", name), amount, why)
+    for name, pod_limit in pod_level.get("limits", {}).items():
+        for index, container in enumerate(spec.get("containers", ())):
+            limit = container.get("resources", {}).get("limits", {}).get(name, 0)
+            if quantity.parse(limit) > quantity.parse(pod_limit):
+                where = f"{keyed(at(f'{path}.containers', index), name)}.limits"
+                errors.invalid(where, limit, f"must be less than or equal to pod limits of {pod_limit}")
 
 
 def validate_amount(name: str, amount: Any, path: str, errors: ErrorList) -> None:

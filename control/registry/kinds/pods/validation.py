@@ -223,8 +223,6 @@ def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: 
             _carry(same, given, "nodeSelector")
         if not given.get("affinity", {}).get("nodeAffinity"):
             _carry_node_affinity(same, given)
-    if given.get("terminationGracePeriodSeconds", 0) < 0 and requested.get("terminationGracePeriodSeconds") == 1:
-        _carry(same, given, "terminationGracePeriodSeconds")
     for kind in ("containers", "initContainers"):
         for ours, theirs in zip(same.get(kind, ()), given.get(kind, ()), strict=True):
             _carry(ours, theirs, "image")

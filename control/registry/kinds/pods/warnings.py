@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from control.registry import formats
-from control.registry.fielderrors import at, keyed
+from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.kinds.pods.defaults import CONTAINER_LISTS
+from control.registry.kinds.pods.resources import validate_pod_level
 from steersman import quantity
 
 Document = dict[str, Any]
@@ -122,6 +123,10 @@ def _all(metadata: Part, spec: Part, path: str) -> Iterator[str]:
     for container, place in _containers(spec, where):
         yield from _fractions(container.get("resources", {}), f"{place}.resources")
         yield from _environment(container.get("env", ()), f"{place}.env")
+    if "resources" in spec:  # Kubernetes refuses these, but earlier releases ran such pods
+        conflicts = ErrorList()
+        validate_pod_level(spec, where, conflicts)
+        yield from (f"{cause.field}: {cause.message}" for cause in conflicts.causes)
     yield from _ports(spec, where)
     if spec.get("terminationGracePeriodSeconds", 0) < 0:
         yield f"{where}.terminationGracePeriodSeconds: must be >= 0; negative values are invalid and will be treated as 1"

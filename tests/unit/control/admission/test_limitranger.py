@@ -14,6 +14,7 @@ from control.admission import (
     View,
     defaultingressclass,
     limitranger,
+    podresize,
     priority,
     runtimeclass,
     storageclass,
@@ -194,3 +195,14 @@ def test_a_runtime_class_adds_its_overhead_and_its_nodes() -> None:
     assert "doesn't match" in message_of(runtimeclass.admit(pod(runtimeClassName="kata", overhead={"cpu": "1"}), known))
     assert "conflict" in message_of(runtimeclass.admit(pod(runtimeClassName="kata", nodeSelector={"vm": "no"}), known))
     assert "without corresponding" in message_of(runtimeclass.admit(pod(overhead={"cpu": "1"}), known))
+
+
+@pytest.mark.parametrize(("cpu", "refused"), [("2", False), ("2001m", True)])
+def test_a_resize_beyond_the_nodes_allocatable_resources_is_refused(cpu: str, refused: bool) -> None:
+    cluster = view(Node=[{"metadata": {"name": "n"}, "status": {"allocatable": {"cpu": "2", "memory": "1Gi"}}}])
+    old, new = (pod({"requests": {"cpu": amount}}, nodeName="n").document for amount in ("1", cpu))
+    refusal = podresize.validate(Request(UPDATE, REGISTRY.find(kind="Pod"), new, old, "resize"), cluster)
+    assert (refusal is not None) == refused
+    if refusal is not None:
+        assert refusal.message.endswith("enough allocatable resources: cpu, requested: 2001, allocatable: 2000")
+        assert [cause.reason for cause in refusal.causes] == ["NodeCapacity"]

@@ -100,6 +100,11 @@ AMOUNTS = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "1"}
          ("spec.containers[0].resources.requests", "Invalid")),
         ("spec.containers.0.resources",
          {"requests": {"cpu": "1", "memory": "64Mi"}, "limits": {"cpu": "1", "memory": "64Mi"}}, ("spec", "Invalid")),
+        ("spec.initContainers.0.resources.limits.cpu", "2", None),
+        ("spec.resources", {"requests": {"cpu": "1"}}, None),
+        ("spec.resources", {"requests": {"cpu": "1m"}}, ("spec.resources.requests[cpu]", "Invalid")),
+        ("spec.resources", {"limits": {"cpu": "900m"}}, ("spec.resources.containers[0][cpu].limits", "Invalid")),
+        ("spec.resources", {"requests": {"hugepages-2Mi": "2Mi"}}, ("spec.resources.requests", "Forbidden")),
         ("spec.containers.0.image", "other", ("spec", "Forbidden")),
         ("spec.hostNetwork", True, ("spec", "Forbidden")),
     ],
@@ -108,6 +113,8 @@ def test_a_resize_changes_amounts_and_nothing_else(
     client: Any, pod: Any, place: str, value: Any, fault: tuple[str, str] | None
 ) -> None:
     pod["spec"]["containers"][0]["resources"] = copy.deepcopy(AMOUNTS)
+    guaranteed = {kind: {"cpu": "100m", "memory": "64Mi"} for kind in ("requests", "limits")}
+    pod["spec"]["initContainers"] = [{"name": "init", "image": "i", "resources": guaranteed}]
     stored = client.create(pod)
     requested = copy.deepcopy(stored)
     put(requested, place, value)
@@ -140,3 +147,19 @@ def test_a_gated_pod_may_be_kept_to_fewer_nodes(client: Any, pod: Any) -> None:
     later["spec"]["nodeSelector"] = {"a": "b", "c": "d"}
     with pytest.raises(ApiError, match="these differ: nodeSelector"):
         prepare_update(resource, later, free, client.context)
+
+
+def test_a_negative_grace_period_is_one_second_in_an_update_too(client: Any, pod: Any) -> None:
+    pod["spec"]["terminationGracePeriodSeconds"] = -1
+    stored = client.create(pod)
+    resource, update, _ = client.decode({**stored, "spec": {**stored["spec"], "terminationGracePeriodSeconds": -1}})
+    prepare_update(resource, update, stored, client.context)
+    assert update["spec"]["terminationGracePeriodSeconds"] == 1
+
+
+def test_pod_level_resources_below_those_of_the_containers_get_a_warning(client: Any, pod: Any) -> None:
+    pod["spec"]["containers"][0]["resources"] = {"requests": {"memory": "2Gi"}}
+    pod["spec"]["resources"] = {"requests": {"memory": "1Gi"}}
+    resource, decoded, _ = client.decode(pod)
+    (warning,) = prepare_create(resource, decoded, client.context)
+    assert warning.endswith("must be greater than or equal to aggregate container requests of 2Gi")

@@ -180,3 +180,20 @@ def test_a_namespace_selector_follows_the_labels_of_namespaces(table, node, pod)
     assert not schedule(nodes, [shy], Profile())[0].node
     nodes.label_namespace("shop", {"loud": "no"})
     assert schedule(nodes, [shy], Profile())[0].node == "a"
+
+
+@pytest.mark.parametrize(
+    ("requested", "pending", "cpu"), [("1", "", 2000), ("3", "Deferred", 3000), ("3", "Infeasible", 2000)]
+)
+def test_a_pod_level_resize_occupies_the_larger_amount(requested: str, pending: str, cpu: int) -> None:
+    conditions = [{"type": "PodResizePending", "status": "True", "reason": pending}] if pending else []
+    document = {
+        "metadata": {"name": "p"},
+        "spec": {"containers": [{"name": "main"}], "resources": {"requests": {"cpu": requested}}},
+        "status": {
+            "allocatedResources": {"cpu": "1"},
+            "resources": {"requests": {"cpu": "2"}},
+            "conditions": conditions,
+        },
+    }
+    assert pod_requests(Pod.from_dict(document))["cpu"] == cpu

@@ -10,7 +10,7 @@ import pytest
 from node.pods import termination
 from node.pods.credentials import node_auths, pull_secrets
 from node.pods.spec import key_of, log_file, message_file, security
-from node.runtime.interface import Exit
+from node.runtime.interface import ERR_IMAGE_PULL, Exit, RuntimeFailure
 from steersman.types import Pod, Secret
 
 
@@ -131,3 +131,26 @@ async def test_a_termination_message_comes_from_the_file_else_from_the_log_of_a_
         (log.parent / f"{attempt}.log").touch()
     termination.forget_old_logs(node.host, key)
     assert sorted(p.name for p in log.parent.iterdir()) == ["1.log", "2.log"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "phase", "reason"),
+    [
+        ({"os": {"name": "linux"}}, "Running", None),
+        ({"os": {"name": "windows"}}, "Failed", "PodOSNotSupported"),
+        ({"metadata": {"labels": {"kubernetes.io/os": "windows"}}}, "Failed", "PodOSSelectorNodeLabelDoesNotMatch"),
+    ],
+)
+async def test_a_pod_for_another_operating_system_is_rejected(
+    node: Any, pod: Any, fields: dict[str, Any], phase: str, reason: str | None
+) -> None:
+    status = (await node.start(pod(**fields))).status()
+    assert (status["phase"], status.get("reason")) == (phase, reason)
+
+
+async def test_a_corrected_image_is_pulled_without_waiting_for_the_back_off(node: Any, pod: Any) -> None:
+    node.runtime.fail("pull", RuntimeFailure(ERR_IMAGE_PULL, "not found"))
+    worker = await node.start(pod(containers=[{"name": "main", "image": "bussybox"}]))
+    assert worker.status()["phase"] == "Pending"
+    await node.update(worker, pod())
+    assert worker.status()["phase"] == "Running"

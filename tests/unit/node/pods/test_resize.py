@@ -96,3 +96,83 @@ async def test_a_resize_that_fails_says_why_and_is_finished_by_the_next_agent(no
     assert worker.status()["containerStatuses"][0]["resources"]["limits"]["memory"] == "64Mi"
     assert condition(worker.status(), "PodResizeInProgress") is None
     assert worker.status()["containerStatuses"][0]["restartCount"] == 0
+
+
+def with_pod_level(document: dict[str, Any], cpu: str, memory: str = "64Mi") -> dict[str, Any]:
+    document = copy.deepcopy(document)
+    document["metadata"]["generation"] += 1
+    document["spec"]["resources"] = sized(cpu, memory)["resources"]
+    return document
+
+
+async def test_a_pod_level_resize_reaches_the_pod_and_the_containers_that_inherit_its_limits(
+    node: Any, pod: Any
+) -> None:
+    document = with_pod_level(pod(), "1")
+    worker = await node.start(document)
+    await node.update(worker, with_pod_level(document, "500m"))
+    updates = [(name, resources.cpu_limit) for name, resources in node.runtime.updates]
+    assert updates == [("uid-web", 1000), ("main", 500), ("uid-web", 500)]  # the pod shrinks last
+    status = worker.status()
+    assert status["resources"] == sized("500m")["resources"]
+    assert status["allocatedResources"] == {"cpu": "500m", "memory": "64Mi"}
+    assert condition(status, "PodResizeInProgress") is None
+
+
+async def test_the_pod_level_status_shows_the_old_amounts_until_a_resize_is_applied(node: Any, pod: Any) -> None:
+    document = with_pod_level(pod(), "1")
+    worker = await node.start(document)
+    node.runtime.fail("update_sandbox", RuntimeFailure(RESIZE_ERROR, "busy"))
+    await node.update(worker, with_pod_level(document, "2"))
+    assert (worker.status()["allocatedResources"]["cpu"], worker.status()["resources"]["limits"]["cpu"]) == ("2", "1")
+    (worker,) = (await node.restart()).values()
+    await node.until(lambda: worker.status()["resources"]["limits"]["cpu"] == "2")
+
+
+@pytest.mark.parametrize(("own_limits", "restarts"), [({}, 1), ({"memory": "32Mi"}, 0)])
+async def test_a_changed_inherited_limit_follows_the_resize_policy(
+    node: Any, pod: Any, own_limits: dict[str, str], restarts: int
+) -> None:
+    policy = [{"resourceName": "memory", "restartPolicy": "RestartContainer"}]
+    main = {"name": "main", "image": "busybox", "resizePolicy": policy, "resources": {"limits": own_limits}}
+    document = with_pod_level(pod(containers=[main]), "1")
+    worker = await node.start(document)
+    await node.update(worker, with_pod_level(document, "1", "128Mi"))
+    assert worker.status()["containerStatuses"][0]["restartCount"] == restarts
+    assert worker.status()["resources"]["limits"]["memory"] == "128Mi"
+
+
+async def test_a_checkpoint_without_pod_level_amounts_causes_no_resize(node: Any, pod: Any) -> None:
+    worker = await node.start(with_pod_level(pod(), "1"))
+    local = worker.local
+    local.allocated_pod_level = local.applied_pod_level = local.containers["main"].applied_pod_level = None
+    node.checkpoint.save(worker.document, local)
+    await node.restart()
+    assert (node.runtime.updates, node.messages("ResizeStarted")) == ([], [])
+
+
+async def test_a_restart_does_not_apply_a_resize_that_the_node_refused(node: Any, pod: Any) -> None:
+    document = with_pod_level(pod(), "1")
+    worker = await node.start(document)
+    await node.update(worker, with_pod_level(document, "100"))
+    await node.exit(code=1)
+    assert node.runtime.specs[(await node.running()).id].resources.cpu_limit == 1000
+
+
+@pytest.mark.parametrize(("cpu", "memory"), [("1", "64Mi"), ("500m", "128Mi")])
+async def test_the_pod_level_status_keeps_the_resource_that_was_not_resized(
+    node: Any, pod: Any, cpu: str, memory: str
+) -> None:
+    document = pod(containers=[sized("500m")])
+    worker = await node.start(document)
+    await node.update(worker, resized(document, cpu, memory))
+    assert worker.status()["resources"] == sized(cpu, memory)["resources"]
+
+
+async def test_a_running_init_container_is_resized_and_a_later_one_starts_resized(node: Any, pod: Any) -> None:
+    worker = await node.start(pod(initContainers=[sized("500m", name=name) for name in "ab"]))
+    await node.update(worker, pod(initContainers=[sized("1", name=name) for name in "ab"]))
+    assert ("a", 1000) in [(name, resources.cpu_limit) for name, resources in node.runtime.updates]
+    await node.exit("a")
+    assert node.runtime.specs[(await node.running("b")).id].resources.cpu_limit == 1000
+    assert [status["resources"]["limits"]["cpu"] for status in worker.status()["initContainerStatuses"]] == ["1", "1"]
