@@ -29,6 +29,7 @@ import msgspec
 from node.config import AgentConfig
 from node.controlplane.leader import Connect
 from node.controlplane.session import ControlPlane, Lease
+from node.devices import servers as device_servers
 from node.host.isolation import Sleep, keep_running
 from node.metrics import NodeMetrics
 from node.metrics.kubelet import KubeletSeries
@@ -76,6 +77,7 @@ class Agent:
     async def run(self) -> None:
         """Run until cancelled. Pods keep running when the agent exits."""
         parts = self.parts
+        parts.csi.start()
         await self._restore_assignments()
         try:
             async with asyncio.TaskGroup() as group:
@@ -87,6 +89,7 @@ class Agent:
         finally:
             await parts.streams.close()
             await parts.workers.close()
+            await parts.device_registry.close()
             await parts.data_plane.network.stop()
             await parts.runtime.close()
 
@@ -125,7 +128,10 @@ class Agent:
             "volume health": parts.volume_monitor.run,
             "volume cloning": parts.local_volumes.copy,
             "volume usage": parts.claim_usage.run,
-            "CSI registration": parts.csi.run,
+            "plug-in watcher": parts.plugin_watcher.run,
+            "device plug-in API": partial(
+                device_servers.serve, parts.config.kubelet_root, parts.device_registry, parts.device_allocator
+            ),
             "CSI republishing": partial(parts.csi.republish, parts.workers.refresh_volumes),
             "CSI attach limits": parts.csi.recount,
             "usage sampling": parts.sampler.run,
@@ -173,6 +179,7 @@ class Agent:
                 parts.data_plane.addresses.adopt(uid, record.local.ip)
         parts.fencer.restore_lease()
         parts.workers.adopt(records)
+        parts.device_allocator.restore()
         parts.fencer.fence_due_pods()
         if records:
             log.info("%d pods adopted", len(records))

@@ -33,6 +33,7 @@ class AgentConfig:
     credential_providers: tuple[CredentialProvider, ...] = ()
     pressure: PressureSettings = field(default_factory=PressureSettings)
     registration: Registration = field(default_factory=Registration)
+    default_runtime: str | None = None  # the program that replaces runc; None: chosen by the cgroup version
 
     @property
     def logs_dir(self) -> Path:

@@ -37,6 +37,7 @@ from node.pods.checkpoint import NetworkRecord
 from node.pressure import options as pressureoptions
 from node.runtime.images.clusterimages import member_addresses
 from node.runtime.images.sources import PullSettings
+from node.runtime.oci.handlers import find_program
 from node.runtime.runtime import ContainerdRuntime
 from node.runtime.stdio import standby
 from node.volumes.csi import manager as csi
@@ -84,6 +85,13 @@ def _addresses(servers: Sequence[str]) -> list[str]:
         except ValueError as error:
             raise click.BadParameter(str(error), param_hint="--server") from error
     return list(servers)
+
+
+def _runtime_program(_context: click.Context, _parameter: click.Parameter, handler: str | None) -> str | None:
+    program = handler and find_program(handler)
+    if handler and not program:
+        raise click.BadParameter(f"the runtime {handler} is not installed, or is not on the PATH")
+    return program
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -157,7 +165,13 @@ def main() -> None:
     type=click.Path(path_type=Path),
     default=Path("/var/lib/kubelet"),
     show_default=True,
-    help="Directory in which CSI drivers expect the kubelet's plugin sockets and pod volumes.",
+    help="Directory in which CSI drivers and device plug-ins expect the kubelet's sockets and pod volumes.",
+)
+@click.option(
+    "--default-runtime",
+    metavar="HANDLER",
+    callback=_runtime_program,
+    help="Replacement for runc in pods without a RuntimeClass, such as nvidia or crun.",
 )
 @click.option(
     "--proxy-mode",
@@ -202,6 +216,7 @@ def run(
     metrics_interval: str,
     proxy_mode: str,
     kubelet_dir: Path,
+    default_runtime: str | None,
     manage_firewall: bool,
     resolv_conf: str,
     max_pods: int,
@@ -238,6 +253,7 @@ def run(
         providers,
         pressure,
         registered_as,
+        default_runtime=default_runtime,
     )
     # Containers run as any user and read what is made here for them. Private files are given an explicit mode.
     os.umask(0o022)
@@ -303,6 +319,7 @@ async def _run(
         cgroup_parent=config.cgroup_parent,
         pod_max_pids=config.pressure.pod_max_pids,
         pulls=pulls,
+        binary=config.default_runtime,
         clock=clock,
         entropy=entropy,
     )

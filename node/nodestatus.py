@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 import platform
 import shutil
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from net.diagnosis import Problem
 from net.encryption.keeper import EncryptionStatus
+from node.devices.registry import DeviceCount
 from node.pressure.settings import MEMORY, STORAGE, PressureSettings
 from node.registration import Registration
 from node.runtime.interface import Image
@@ -154,6 +155,7 @@ class NodeStatus:
         problem: str,
         now: str,
         volumes: Sequence[str] = (),
+        devices: Mapping[str, DeviceCount] | None = None,
         meshed: bool = False,
         network_problem: Problem | None = None,
         ports_in_use: Collection[str] = (),
@@ -191,9 +193,10 @@ class NodeStatus:
             condition["lastTransitionTime"] = known[1]
         facts, external_ip = self._facts, self._registration.external_ip
         largest = sorted(images, key=lambda image: (-image.size_bytes, image.name))[:MAX_IMAGES]
+        counts = (devices or {}).items()
         status: Document = {
-            "capacity": self._cpu[0],
-            "allocatable": self._cpu[1],
+            "capacity": self._cpu[0] | {name: str(count.capacity) for name, count in counts},
+            "allocatable": self._cpu[1] | {name: str(count.healthy) for name, count in counts},
             "conditions": conditions,
             "addresses": [
                 {"type": "InternalIP", "address": self._address},

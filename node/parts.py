@@ -18,6 +18,8 @@ from node.controlplane.leadercalls import LeaderCalls
 from node.controlplane.reporter import Reporter
 from node.controlplane.session import ControlPlane
 from node.dataplane import DataPlane
+from node.devices.allocator import DeviceAllocator
+from node.devices.registry import DeviceRegistry
 from node.events import EventRecorder
 from node.host.isolation import Sleep, Slots, in_thread
 from node.host.notifier import Notifier
@@ -30,6 +32,7 @@ from node.metrics.sampler import Sampler
 from node.metrics.usage import Reader, Size
 from node.network.networking import MakeNetwork
 from node.nodestatus import Observer, allocatable
+from node.plugins.watcher import PluginWatcher
 from node.pods.checkpoint import Checkpoint
 from node.pods.credentials import docker_configs
 from node.pods.exits import ExitWatch
@@ -83,6 +86,7 @@ class Parts:
         self._build_reporting()
         self._build_network(make_network)
         self._build_volumes()
+        self._build_devices()
         self._build_pods()
         self._build_reclaiming()
         self._build_shutdown()
@@ -145,6 +149,24 @@ class Parts:
         )
         self.claim_usage = ClaimUsage(assignments, self.volumes, self.events, in_thread, self.clock, self.sleep)
 
+    def _build_devices(self) -> None:
+        """Device plug-ins, and the watcher that finds the sockets of both device plug-ins and CSI drivers."""
+        self.device_registry = DeviceRegistry(self.config.data_dir / "device-resources.json", self.clock)
+        self.device_allocator = DeviceAllocator(self.device_registry, self.events, self.facts.boot_id)
+
+        def devices_changed(resource: str) -> None:
+            self.device_allocator.devices_changed(resource)
+            self.status_changed()
+
+        self.device_registry.on_change = devices_changed
+        self.plugin_watcher = PluginWatcher(
+            self.config.kubelet_root / "plugins_registry",
+            {"CSIPlugin": self.csi.registration, "DevicePlugin": self.device_registry},
+            self.csi.registration.mark_complete,
+            in_thread,
+            self.sleep,
+        )
+
     def _build_pods(self) -> None:
         """The pod workers, and the parts that stop or restart pods through them."""
         config, facts = self.config, self.facts
@@ -177,8 +199,10 @@ class Parts:
             pulls=Slots(CONCURRENT_PULLS),
             sleep=self.sleep,
             tokens=self.tokens,
+            devices=self.device_allocator,
         )
         self.workers = workers = PodWorkers(self.pod_host, self.reporter)
+        self.device_allocator.users = workers.unfinished
         self.csi.on_drivers_changed = partial(workers.surroundings_changed, Difference(volumes=True))
         self.fencer = Fencer(self.control.lease, workers, self.checkpoint, facts.boot_id, self.clock, self.sleep)
         self.volume_monitor = VolumeMonitor(
@@ -225,7 +249,9 @@ class Parts:
         def volumes_in_use() -> list[str]:
             return [*self.local_volumes.names(), *self.csi.in_use()]
 
-        self.status = StatusUpdater(self.pod_host, self.data_plane, self.images, volumes_in_use, self.reporter)
+        self.status = StatusUpdater(
+            self.pod_host, self.data_plane, self.images, volumes_in_use, self.device_registry.counts, self.reporter
+        )
         self.status_changed.subscribe(self.status.update)
         self.sampler = Sampler(
             self.runtime,

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import msgspec
@@ -16,6 +16,7 @@ import msgspec
 from node.cleanup.image_gc import ImageCollector
 from node.controlplane.reporter import Reporter
 from node.dataplane import DataPlane
+from node.devices.registry import DeviceCount
 from node.nodestatus import POD_NETWORK_PROBLEM, NodeStatus
 from node.pods.host import PodHost
 from steersman._shared import podencryption
@@ -37,12 +38,14 @@ class StatusUpdater:
         data_plane: DataPlane,
         images: ImageCollector,
         volumes_in_use: Callable[[], list[str]],
+        device_counts: Callable[[], Mapping[str, DeviceCount]],
         reporter: Reporter,
     ) -> None:
         self._host = host
         self._data_plane = data_plane
         self._images = images
         self._volumes_in_use = volumes_in_use
+        self._device_counts = device_counts
         self._reporter = reporter
         self._status: NodeStatus | None = None
         self._recorded_reasons: dict[str, str] = {}  # by condition type: the reason in the latest event
@@ -128,6 +131,7 @@ class StatusUpdater:
             problem=self.problem(),
             now=rfc3339(self._host.clock.now()),
             volumes=self._volumes_in_use(),
+            devices=self._device_counts(),
             meshed=self._data_plane.envoy.serves_mesh,
             network_problem=self._data_plane.network.health.problem,
             ports_in_use=self._data_plane.balancers.ports_in_use,

@@ -22,6 +22,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 
+from node.devices.selection import asks_for_devices
 from node.pods import backoff, healthcheck, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
@@ -232,6 +233,8 @@ class ContainerWorker:
         spec = self.spec
         image = await self._images.ensure(spec.image, spec.image_pull_policy)
         await self._images.prepare_volumes()
+        if self._host.devices is not None and asks_for_devices(self.pod.pod):
+            await self.pod.unless_stopping(self._host.devices.prepare(self.pod, spec))
         async with self.starting:
             return await self._start_from(spec, image)
 

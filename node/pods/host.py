@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from net.dns.resolvconf import ResolvConf
+from node.devices.allocator import DeviceAllocator
 from node.events import EventRecorder
 from node.host.isolation import InThread, in_thread
 from node.metrics import NodeMetrics
@@ -107,6 +108,7 @@ class PodHost:
     pulls: AbstractAsyncContextManager[Any]
     sleep: Callable[[float], Awaitable[None]] = field(default=asyncio.sleep)
     tokens: ServiceAccountTokens | None = None  # None: pods get none
+    devices: DeviceAllocator | None = None  # None: containers get none
     in_thread: InThread = field(default=in_thread)  # for what waits for disks
     allocations: Allocations = field(default_factory=Allocations)
     ports: HostPorts = field(default_factory=HostPorts)

@@ -21,6 +21,7 @@ from node.pods import backoff
 from node.pods.checkpoint import PodRecord
 from node.pods.host import PodHost
 from node.pods.state import PodLocal
+from node.pods.status import has_finished
 from node.pods.worker import PodWorker
 from node.runtime.interface import ContainerKey
 from node.state.assignments import Action, Difference, Kill, ReportGone, Start, Update, plan
@@ -54,6 +55,14 @@ class PodWorkers(Mapping[str, PodWorker]):
     def snapshot(self) -> list[PodWorker]:
         """Return a copy of the list of workers. Other threads may call this."""
         return list(self._workers.values())
+
+    def unfinished(self) -> list[PodWorker]:
+        """Return the workers whose pods run or may still run a container."""
+        return [
+            worker
+            for worker in self._workers.values()
+            if not (worker.torn_down or has_finished(worker.pod, worker.local))
+        ]
 
     async def close(self) -> None:
         """Cancel the workers, and leave their pods running."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+from node.devices.injection import device_environment, with_devices
 from node.pods.host import PodHost
 from node.pods.state import PodLocal
 from node.podspec import etcfiles
@@ -57,6 +58,8 @@ def container_spec(
     """
     around = host.surroundings(host.node.ip if pod.spec.host_network else local.ip)
     variables = environment(pod, container, around)
+    devices = local.devices.get(container.name, {})
+    variables = device_environment(devices) | variables
     command, args = command_line(container, variables)
     key = key_of(pod, container.name, attempt)
     hostname = etcfiles.kernel_name(pod, host.cluster.cluster_domain, host.node.hostname)
@@ -65,7 +68,7 @@ def container_spec(
         mount for mount in host.volumes.mounts(pod, container, variables) if mount.destination not in options.tmpfs
     ]
     entrypoint = () if options.clear_entrypoint else image.entrypoint
-    return rt.ContainerSpec(
+    spec = rt.ContainerSpec(
         key=key,
         image=replace(image, user=options.user or image.user, entrypoint=entrypoint),
         sandbox=sandbox,
@@ -87,6 +90,7 @@ def container_spec(
         tmpfs=tuple(options.tmpfs.items()),
         fill=_fillable(pod, container, options),
     )
+    return with_devices(spec, devices)
 
 
 def image_volume_warning(pod: Pod, container: Container, spec: rt.ContainerSpec) -> str:

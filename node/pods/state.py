@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from msgspec import Struct, field
 
+from node.devices.allocation import PodDevices
 from steersman._shared.containeroptions import Health, Healthcheck
 from steersman.types.core import ResourceRequirements
 
@@ -109,6 +110,7 @@ class PodLocal(Struct):
     applied_pod_level: ResourceRequirements | None = None  # as last applied to the pod's cgroup and all containers
     restarting: bool = False  # a RestartAllContainers rule matched, and the containers are being killed
     sandbox_replaced: bool = False  # the host restarted, and the init containers have to prepare the new sandbox
+    devices: PodDevices = field(default_factory=dict)  # from device plug-ins
 
     def every(self) -> list[ContainerLocal]:
         """All containers, init containers first."""

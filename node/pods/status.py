@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from node.devices.allocation import resources_status
 from node.pods.amounts import applied_pod
 from node.pods.state import ConditionLocal, ContainerLocal, PodLocal, ResizeLocal, Running, Terminated, Waiting
 from node.podspec.resources import pod_totals, qos_class
@@ -77,6 +78,11 @@ def phase(pod: Pod, local: PodLocal) -> str:
     if local.ended is not None or not all(state.done for state in known):
         return "Running"
     return "Succeeded" if all(state.succeeded for state in known) else "Failed"
+
+
+def has_finished(pod: Pod, local: PodLocal) -> bool:
+    """Whether no container runs or will run. The scheduler may hand out the pod's resources before it is cleaned up."""
+    return phase(pod, local) in ("Succeeded", "Failed") and not _has_running_containers(local)
 
 
 def _has_running_containers(local: PodLocal) -> bool:
@@ -286,6 +292,9 @@ def pod_status(pod: Pod, local: PodLocal, *, host_ip: str, now: str) -> Document
         _container_status(container, local.containers.get(container.name), default=default)
         for container in sorted(pod.spec.containers, key=lambda container: container.name)  # as Kubernetes does
     ]
+    for container_status in (*status_document.get("initContainerStatuses", ()), *status_document["containerStatuses"]):
+        if devices := local.devices.get(container_status["name"]):
+            container_status["allocatedResourcesStatus"] = resources_status(devices)
     if pod.spec.ephemeral_containers:
         status_document["ephemeralContainerStatuses"] = [
             _container_status(container, local.ephemeral.get(container.name), default=Waiting("ContainerCreating"))

@@ -208,9 +208,10 @@ class Mount:
 class Device:
     """A device of the host inside a container, under another name."""
 
-    source: str  # may also be a link to it
+    source: str  # may also be a link to it, or a directory of devices
     destination: str
     read_only: bool = False
+    permissions: str = ""  # of the device cgroup, such as "rw"; "": all that `read_only` allows
 
 
 @dataclass(frozen=True, slots=True)
@@ -271,6 +272,8 @@ class ContainerSpec:
     devices: tuple[Device, ...] = ()
     tmpfs: tuple[tuple[str, tuple[str, ...]], ...] = ()  # memory file systems of this instance: path and mount options
     fill: tuple[str, ...] = ()  # destinations of mounts that get the image's files if they are empty
+    cdi_devices: tuple[str, ...] = ()  # qualified names, such as nvidia.com/gpu=0
+    annotations: tuple[tuple[str, str], ...] = ()  # for the OCI runtime and its hooks
 
     @property
     def image_volumes(self) -> list[str]:

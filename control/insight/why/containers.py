@@ -10,12 +10,13 @@ from typing import Final
 
 from msgspec import UNSET
 
-from control.insight.why import capacity, clues, listeners, probes
+from control.insight.why import capacity, clues, devices, listeners, probes
 from control.insight.why.explanation import Explanation, Grade, finding_of, several
 from control.insight.why.missing import created_since, how_to_fix, missing, origin_in
 from control.insight.why.pulls import pull_advice
 from control.insight.why.view import View
 from steersman._shared.annotations import JOB_FAILED
+from steersman._shared.devices import DEVICE_UNAVAILABLE
 from steersman._shared.durations import human_duration
 from steersman.answers import Finding, LogReference
 from steersman.references import claim_name
@@ -52,6 +53,7 @@ def examine(view: View, pod: Pod, place: str) -> Iterator[Explanation]:
             found = _Container(view, pod, place, container, status, events, first=first).explain()
             if found is not None:
                 yield found
+    yield from devices.unhealthy(view, pod)
 
 
 class _Container:
@@ -163,6 +165,12 @@ class _Container:
                 f"image {self.container.image} is neither on the node nor in the cluster, and imagePullPolicy is Never"
             )
             remedy = "load it with `steer image load`, or set imagePullPolicy: IfNotPresent"
+        elif reason == DEVICE_UNAVAILABLE:
+            cause = f"{self.what} is waiting for a device on node {self.pod.spec.node_name}: {message}"
+            remedy = devices.how_to_get(self.view, self.pod, message)
+        elif message.startswith("CDI device injection failed"):
+            cause = f"{self.what} can't be started: {message}"
+            remedy = f"fix or regenerate the CDI spec files on node {self.pod.spec.node_name}"
         elif "runAsNonRoot" in message:
             cause = f"{self.what} can't be started: {message}"
             remedy = how_to_fix(self.place, "securityContext.runAsUser to a numeric ID other than 0")

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from control.insight.why import claims
+from control.insight.why import claims, devices
 from control.insight.why.explanation import Explanation, Grade, listed, several
 from control.insight.why.story import writer
 from control.insight.why.view import View
@@ -135,7 +135,7 @@ def _refused(
     noun = "node" if eligible.sum() == nodes.count else "eligible node"
     match refused.plugin:
         case "NodeResourcesFit":
-            return _insufficient_resources(nodes, pod, refused, eligible, noun, place_of)
+            return _insufficient_resources(view, nodes, pod, refused, eligible, noun, place_of)
         case "NodeUnschedulable":
             names = nodes.named(nodes.unschedulable & eligible)
             if tied := claims.of_volume_node(view, pod.namespace, [claim.name for claim in pod.claims]):
@@ -177,7 +177,7 @@ def _refused(
 
 
 def _insufficient_resources(
-    nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, noun: str, place_of: str
+    view: View, nodes: NodeTable, pod: PodInfo, refused: RefusalCount, eligible: Mask, noun: str, place_of: str
 ) -> tuple[str, str]:
     resource = refused.reason.removeprefix("Insufficient ")
     if refused.reason == "Too many pods":
@@ -187,6 +187,16 @@ def _insufficient_resources(
     largest = int(nodes.allocatable[row][eligible].max(initial=0))
     free = int(np.where(eligible, nodes.free(resource), 0).max(initial=0))
     text = quantity.render(resource, requested)
+    if (
+        "/" in resource
+        and requested > largest
+        and (shortage := devices.not_offered(view, resource, nodes.named(eligible)))
+    ):
+        return f"it requests {text} {resource}, and {shortage[0]}", shortage[1]
+    if not largest and "/" in resource:
+        return f"it requests {text} {resource}, and no {noun} provides that resource", (
+            f"install the device plug-in for {resource}, or fix the requests in {place_of}"
+        )
     if not largest:
         return f"it requests {text} {resource}, and no {noun} provides that resource", f"fix the requests in {place_of}"
     if requested > largest:

@@ -40,9 +40,9 @@ from node.runtime.interface import (
     Stream,
     absolute,
 )
-from node.runtime.oci import apparmor, selinux, userns, users
+from node.runtime.oci import apparmor, cdi, selinux, userns, users
 from node.runtime.oci import spec as oci
-from node.runtime.oci.devices import access_to, host_devices, named_device
+from node.runtime.oci.devices import host_devices, named_devices
 from node.runtime.oci.handlers import Handlers
 from node.runtime.oci.seccomp import SeccompProfiles
 from node.runtime.stdio import attachments, standby
@@ -212,10 +212,7 @@ class ContainerCreator:
             capabilities = oci.capabilities(security, self.limits)
             seccomp = await self._profiles.get(security.seccomp, security.seccomp_file, capabilities)
         try:
-            devices, allowed = (
-                [named_device(device) for device in spec.devices],
-                [access_to(device) for device in spec.devices],
-            )
+            devices, allowed = named_devices(spec.devices)
         except OSError as error:
             raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"container {spec.key.container}: {error}") from error
         document = oci.build(
@@ -230,6 +227,12 @@ class ContainerCreator:
             apparmor=await apparmor.profile_for(security),
             labels=labels,
         )
+        if spec.cdi_devices:
+            try:
+                for edits in await asyncio.to_thread(cdi.resolve, spec.cdi_devices):
+                    cdi.apply(edits, document)
+            except (cdi.CdiError, OSError) as error:
+                raise RuntimeFailure(CREATE_CONTAINER_ERROR, f"CDI device injection failed: {error}") from error
         runtime, options = self._handlers.get(spec.sandbox.runtime)
         request = containers_pb2.CreateContainerRequest(
             container=containers_pb2.Container(

@@ -1,10 +1,13 @@
-"""Devices in containers: all of this host's for privileged ones, and those that a pod names, its block volumes."""
+"""Devices in containers: all of this host's for privileged ones, block volumes, and those from device plug-ins."""
 
 from __future__ import annotations
 
+import errno
 import os
 import stat
+from collections.abc import Iterable
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from node.runtime.interface import Device
@@ -29,16 +32,38 @@ def host_devices(root: str = "/dev") -> list[dict[str, Any]]:
     return sorted(found, key=lambda device: str(device["path"]))
 
 
-def named_device(device: Device) -> dict[str, Any]:
-    """A device that a pod names, in the OCI spec's form. Raises OSError."""
-    return _device(device.destination, os.stat(device.source))  # noqa: PTH116 - as `scandir` has it
+def named_devices(devices: Iterable[Device]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
+    """The devices in the OCI spec's form, and the cgroup rules that give access to them. Raises OSError."""
+    entries, rules = [], []
+    for device in devices:
+        access = device.permissions or ("rm" if device.read_only else "rwm")
+        for source, destination in _files(device):
+            entries.append(describe(source, destination))
+            rules.append(access_rule(entries[-1], access))
+    return entries, rules
 
 
-def access_to(device: Device) -> dict[str, Any]:
-    """The cgroup rule that gives a container access to it. Raises OSError."""
-    described = named_device(device)
-    numbers = {key: described[key] for key in ("type", "major", "minor")}
-    return {"allow": True, **numbers, "access": "rm" if device.read_only else "rwm"}
+def _files(device: Device) -> list[tuple[str, str]]:
+    """The paths on the host and in the container. A directory, such as /dev/snd, stands for all devices below it."""
+    if not Path(device.source).is_dir():
+        return [(device.source, device.destination)]
+    paths = [Path(entry["path"]) for entry in host_devices(device.source)]
+    if not paths:
+        raise OSError(errno.ENODEV, "The directory contains no devices", device.source)
+    return [(str(path), str(device.destination / path.relative_to(device.source))) for path in paths]
+
+
+def describe(source: str, destination: str) -> dict[str, Any]:
+    """A device of the host under its path in a container, in the OCI spec's form. Raises OSError."""
+    status = Path(source).stat()
+    if not (stat.S_ISCHR(status.st_mode) or stat.S_ISBLK(status.st_mode)):
+        raise OSError(errno.ENODEV, "Not a device node", source)
+    return _device(destination, status)
+
+
+def access_rule(device: dict[str, Any], access: str) -> dict[str, Any]:
+    """The cgroup rule that allows `access`, such as "rw", to a device in the OCI spec's form."""
+    return {"allow": True, **{key: device[key] for key in ("type", "major", "minor")}, "access": access}
 
 
 def _device(path: str, status: os.stat_result) -> dict[str, Any]:

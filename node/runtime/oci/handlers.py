@@ -1,19 +1,32 @@
 """Resolves a RuntimeClass's handler to the OCI runtime that runs the pod's containers.
 
 A handler needs no configuration. It is a shim of containerd's (`runsc` is containerd-shim-runsc-v1), or a program that takes
-runc's place under runc's shim (`crun`, `youki`), found by its name.
+runc's place under runc's shim (`crun`, `youki`), found by its name. NVIDIA's runtimes are known under the handler
+names that NVIDIA's documentation uses.
 """
 
 from __future__ import annotations
 
 import shutil
 from pathlib import Path
+from typing import Final
 
 from google.protobuf import any_pb2
 
 from node.runtime.client import RUNTIME, wrap
 from node.runtime.containerd import runc_options_pb2
 from node.runtime.interface import CREATE_SANDBOX_ERROR, RuntimeFailure
+
+_NVIDIA_PROGRAMS: Final = {
+    "nvidia": "nvidia-container-runtime",
+    "nvidia-cdi": "nvidia-container-runtime.cdi",
+    "nvidia-legacy": "nvidia-container-runtime.legacy",
+}
+
+
+def find_program(handler: str) -> str | None:
+    """The path of the program that replaces runc for a handler, if it is installed."""
+    return shutil.which(_NVIDIA_PROGRAMS.get(handler, handler))
 
 
 class Handlers:
@@ -34,7 +47,7 @@ class Handlers:
         for version in ("v2", "v1"):
             if shutil.which(f"containerd-shim-{handler}-{version}"):
                 return f"io.containerd.{handler}.{version}", None
-        if program := shutil.which(handler):
+        if program := find_program(handler):
             return self._runc(program)
         raise RuntimeFailure(CREATE_SANDBOX_ERROR, f'no runtime for "{handler}" is configured')
 

@@ -148,7 +148,7 @@ def build(
     if seccomp is not None:
         linux["seccomp"] = seccomp
     if devices:
-        linux["devices"] = list(devices)
+        linux["devices"] = list({device["path"]: device for device in devices}.values())  # the last of a path wins
         linux["resources"]["devices"] += allowed
     first_process = process(spec, user, host)
     if apparmor:
@@ -163,6 +163,7 @@ def build(
         "mounts": _mounts(spec),
         "linux": linux,
         "annotations": {
+            **dict(spec.annotations),
             # containerd's shim for runc keeps containers with the same group in one shim process.
             "io.containerd.runc.v2.group": spec.sandbox.pod_uid,
         },

@@ -11,17 +11,13 @@ from typing import Any, Final
 
 import grpc
 
+from node.plugins.sockets import CHANNEL_OPTIONS, rpc_error_text
 from node.podspec.environment import ConfigError
 from node.volumes.csi import csi_pb2 as csi
 from node.volumes.csi import csi_pb2_grpc
 
 CALL_S: Final = 120.0  # the kubelet's: a driver may have to format a disk
 STATS_S: Final = 10.0
-OPTIONS: Final = (
-    ("grpc.default_authority", "localhost"),  # servers in Go refuse a path as the authority
-    ("grpc.enable_http_proxy", 0),
-    ("grpc.use_local_subchannel_pool", 1),  # a driver that is back is called at once, whatever an earlier call met with
-)
 Capability = csi.NodeServiceCapability.RPC
 
 # After these the driver may still be at work (the CSI specification's errors): whatever it was asked for has to be undone.
@@ -40,8 +36,7 @@ class DriverError(ConfigError):
     """A driver refused a call, or gave no answer; worded as clients in Go have it."""
 
     def __init__(self, code: grpc.StatusCode, details: str) -> None:
-        name = "".join(part.capitalize() for part in code.name.split("_"))
-        super().__init__(f"rpc error: code = {name} desc = {details}")
+        super().__init__(rpc_error_text(code, details))
         self.code = code
 
     @property
@@ -80,7 +75,7 @@ class Driver:
 
 def call(endpoint: Path, stub: Any, method: str, request: Any, timeout: float) -> Any:
     """One call over a socket. Raises DriverError."""
-    with grpc.insecure_channel(f"unix:{endpoint}", options=OPTIONS) as channel:
+    with grpc.insecure_channel(f"unix:{endpoint}", options=CHANNEL_OPTIONS) as channel:
         try:
             return getattr(stub(channel), method)(request, timeout=timeout)
         except grpc.RpcError as error:

@@ -81,9 +81,7 @@ class CSIManager:
         self._sleep = sleep
         self._drivers = Drivers()
         self._records = Records(data_dir / "csi", boot)
-        self._registration = Registration(
-            kubelet / "plugins_registry", self._drivers, self._drivers_changed, in_thread, sleep
-        )
+        self.registration = Registration(self._drivers, self._drivers_changed, in_thread)
         self._acknowledged = set(self._records.in_use())
         self._status_changed = threading.Condition()
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -93,10 +91,9 @@ class CSIManager:
         )
         reporter.on_node_acknowledged = self.status_stored
 
-    async def run(self) -> None:
-        """Register drivers until cancelled."""
+    def start(self) -> None:
+        """Note the event loop, through which the threads that set up volumes reach the control plane."""
         self._loop = asyncio.get_running_loop()
-        await self._registration.run()
 
     async def recount(self) -> None:
         """Ask drivers that want it (nodeAllocatableUpdatePeriodSeconds) how many volumes they can attach by now, until
@@ -140,7 +137,7 @@ class CSIManager:
 
     def report(self) -> None:
         """Report the drivers, when it is known which there are."""
-        if self._registration.complete:
+        if self.registration.complete:
             drivers = [
                 node_pb2.CSIDriver(
                     name=driver.name, node_id=driver.node_id, topology=driver.topology, max_volumes=driver.max_volumes

@@ -596,6 +596,7 @@ class ContainerStatus(View, frozen=True, omit_defaults=False):
     started: bool | UnsetType = UNSET
     allocated_resources: dict[str, IntOrString] | UnsetType = UNSET  # what its node has promised it
     resources: ResourceRequirements | UnsetType = UNSET  # what it runs with
+    allocated_resources_status: tuple[dict[str, Any], ...] | UnsetType = UNSET  # its devices, and their health
 
 
 class PodIP(View, frozen=True):

@@ -205,6 +205,7 @@ class Host:
         self.name = name
         self.data = root / name
         self.data.mkdir()
+        self.kubelet_dir: Path | None = None
         self.runtime = FakeRuntime(plane.clock, images=("busybox",))
         self.network = FakePodNetwork()
         self.task: asyncio.Task[None] | None = None
@@ -216,7 +217,7 @@ class Host:
             self.name, [plane.address], plane.token if token is None else token, ca_hash or plane.authority.hash
         )
         self.agent = Agent(
-            AgentConfig(self.name, "127.0.0.1", self.data),
+            AgentConfig(self.name, "127.0.0.1", self.data, kubelet_dir=self.kubelet_dir),
             self.runtime,
             lambda _facts: self.network,
             [plane.address],

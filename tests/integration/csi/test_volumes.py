@@ -16,6 +16,7 @@ import pytest
 
 from node.host import mounts
 from node.host.isolation import in_thread
+from node.plugins.watcher import PluginWatcher
 from node.podspec.environment import ConfigError, Surroundings
 from node.state.persistentvolumes import PersistentVolume
 from node.volumes.csi.driver import Capability, Drivers, query_driver, with_current_limit
@@ -389,10 +390,9 @@ def registry() -> Iterator[Path]:
 
 async def test_drivers_come_go_and_restart_as_their_sockets_do(tmp_path: Path, registry: Path) -> None:
     drivers, reported = Drivers(), []
-    registration = Registration(
-        registry, drivers, lambda: reported.append([d.name for d in drivers.all()]), in_thread, _soon
-    )
-    running = asyncio.ensure_future(registration.run())
+    registration = Registration(drivers, lambda: reported.append([d.name for d in drivers.all()]), in_thread)
+    watcher = PluginWatcher(registry, {"CSIPlugin": registration}, registration.mark_complete, in_thread, _soon)
+    running = asyncio.ensure_future(watcher.run())
     try:
         await until(lambda: reported == [[]])
         driver = Driver(NAME, tmp_path, node="here", max_volumes=3, topology={"example.com/zone": "a"})

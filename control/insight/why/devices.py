@@ -1,0 +1,72 @@
+"""Explains problems with the devices of device plug-ins, such as GPUs: none are offered, or a pod's have failed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from control.insight.why.explanation import Explanation, Grade, listed
+from control.insight.why.view import View
+from steersman import quantity
+from steersman._shared.devices import TOO_FEW_DEVICES
+from steersman.types import Node, Pod
+
+PLUGIN_DIRECTORY: Final = "/device-plugins"  # ends the hostPath through which a plug-in registers
+
+
+def not_offered(view: View, resource: str, eligible: Collection[str]) -> tuple[str, str] | None:
+    """The cause and the remedy, if an eligible node has a resource, but some or all of its devices are unusable."""
+    for node in view.list(Node):
+        if node.name not in eligible or resource not in node.status.capacity:
+            continue
+        capacity = quantity.amount(resource, node.status.capacity[resource])
+        healthy = quantity.amount(resource, node.status.allocatable.get(resource, "0"))
+        if not healthy:
+            cause = f"node {node.name} offers none: its device plug-in is not running, or has no healthy device"
+            return cause, _check_plugin(view, node.name)
+        if healthy < capacity:
+            return f"only {healthy} of {capacity} on node {node.name} are healthy", _check_plugin(view, node.name)
+    return None
+
+
+def how_to_get(view: View, pod: Pod, message: str) -> str:
+    """The remedy for a container that waits for a device on its node."""
+    check = _check_plugin(view, pod.spec.node_name)
+    if message.startswith(TOO_FEW_DEVICES):
+        return f"free a device by deleting another pod on that node, or {check}"
+    return check
+
+
+def unhealthy(view: View, pod: Pod) -> Iterator[Explanation]:
+    """The running containers whose devices have failed. Such a container keeps its devices until its pod is deleted."""
+    for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
+        if status.state.running is None:
+            continue
+        for allocated in status.allocated_resources_status or ():
+            devices = allocated.get("resources") or ()
+            if failed := [device["resourceID"] for device in devices if device.get("health") == "Unhealthy"]:
+                yield Explanation(
+                    grade=Grade.WRONG,
+                    state="has an unhealthy device",
+                    cause=(
+                        f"the device plug-in reports {allocated['name']} {listed(failed)} "
+                        f"of container {status.name} as unhealthy"
+                    ),
+                    remedy=f"recreate the pod so that it gets a healthy device, and {_check_plugin(view, pod.spec.node_name)}",
+                )
+
+
+def _check_plugin(view: View, node: str) -> str:
+    """Where to look next. The API does not say which pod serves a resource, so a plug-in that is down comes first."""
+    pods = view.list(Pod) if view.may_list(Pod, "") else []
+    plugins = [pod for pod in pods if pod.spec.node_name == node and not pod.finished and _is_plugin(pod)]
+    if down := next((pod for pod in plugins if not pod.ready), None):
+        return f"check the device plug-in: steer why pod/{down.name} -n {down.namespace}"
+    if len(plugins) == 1:
+        return f"read the device plug-in's log: steer logs {plugins[0].name} -n {plugins[0].namespace}"
+    return f"check that the device plug-in runs on node {node}, and read its log"
+
+
+def _is_plugin(pod: Pod) -> bool:
+    paths = (volume.host_path.path for volume in pod.spec.volumes if volume.host_path is not None)
+    return any(path.rstrip("/").endswith(PLUGIN_DIRECTORY) for path in paths)
