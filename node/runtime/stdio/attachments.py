@@ -2,7 +2,7 @@
 
 A container with `stdin` has a third FIFO, which its shim reads and itself holds open for writing: so the process sees no end
 of its input when a client goes, nor when the agent does. Only with `stdin_once` is the shim asked to close it (CloseIO)
-when the first client's input ends.
+when the first client's input ends. Otherwise the end of a client's input detaches that client, as in Kubernetes.
 
 Output is tapped where it is read for the log (`logs`), so every client sees all of it from its arrival on, and the first
 client of a container with `stdin_once` also what came before.
@@ -10,6 +10,7 @@ client of a container with `stdin_once` also what came before.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator
@@ -22,6 +23,7 @@ from node.runtime.stdio.inputs import Stdin
 from node.runtime.stdio.logs import Tap
 
 STDIN_ONCE_FILE = "stdin-once"  # a file beside the FIFO that says so, for agents to come
+DETACH_DELAY_S = 1.0  # from the end of a client's input to the end of its output: time for the reply to its last line
 
 
 def make_input(home: Path, *, once: bool) -> None:
@@ -52,8 +54,8 @@ class Attached:
     async def close_stdin(self) -> None:
         if self._once and not self.tty:  # a terminal has no end of input
             await self._input.end()
-        else:
-            self._input.close()
+        elif self._input.close():
+            asyncio.get_running_loop().call_later(DETACH_DELAY_S, self._tap.feed, None)
 
     async def resize(self, width: int, height: int) -> None:
         if self.tty:

@@ -47,6 +47,16 @@ async def test_who_started_a_container_to_talk_to_it_misses_no_word(bench):
         assert await rest_of(attached) == b"welcome\n"
 
 
+async def test_the_end_of_input_detaches_a_client_and_leaves_the_container_running(bench):
+    container = await bench.run("cat", stdin=True)
+    async with await bench.runtime.attach(container.id, stdin=True) as attached:
+        await attached.write(b"hello\n")
+        await first_output(attached, b"hello\n")
+        await attached.close_stdin()
+        assert await rest_of(attached) == b""
+    assert (await bench.runtime.containers())[0].running
+
+
 async def test_input_that_is_kept_survives_its_clients_and_the_agent(bench):
     container = await bench.run("cat", stdin=True)
     async with await bench.runtime.attach(container.id, stdin=True) as attached:

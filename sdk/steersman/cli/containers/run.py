@@ -163,7 +163,7 @@ async def _attach_until_exit(session: Session, client: AsyncClient, name: str, o
         await show_log(client, pod, container)
     else:
         await follow(client, pod, container, stdin=options["stdin"], terminal=options["tty"], quiet=options["quiet"])
-    if options["restart"] != "Never":
+    if options["restart"] != "Never" or options["leave_stdin_open"]:
         return 0
     pod = await _wait_for_pod(session, client, name, begun=False)
     ended = pod.status.container_statuses[0].state.terminated if pod.status.container_statuses else None
