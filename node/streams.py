@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import logging
+import socket
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from pathlib import Path
@@ -35,16 +36,16 @@ from node.runtime.interface import (
     log_directory,
 )
 from node.volumes.transfer.streams import VolumeStreams
+from steersman._shared.frames import FRAME_BYTES, FrameQueue, let_fill
 from steersman.clock import Clock, parse_time
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
 
 log = logging.getLogger(__name__)
 
-CHUNK = 32 << 10  # bytes per frame: larger ones gain nothing, smaller ones cost a call each
+LOG_FRAME_BYTES = 32 << 10  # a WebSocket client receives each frame of a log as one message
 BUFFERED = 1 << 20  # bytes of log read ahead of a slow reader
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
-MAX_QUEUED_FRAMES = 64  # frames of input that wait for a slow process
 FIRST_SIZE_S = 0.25  # for a terminal's size to follow the request for it: kubectl sends it at once, some clients never
 
 LOOPBACK = ("127.0.0.1", "::1")
@@ -107,7 +108,7 @@ class _Peer:
 
     def __init__(self, call: Any) -> None:
         self._call = call
-        self._frames: asyncio.Queue[Frame] = asyncio.Queue(MAX_QUEUED_FRAMES)
+        self._frames = FrameQueue()  # never closed: `gone` tells the end
         self._held: Frame | None = None  # looked at, but not received yet
         self.gone = asyncio.Event()  # the other side has ended its half, or the connection broke
         self.reader = asyncio.create_task(self._read())
@@ -126,13 +127,15 @@ class _Peer:
 
     async def receive(self) -> Frame:
         held, self._held = self._held, None
-        return held if held is not None else await self._frames.get()
+        frame = held if held is not None else await self._frames.get()
+        assert frame is not None
+        return frame
 
     async def first_size(self) -> tuple[int, int] | None:
         """The width and height of the other side's terminal, if it sends them before anything else."""
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_SIZE_S):
-                frame = await self._frames.get()
+                frame = await self.receive()
             if frame.WhichOneof("frame") == "resize":
                 return frame.resize.width, frame.resize.height
             self._held = frame
@@ -262,7 +265,7 @@ class StreamServer:
             if not await _carry(process, peer):
                 return  # nobody listens any more: leaving kills the process
             code = await process.wait()
-        await peer.send(Frame(exit=streams_pb2.ExitStatus(code=code)))
+            await peer.send(Frame(exit=streams_pb2.ExitStatus(code=code)))  # the client need not wait for the cleanup
 
     # --- attach ---
 
@@ -299,11 +302,8 @@ class StreamServer:
                 f"error forwarding port {start.port} to pod {pod.name}, uid {pod.uid}: failed to connect to "
                 f"{local.ip if start.pod_address else 'localhost'}:{start.port} inside the pod's network namespace, {error}",
             ) from error
-        connection = _Connection(*await asyncio.open_connection(sock=sock, limit=CHUNK))
-        try:
-            await _carry(connection, peer)
-        finally:
-            await connection.close()
+        with sock:
+            await _carry(_Connection(sock), peer)
         await peer.send(Frame(exit=streams_pb2.ExitStatus()))
 
     # --- pages ---
@@ -391,8 +391,8 @@ class StreamServer:
                 await filled.wait()
                 filled.clear()
                 while buffer:
-                    chunk = bytes(buffer[:CHUNK])
-                    del buffer[:CHUNK]
+                    chunk = bytes(buffer[:LOG_FRAME_BYTES])
+                    del buffer[:LOG_FRAME_BYTES]
                     emptied.set()
                     await peer.send(Frame(stdout=chunk))
                 if ended:
@@ -403,8 +403,8 @@ class StreamServer:
 
 
 async def _send_whole(body: bytes, peer: _Peer) -> None:
-    for at in range(0, len(body), CHUNK):
-        await peer.send(Frame(stdout=body[at : at + CHUNK]))
+    for at in range(0, len(body), FRAME_BYTES):
+        await peer.send(Frame(stdout=body[at : at + FRAME_BYTES]))
     await peer.send(Frame(exit=streams_pb2.ExitStatus()))
 
 
@@ -446,41 +446,33 @@ async def _drain(streams: Attachment | _Connection, peer: _Peer, *, stdout: bool
     """Carry output to the other side until it has ended."""
     wanted = {"stdout": stdout, "stderr": stderr}
     async for stream, data in streams.output():
-        if not wanted[stream]:
-            continue
-        for at in range(0, len(data), CHUNK):
-            part = data[at : at + CHUNK]
-            await peer.send(Frame(stdout=part) if stream == "stdout" else Frame(stderr=part))
+        if wanted[stream]:
+            await peer.send(Frame(stdout=data) if stream == "stdout" else Frame(stderr=data))
 
 
 class _Connection:
-    """A connection to a port, as streams: input goes there, output comes from there."""
+    """A connection to a port, as streams: input goes there, output comes from there. The kernel does the buffering."""
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader = reader
-        self._writer = writer
+    def __init__(self, sock: socket.socket) -> None:
+        self._sock = sock
+        self._loop = asyncio.get_running_loop()
 
     async def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
         with suppress(ConnectionError):  # a reset ends it as a close does: what came before it was carried
-            while data := await self._reader.read(CHUNK):
+            while data := await self._loop.sock_recv(self._sock, FRAME_BYTES):
                 yield "stdout", data
+                await let_fill(len(data))
 
     async def write(self, data: bytes) -> None:
         with suppress(ConnectionError):  # it no longer reads; what it still says is carried
-            self._writer.write(data)
-            await self._writer.drain()
+            await self._loop.sock_sendall(self._sock, data)
 
     async def close_stdin(self) -> None:
-        with suppress(OSError, RuntimeError):
-            self._writer.write_eof()
+        with suppress(OSError):
+            self._sock.shutdown(socket.SHUT_WR)
 
     async def resize(self, width: int, height: int) -> None:
         """A connection has no size."""
-
-    async def close(self) -> None:
-        self._writer.close()
-        with suppress(OSError):
-            await self._writer.wait_closed()
 
 
 def _not_running(name: str, container: ContainerLocal | None) -> RefusedError:

@@ -15,10 +15,10 @@ from typing import Any, Final
 import aiohttp
 
 from control.duplex import Duplex
+from steersman._shared.frames import FRAME_BYTES
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame
 
-CHUNK: Final = 32 << 10
 END_OF_HEAD: Final = b"\r\n\r\n"
 HEAD_MAX: Final = 64 << 10  # bytes
 SERVICE_NAME: Final = "kubernetes.io/service-name"  # label of an EndpointSlice
@@ -67,7 +67,7 @@ class Pump:
                 await writer.wait_closed()
 
     async def _up(self, reader: asyncio.StreamReader) -> None:
-        while data := await reader.read(CHUNK):
+        while data := await reader.read(FRAME_BYTES):
             await self._duplex.send(StreamFrame(stdin=data))
         await self._duplex.send(StreamFrame(close_stdin=True))
 

@@ -15,9 +15,9 @@ is gone gets Unavailable.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 import grpc.aio
 
@@ -26,18 +26,17 @@ from control.rpc import StreamWriter
 from control.sessions.documents import PodDocument
 from control.sessions.feed import Feeds
 from control.sessions.sessions import Session, Sessions
+from steersman._shared.frames import FrameQueue
 from steersman.clock import Entropy
 from steersman.errors import ApiError, bad_request, not_found, unavailable
 from steersman.types.core import Pod
 from steersman.v1 import node_pb2, streams_pb2
 
-T = TypeVar("T")
 Frame = streams_pb2.StreamFrame
 
 SESSION_WAIT_S = 5.0  # for a node's session: after an election, or a restart of its agent, it has another in a moment
 POLL_INTERVAL_S = 0.05  # while waiting for a session or a leader
 OPEN_TIMEOUT_S = 10.0  # for the agent to dial back: a busy node takes a moment, a dead one's session ends sooner
-MAX_QUEUED_FRAMES = 16  # frames per direction, up to 32 KiB each
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 # The method's name, by the kind of the first frame.
 METHODS = {
@@ -59,38 +58,14 @@ class Bridge:
         self.opened = asyncio.Event()
         self.closed = asyncio.Event()  # one side is gone
         self.ended = False  # the agent's side, by itself
-        self.to_agent: asyncio.Queue[Frame] = asyncio.Queue(MAX_QUEUED_FRAMES)
-        self.to_client: asyncio.Queue[Frame | None] = asyncio.Queue(MAX_QUEUED_FRAMES)
+        self.to_agent = FrameQueue()
+        self.to_client = FrameQueue()
 
-    async def receive(self) -> Frame | None:
-        """The next frame from the agent; None when its side has ended."""
-        if not self.to_client.empty():
-            return self.to_client.get_nowait()
-        found, frame = await self._unless_closed(self.to_client.get())
-        if found:
-            return frame
-        return None if self.to_client.empty() else self.to_client.get_nowait()
-
-    async def send(self, frame: Frame) -> bool:
-        """Give a frame to the agent, waiting for room; False when its side has ended."""
-        if self.closed.is_set():
-            return False
-        try:
-            self.to_agent.put_nowait(frame)
-        except asyncio.QueueFull:
-            return (await self._unless_closed(self.to_agent.put(frame)))[0]
-        return True
-
-    async def _unless_closed(self, work: Coroutine[Any, Any, T]) -> tuple[bool, T | None]:
-        """Whether the work was done before one side went away, and its result."""
-        task = asyncio.ensure_future(work)
-        closed = asyncio.ensure_future(self.closed.wait())
-        try:
-            await asyncio.wait({task, closed}, return_when=asyncio.FIRST_COMPLETED)
-            return (True, task.result()) if task.done() else (False, None)
-        finally:
-            task.cancel()
-            closed.cancel()
+    def close(self) -> None:
+        """One side is gone. The client still receives the frames that are queued for it."""
+        self.closed.set()
+        self.to_agent.close()
+        self.to_client.close()
 
 
 class BridgeDuplex:
@@ -102,10 +77,10 @@ class BridgeDuplex:
         self._bridge = bridge
 
     async def send(self, frame: Frame) -> None:
-        await self._bridge.send(frame)
+        await self._bridge.to_agent.put(frame)
 
     async def receive(self) -> Frame | None:
-        return await self._bridge.receive()
+        return await self._bridge.to_client.get()
 
     async def close(self) -> None:
         self._bridges.close(self._id)
@@ -116,6 +91,8 @@ class RemoteDuplex:
 
     def __init__(self, call: Any) -> None:
         self._call = call
+        self._to_leader = FrameQueue()
+        self._sending = asyncio.create_task(self._send_queued())
 
     @classmethod
     async def open(cls, stub: Any, start: Frame) -> RemoteDuplex:
@@ -136,8 +113,11 @@ class RemoteDuplex:
         return cls(call)
 
     async def send(self, frame: Frame) -> None:
+        await self._to_leader.put(frame)
+
+    async def _send_queued(self) -> None:
         with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
-            await self._call.write(frame)
+            await self._to_leader.forward(self._call.write)
 
     async def receive(self) -> Frame | None:
         try:
@@ -151,6 +131,7 @@ class RemoteDuplex:
 
     async def close(self) -> None:
         self._call.cancel()
+        self._sending.cancel()
 
 
 class RemoteLogs(RemoteDuplex):
@@ -285,7 +266,7 @@ class Bridges:
         bridge = self._bridges.pop(stream_id, None)
         if bridge is None:
             return
-        bridge.closed.set()
+        bridge.close()
         session = self._sessions.get(bridge.node)
         if session is not None and bridge.opened.is_set() and not bridge.ended:
             session.send(node_pb2.GatewayMessage(close_stream=node_pb2.CloseStream(stream_id=stream_id)))
@@ -307,32 +288,25 @@ class Bridges:
         bridge.opened.set()
         writer = StreamWriter(context)
         tasks = [
-            asyncio.create_task(_down(bridge, writer)),
-            asyncio.create_task(_up(bridge, context)),
+            asyncio.create_task(bridge.to_agent.forward(writer.write)),
+            asyncio.create_task(_receive_output(bridge, context)),
             asyncio.create_task(bridge.closed.wait()),
         ]
         try:
             await asyncio.wait(tasks[1:], return_when=asyncio.FIRST_COMPLETED)
         finally:
             bridge.ended = bridge.ended or tasks[1].done()
-            bridge.closed.set()
+            bridge.close()
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
             await writer.drained()
 
 
-async def _up(bridge: Bridge, context: Any) -> None:
-    """From the agent to the client, until the agent ends its half."""
+async def _receive_output(bridge: Bridge, context: Any) -> None:
+    """Queue the agent's frames for the client, until the agent ends its half."""
     while (frame := await context.read()) is not grpc.aio.EOF:
         await bridge.to_client.put(frame)
-    await bridge.to_client.put(None)
-
-
-async def _down(bridge: Bridge, writer: StreamWriter) -> None:
-    """From the client to the agent."""
-    while True:
-        await writer.write(await bridge.to_agent.get())
 
 
 def choose_container(pod: Pod, name: str) -> str:

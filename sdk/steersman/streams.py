@@ -23,6 +23,7 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, Any, Self
 
+from steersman._shared.frames import FRAME_BYTES, Send, send_input
 from steersman.deprecation import renamed_parameters
 from steersman.errors import ApiError
 from steersman.transport import Duplex
@@ -31,7 +32,8 @@ from steersman.v1 import streams_pb2 as pb
 if TYPE_CHECKING:
     from steersman.client import AsyncClient
 
-CHUNK = 32 << 10  # bytes of one frame
+CHUNK = FRAME_BYTES
+_TAR_BUFFER_BYTES = 64 << 10  # as much as a pipe holds
 
 MessageCallback = Callable[[str], None]
 
@@ -187,9 +189,7 @@ class PortForward:
 
         async def up() -> None:
             with suppress(ConnectionError, ApiError):  # reported by the other direction
-                while data := await reader.read(CHUNK):
-                    await duplex.send(pb.StreamFrame(stdin=data))
-                await duplex.send(pb.StreamFrame(close_stdin=True))
+                await send_input(lambda: reader.read(CHUNK), duplex.send)
 
         sending = asyncio.ensure_future(up())
         try:
@@ -241,14 +241,7 @@ async def copy_to(
     )
     duplex = await client.exec(start)
 
-    async def pack() -> None:
-        async def take(data: bytes) -> None:
-            await duplex.send(pb.StreamFrame(stdin=data))
-
-        await _read_pipe(lambda pipe: _pack(pipe, source, into.name), take)
-        await duplex.send(pb.StreamFrame(close_stdin=True))
-
-    packing = asyncio.ensure_future(pack())
+    packing = asyncio.ensure_future(_send_written(lambda pipe: _pack(pipe, source, into.name), duplex.send))
     stderr = bytearray()
     try:
         while (frame := await duplex.receive()) is not None and frame.WhichOneof("frame") in ("stdout", "stderr"):
@@ -264,7 +257,8 @@ async def copy_to(
 
 
 def _pack(pipe: IO[bytes], source: Path, name: str) -> None:
-    with tarfile.open(fileobj=pipe, mode="w|") as archive:
+    with tarfile.open(fileobj=pipe, mode="w|", bufsize=_TAR_BUFFER_BYTES) as archive:
+        archive.copybufsize = _TAR_BUFFER_BYTES  # type: ignore[attr-defined]
         archive.add(source, arcname=name, filter=_without_shared_write if sys.platform == "win32" else None)
 
 
@@ -280,8 +274,8 @@ def _is_plain_name(name: str) -> bool:
     return name != ".." and not (sys.platform == "win32" and re.search(special, name, re.IGNORECASE))
 
 
-async def _read_pipe(write: Callable[[IO[bytes]], None], take: Callable[[bytes], Any]) -> None:
-    """Run a blocking writer in a thread and take what it writes."""
+async def _send_written(write: Callable[[IO[bytes]], None], send: Send) -> None:
+    """Run a blocking writer in a thread and send what it writes as a command's whole input."""
     reading, writing = os.pipe()
 
     def work() -> None:
@@ -289,10 +283,15 @@ async def _read_pipe(write: Callable[[IO[bytes]], None], take: Callable[[bytes],
             write(pipe)
 
     worker = asyncio.ensure_future(asyncio.to_thread(work))
+
+    async def read() -> bytes:
+        data = await asyncio.to_thread(os.read, reading, CHUNK)
+        if not data:
+            await worker  # a writer that failed must not look like the end of the input
+        return data
+
     try:
-        while data := await asyncio.to_thread(os.read, reading, CHUNK):
-            await take(data)
-        await worker
+        await send_input(read, send)
     finally:
         os.close(reading)
         await asyncio.gather(worker, return_exceptions=True)
@@ -358,7 +357,7 @@ def _unpack(fd: int, prefix: str, target: Path) -> list[str]:
     Raises OSError, tarfile.TarError.
     """
     left_out = []
-    with os.fdopen(fd, "rb") as pipe, tarfile.open(fileobj=pipe, mode="r|") as archive:
+    with os.fdopen(fd, "rb") as pipe, tarfile.open(fileobj=pipe, mode="r|", bufsize=_TAR_BUFFER_BYTES) as archive:
         for member in archive:
             name = member.name.lstrip("/")
             below = PurePosixPath(name[len(prefix) :].lstrip("/"))

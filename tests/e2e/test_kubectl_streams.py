@@ -159,6 +159,10 @@ def test_one_attaches_to_what_runs_and_runs_what_one_attaches_to(shell: Shell) -
     assert "at-42" in shown
     words = ("run", "once", f"--image={BUSYBOX}", "--restart=Never", "-i", "--rm", "--quiet", "--", "cat")
     assert shell.ok(*words, stdin=b"through standard input\n").startswith("through standard input\n")
+    words = ("run", "open", f"--image={BUSYBOX}", "--restart=Never", "-i", "--leave-stdin-open", "--", "cat")
+    shell.ok(*words, stdin=b"hello\n")  # returns, although the container keeps running
+    eventually(lambda: shell.ok("logs", "open") == "hello\n", "the input has arrived")
+    shell.ok("delete", "pod", "open", "--grace-period=0", "--force")
 
 
 def test_logs_are_read_followed_and_refused_in_words(shell: Shell) -> None:

@@ -3,6 +3,9 @@
 As with containers, the shim moves bytes between the process and FIFOs, here read and written by the event loop itself.
 A stream ends when the shim closes its FIFO. A process may leave children behind that hold its output open; `output`
 therefore also ends a little after the process has.
+
+While the process runs, its output is read only when the receiver asks for more. It piles up in the FIFO meanwhile, and is
+read in large pieces. Once the process has exited, the rest is read at once, so that a slow receiver loses none of it.
 """
 
 from __future__ import annotations
@@ -22,10 +25,10 @@ import msgspec
 from node.runtime.client import CALL_S, Containerd, failure, ignoring, wrap
 from node.runtime.containerd import containers_pb2, tasks_pb2
 from node.runtime.interface import ExecProcess, RuntimeFailure, Stream
-from node.runtime.stdio.inputs import Stdin
+from node.runtime.stdio.inputs import Stdin, enlarge_pipe
+from steersman._shared.frames import FRAME_BYTES, let_fill
 
-READ_BYTES = 64 << 10
-BUFFERED_CHUNKS = 64  # of output that nobody takes; then the process waits
+MAX_REMAINING_BYTES = 4 << 20  # read ahead after the process has exited: more than the pipes on the way can hold
 LINGER_S = 1.0  # for output after the process has ended, while its children still hold the stream
 
 _PROCESS_TYPE = "types.containerd.io/opencontainers/runtime-spec/1/Process"
@@ -73,7 +76,8 @@ class _Exec:
         self._input = Stdin(client, container_id, name)
         self._chunks: asyncio.Queue[tuple[Stream, bytes] | None] = asyncio.Queue()
         self._open: dict[int, Stream] = {}
-        self._paused = False
+        self._unread_bytes = 0
+        self._exited = False
         self._waiting: asyncio.Task[int] | None = None
         self._loop = asyncio.get_running_loop()
         self._closed = False
@@ -117,7 +121,8 @@ class _Exec:
         for stream in streams:
             fd = os.open(self._home / stream, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
             self._open[fd] = stream
-            self._loop.add_reader(fd, self._readable, fd)
+            enlarge_pipe(fd)
+        self._resume_reading()
         if self._stdin_wanted:
             self._input.open(self._home / "stdin")
         return {name: str(self._home / name) for name in names}
@@ -126,7 +131,7 @@ class _Exec:
 
     def _readable(self, fd: int) -> None:
         try:
-            data = os.read(fd, READ_BYTES)
+            data = os.read(fd, FRAME_BYTES)
         except BlockingIOError:
             return
         except OSError:
@@ -135,10 +140,13 @@ class _Exec:
             self._end_stream(fd)
             return
         self._chunks.put_nowait((self._open[fd], data))
-        if self._chunks.qsize() >= BUFFERED_CHUNKS and not self._paused:
-            self._paused = True
-            for each in self._open:
-                self._loop.remove_reader(each)
+        self._unread_bytes += len(data)
+        if not self._exited or self._unread_bytes >= MAX_REMAINING_BYTES:
+            self._loop.remove_reader(fd)
+
+    def _resume_reading(self) -> None:
+        for fd in self._open:
+            self._loop.add_reader(fd, self._readable, fd)
 
     def _end_stream(self, fd: int) -> None:
         self._loop.remove_reader(fd)
@@ -153,11 +161,12 @@ class _Exec:
 
     async def output(self) -> AsyncIterator[tuple[Stream, bytes]]:
         while (chunk := await self._chunks.get()) is not None:
+            size = len(chunk[1])
+            self._unread_bytes -= size
             yield chunk
-            if self._paused and self._chunks.empty():
-                self._paused = False
-                for fd in self._open:
-                    self._loop.add_reader(fd, self._readable, fd)
+            if self._chunks.empty():
+                await let_fill(size)
+                self._resume_reading()
 
     # --- input ------------------------------------------------------------------------------------------------------
 
@@ -180,6 +189,8 @@ class _Exec:
         except grpc.aio.AioRpcError as error:
             self._end_streams()
             raise failure(error, "ExecError", "exec: wait") from error
+        self._exited = True
+        self._resume_reading()
         # Children that hold the output open are given a moment; if not, both streams have ended by now or soon.
         self._loop.call_later(LINGER_S, self._end_streams)
         return int(answer.exit_status)
@@ -217,4 +228,4 @@ class _Exec:
         return self
 
     async def __aexit__(self, *error: object) -> None:
-        await self.close()
+        await asyncio.shield(self.close())  # a stream is cancelled as soon as its client has the exit code

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import fcntl
 import os
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,13 @@ import grpc.aio
 
 from node.runtime.client import CALL_S, Containerd
 from node.runtime.containerd import tasks_pb2
+from steersman._shared.frames import FILL_S, FRAME_BYTES
+
+
+def enlarge_pipe(fd: int) -> None:
+    """Let a FIFO hold a whole frame. The kernel allocates the memory only while the FIFO has data."""
+    with contextlib.suppress(OSError):  # beyond the host's limit for pipes: the transfer is only slower
+        fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, FRAME_BYTES)
 
 
 class Stdin:
@@ -31,6 +39,7 @@ class Stdin:
         """Open the input's FIFO for writing. Raises OSError."""
         # Open for both: so that opening does not wait for the shim, and writing is not an error before it has come.
         self._fd = os.open(fifo, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
+        enlarge_pipe(self._fd)
 
     async def write(self, data: bytes) -> None:
         """Write all of it, as fast as the process reads; what nobody will read any more is dropped."""
@@ -40,6 +49,7 @@ class Stdin:
                 view = view[os.write(self._fd, view) :]
             except BlockingIOError:
                 await self._writable()
+                await asyncio.sleep(FILL_S)  # the pipe is still nearly full: let the shim make room for a large write
             except OSError:
                 return
 

@@ -6,7 +6,8 @@ import hashlib
 import pytest
 
 from node.runtime.interface import NotFound, RuntimeFailure
-from tests.patience import PATIENCE_S
+from steersman._shared.frames import FRAME_BYTES
+from tests.patience import PATIENCE_S, until
 
 
 async def collect(process):
@@ -70,6 +71,15 @@ async def test_a_child_that_keeps_the_output_open_holds_nobody_up(bench, contain
         async with asyncio.timeout(PATIENCE_S):
             out, _, code = await collect(process)
     assert (out, code) == ("started\n", 0)
+
+
+async def test_a_slow_receiver_gets_all_output_of_a_process_that_has_exited(bench, container):
+    size = FRAME_BYTES // 2  # little enough for the process to exit while nobody receives
+    async with await bench.runtime.exec(container.id, ["head", "-c", str(size), "/dev/zero"]) as process:
+        assert await process.wait() == 0
+        await until(lambda: not process._open, "the agent has closed the FIFOs")
+        out, _, _ = await collect(process)
+    assert len(out) == size
 
 
 async def test_a_missing_program_is_refused_in_runcs_words(bench, container):

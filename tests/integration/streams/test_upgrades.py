@@ -132,6 +132,7 @@ async def messages(socket: aiohttp.ClientWebSocketResponse) -> dict[int, bytes]:
     found: dict[int, bytes] = {}
     async with asyncio.timeout(PATIENCE_S):
         async for message in socket:
+            assert len(message.data) <= 1 + (32 << 10)  # Kubernetes sends no larger messages
             found[message.data[0]] = found.get(message.data[0], b"") + message.data[1:]
     return found
 

@@ -4,7 +4,8 @@ import asyncio
 
 import grpc.aio
 
-from node.streams import MAX_QUEUED_FRAMES, Frame, _Peer
+from node.streams import Frame, _Peer
+from steersman._shared.frames import FRAME_BYTES, MAX_QUEUED_FRAMES
 
 
 class Call:
@@ -17,7 +18,7 @@ class Call:
     async def read(self):
         if self.input:
             self.input -= 1
-            return Frame(stdin=b"x")
+            return Frame(stdin=bytes(FRAME_BYTES))
         self.all_sent.set()
         await self.taken.wait()
         return grpc.aio.EOF

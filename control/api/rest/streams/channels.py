@@ -18,6 +18,7 @@ from typing import Final
 
 import msgspec
 
+from steersman._shared.frames import FRAME_BYTES
 from steersman.v1.streams_pb2 import StreamFrame, TerminalSize
 
 STDIN, STDOUT, STDERR, ERROR, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255
@@ -29,7 +30,9 @@ PROTOCOLS: Final = (
     "channel.k8s.io",
     "base64.channel.k8s.io",
 )
-INPUT_CHUNK: Final = 32 << 10  # bytes of one frame to the agent
+MESSAGE_BYTES: Final = 32 << 10  # of data in one message, as in Kubernetes: some clients refuse larger messages
+
+TEXT_MESSAGE, BINARY_MESSAGE = 0x81, 0x82  # the first byte of an unfragmented WebSocket message
 
 
 class ChannelError(Exception):
@@ -57,11 +60,18 @@ class Channels:
         """Whether the outcome is sent as a Status."""
         return self.protocol.startswith(("v4", "v5"))
 
-    def encode(self, channel: int, data: bytes) -> bytes | str:
-        """A message to the client."""
-        if self.textual:
-            return f"{channel:d}{base64.b64encode(data).decode('ascii')}"
-        return bytes((channel,)) + data
+    def encode(self, channel: int, data: bytes) -> bytes:
+        """Data for the client, as one or more complete WebSocket messages that can be written together."""
+        view = memoryview(data)
+        parts: list[bytes | memoryview] = []
+        for at in range(0, len(data) or 1, MESSAGE_BYTES):
+            piece = view[at : at + MESSAGE_BYTES]
+            if self.textual:
+                text = b"%d%b" % (channel, base64.b64encode(piece))
+                parts += _message_header(TEXT_MESSAGE, len(text)), text
+            else:
+                parts += _message_header(BINARY_MESSAGE, 1 + len(piece)), bytes((channel,)), piece
+        return b"".join(parts)
 
     def decode(self, message: bytes | str) -> tuple[int, bytes]:
         """The channel and the data of a client's message. Raises ChannelError."""
@@ -82,7 +92,7 @@ class Channels:
         """What a client's message means for the container. Raises ChannelError."""
         channel, data = self.decode(message)
         if channel == STDIN:
-            return [StreamFrame(stdin=data[at : at + INPUT_CHUNK]) for at in range(0, len(data), INPUT_CHUNK)]
+            return input_frames(data)
         if channel == RESIZE:
             return sizes(data)
         if channel == CLOSE and self.closes:
@@ -92,6 +102,16 @@ class Channels:
                 )
             return [StreamFrame(close_stdin=True)] if data[0] == STDIN else []
         return []
+
+
+def _message_header(kind: int, length: int) -> bytes:
+    """The header of a server's WebSocket message of less than 64 KiB (RFC 6455, section 5.2)."""
+    return bytes((kind, length)) if length < 126 else bytes((kind, 126)) + length.to_bytes(2, "big")
+
+
+def input_frames(data: bytes) -> list[StreamFrame]:
+    """The frames that carry a message's data to the agent."""
+    return [StreamFrame(stdin=data[at : at + FRAME_BYTES]) for at in range(0, len(data), FRAME_BYTES)]
 
 
 class _Size(msgspec.Struct):

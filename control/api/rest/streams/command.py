@@ -20,10 +20,9 @@ from control.api.rest.streams.channels import (
     STDERR,
     STDOUT,
     ChannelError,
-    Channels,
     sizes,
 )
-from control.api.rest.streams.connections import UpgradedConnection, accept_websocket, requests_upgrade
+from control.api.rest.streams.connections import ChannelWriter, UpgradedConnection, accept_websocket, requests_upgrade
 from control.api.rest.streams.session import SpdySession, SpdyStream
 from control.duplex import BROKEN, Duplex, refusal
 from steersman.errors import ApiError, bad_request, unavailable
@@ -120,9 +119,10 @@ async def _down(client: CommandClient, duplex: Duplex) -> Document:
 class SocketClient:
     """A client that speaks one of the channel protocols."""
 
-    def __init__(self, websocket: web.WebSocketResponse, start: Start) -> None:
+    def __init__(self, request: web.Request, websocket: web.WebSocketResponse, start: Start) -> None:
         self._websocket = websocket
-        self._channels = Channels(websocket.ws_protocol or "")
+        self._writer = ChannelWriter(request, websocket)
+        self._channels = self._writer.channels
         self._start = start
         self._waiting: list[StreamFrame] = []
         self._greeted = False
@@ -134,7 +134,7 @@ class SocketClient:
         if not self._greeted:
             self._greeted = True
             channel = STDOUT if self._start.stdout else STDERR if self._start.stderr else ERROR
-            await self._write(channel, b"")
+            await self._writer.send(channel, b"")
 
     async def receive(self) -> StreamFrame | None:
         while not self._waiting:
@@ -152,16 +152,16 @@ class SocketClient:
     async def send(self, frame: StreamFrame) -> None:
         await self.greet()
         if frame.WhichOneof("frame") == "stdout":
-            await self._write(STDOUT, frame.stdout)
+            await self._writer.send(STDOUT, frame.stdout)
         else:
-            await self._write(STDERR, frame.stderr)
+            await self._writer.send(STDERR, frame.stderr)
 
     async def finish(self, status: Document) -> None:
         await self.greet()
         if self._channels.sends_status:
-            await self._write(ERROR, msgspec.json.encode(status))
+            await self._writer.send(ERROR, msgspec.json.encode(status))
         elif status["status"] != "Success":
-            await self._write(ERROR, status["message"].encode())
+            await self._writer.send(ERROR, status["message"].encode())
         await self._websocket.close()
 
     async def ping(self) -> None:
@@ -172,16 +172,6 @@ class SocketClient:
                 await self._websocket.ping()
             except ConnectionError:
                 return
-
-    async def _write(self, channel: int, data: bytes) -> None:
-        message = self._channels.encode(channel, data)
-        try:
-            if isinstance(message, str):
-                await self._websocket.send_str(message)
-            else:
-                await self._websocket.send_bytes(message)
-        except ConnectionError:
-            return  # `receive` notices
 
 
 def _accepted(frame: StreamFrame, start: Start) -> bool:
@@ -298,7 +288,7 @@ async def serve_command(request: web.Request, start: Start, duplex: Duplex) -> w
     """
     if requests_upgrade(request, "websocket"):
         websocket = await accept_websocket(request, PROTOCOLS)
-        client = SocketClient(websocket, start)
+        client = SocketClient(request, websocket, start)
         beside = (asyncio.create_task(client.greet(GREETING_S)), asyncio.create_task(client.ping()))
         try:
             await relay(client, duplex)

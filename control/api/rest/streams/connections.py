@@ -21,9 +21,10 @@ import aiohttp
 from aiohttp import WSMsgType, web
 
 from control.api.authentication.authenticator import SUBPROTOCOL_PREFIX
+from control.api.rest.streams.channels import Channels
 from steersman.errors import ApiError, bad_request
 
-READ_BUFFER_BYTES: Final = 64 << 10  # bytes that wait for a reader before the transport is paused
+READ_BUFFER_BYTES: Final = 256 << 10  # bytes that wait for a reader before the transport is paused
 MAX_RETRANSMISSIONS: Final = 8  # retransmissions by the kernel, each after twice the delay: most of a minute
 RESET: Final = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
 TCP_STATE_POLL_S: Final = 5.0  # between checks of that state
@@ -113,15 +114,38 @@ class UpgradedConnection:
         return await self._intake.read()
 
     async def write(self, data: bytes) -> None:
-        transport = self._protocol.transport
-        if transport is None or transport.is_closing():
-            raise ConnectionResetError(f"the {self._peer} disconnected")
-        transport.write(data)
-        await self._protocol._drain_helper()  # noqa: SLF001 - as aiohttp's own writers do
+        await _write(self._protocol, data, self._peer)
 
     async def close(self) -> None:
         if self._protocol.transport is not None:
             self._protocol.transport.close()
+
+
+async def _write(protocol: Any, data: bytes, peer: str) -> None:
+    """Write to one of aiohttp's connections, and wait until the peer keeps up. Raises ConnectionError."""
+    transport = protocol.transport
+    if transport is None or transport.is_closing():
+        raise ConnectionResetError(f"the {peer} disconnected")
+    transport.write(data)
+    await protocol._drain_helper()  # noqa: SLF001 - as aiohttp's own writers do
+
+
+class ChannelWriter:
+    """Sends data on the channels of a WebSocket.
+
+    It bypasses aiohttp, which would make a system call for each of the many messages of a large frame.
+    """
+
+    def __init__(self, request: web.Request, websocket: web.WebSocketResponse) -> None:
+        self._protocol = request.protocol
+        self._websocket = websocket
+        self.channels = Channels(websocket.ws_protocol or "")
+
+    async def send(self, channel: int, data: bytes) -> None:
+        """The data is discarded if the client is gone, which the reader of the WebSocket notices."""
+        if not self._websocket.closed:
+            with suppress(ConnectionError):
+                await _write(self._protocol, self.channels.encode(channel, data), "client")
 
 
 class WebSocketConnection:

@@ -16,9 +16,10 @@ from typing import Any, Final
 
 from aiohttp import WSMsgType, web
 
-from control.api.rest.streams.channels import INPUT_CHUNK, ChannelError, Channels
+from control.api.rest.streams.channels import ChannelError, input_frames
 from control.api.rest.streams.command import negotiated
 from control.api.rest.streams.connections import (
+    ChannelWriter,
     UpgradedConnection,
     WebSocketConnection,
     accept_websocket,
@@ -49,7 +50,7 @@ async def serve_port_forward(request: web.Request, dial: Dial) -> web.StreamResp
             return websocket
         ports = _ports(request)
         websocket = await accept_websocket(request, CHANNEL_PROTOCOLS)
-        await _serve_channels(websocket, ports, dial)
+        await _serve_channels(websocket, ChannelWriter(request, websocket), ports, dial)
         return websocket
     if not requests_upgrade(request, "spdy/3.1"):
         raise bad_request("unable to upgrade: a WebSocket or SPDY/3.1 connection is required")
@@ -169,39 +170,31 @@ def _ports(request: web.Request) -> list[int]:
     return [int(word) for word in words]
 
 
-async def _serve_channels(websocket: web.WebSocketResponse, ports: list[int], dial: Dial) -> None:
-    channels = Channels(websocket.ws_protocol or "")
+async def _serve_channels(
+    websocket: web.WebSocketResponse, writer: ChannelWriter, ports: list[int], dial: Dial
+) -> None:
     queues: list[asyncio.Queue[bytes]] = [asyncio.Queue(MAX_QUEUED_MESSAGES) for _ in ports]
-
-    async def send(channel: int, data: bytes) -> None:
-        message = channels.encode(channel, data)
-        with suppress(ConnectionError):
-            if isinstance(message, str):
-                await websocket.send_str(message)
-            else:
-                await websocket.send_bytes(message)
 
     async def connection(index: int, port: int) -> None:
         async def up() -> None:
             while True:
-                data = await queues[index].get()
-                for at in range(0, len(data), INPUT_CHUNK):
-                    await duplex.send(StreamFrame(stdin=data[at : at + INPUT_CHUNK]))
+                for frame in input_frames(await queues[index].get()):
+                    await duplex.send(frame)
 
         for channel in (2 * index, 2 * index + 1):
-            await send(channel, port.to_bytes(2, "little"))
+            await writer.send(channel, port.to_bytes(2, "little"))
         try:
             duplex = await dial(port)
         except ApiError as refused:
-            await send(2 * index + 1, refused.message.encode())
+            await writer.send(2 * index + 1, refused.message.encode())
             return
-        problem = await _joined(duplex, up(), lambda data: send(2 * index, data))
+        problem = await _joined(duplex, up(), lambda data: writer.send(2 * index, data))
         if problem:
-            await send(2 * index + 1, problem.encode())
+            await writer.send(2 * index + 1, problem.encode())
 
     async def read() -> None:
         while (message := await websocket.receive()).type in (WSMsgType.BINARY, WSMsgType.TEXT):
-            channel, data = channels.decode(message.data)
+            channel, data = writer.channels.decode(message.data)
             if channel % 2 == 0 and channel // 2 < len(ports):
                 await queues[channel // 2].put(data)
 

@@ -8,7 +8,6 @@ regularly: over a connection whose reading is held back, a failed write is the o
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Protocol
@@ -41,7 +40,7 @@ class SpdyStream:
         self.number = number
         self.headers = headers
         self._session = session
-        self._chunks: deque[bytes] = deque()
+        self._chunks: list[bytes] = []
         self._ended = False
         self.reset = False  # the client reset it, in both directions
         self._changed = asyncio.Event()
@@ -60,13 +59,14 @@ class SpdyStream:
         return sum(map(len, self._chunks))
 
     async def read(self) -> bytes:
-        """The next bytes; empty when the client has ended its half, or is gone."""
+        """All bytes that have arrived; empty when the client has ended its half, or is gone."""
         while not self._chunks:
             if self._ended or self._session.gone:
                 return b""
             self._changed.clear()
             await self._changed.wait()
-        data = self._chunks.popleft()
+        data = b"".join(self._chunks)
+        self._chunks.clear()
         await self._session.taken(self.number, len(data))
         return data
 
@@ -80,7 +80,7 @@ class SpdyStream:
                 self._changed.clear()
                 await self._changed.wait()
                 continue
-            spdy.send(self.number, bytes(view[:room]))
+            spdy.send(self.number, view[:room])
             view = view[room:]
             await self._session.flush()
 

@@ -33,7 +33,7 @@ FIRST_WINDOW: Final = 64 << 10  # bytes, of a peer that keeps windows
 MAX_CONTROL: Final = 16 << 10  # bytes of one control frame: ours have a few headers
 MAX_HEADERS: Final = 64 << 10  # bytes of one header block, unpacked
 MAX_STREAMS: Final = 1_024  # open at a time: 512 connections of one port-forward
-DATA_CHUNK: Final = 32 << 10  # bytes of one frame that we send
+DATA_CHUNK: Final = 256 << 10  # bytes of one frame that we send
 
 
 class SpdyError(Exception):
@@ -96,7 +96,7 @@ class Spdy:
         self._inflate = zlib.decompressobj(zdict=DICTIONARY)
         self._deflate = zlib.compressobj(zdict=DICTIONARY)
         self._in = bytearray()
-        self._out = bytearray()
+        self._out: list[bytes | memoryview] = []
         self._streams: dict[int, _Half] = {}
         self._last = 0  # the highest stream that the client opened
         self._data: tuple[int, int, int] | None = None  # of a data frame under way: stream, flags, bytes to come
@@ -179,7 +179,7 @@ class Spdy:
             case 6:  # PING: the client's have odd numbers; an even one answers ours
                 _at_least(body, 4)
                 if int.from_bytes(body[:4], "big") % 2:
-                    self._out += _control_frame(PING, 0, body[:4])
+                    self._out.append(_control_frame(PING, 0, body[:4]))
             case 7:  # GOAWAY
                 events.append(GoAway())
             case 9:  # WINDOW_UPDATE
@@ -201,7 +201,7 @@ class Spdy:
         fin = bool(flags & FIN)
         self._streams[number] = _Half(self._first_window, reading=not fin, writing=not flags & UNIDIRECTIONAL)
         if not flags & UNIDIRECTIONAL:
-            self._out += _control_frame(SYN_REPLY, 0, number.to_bytes(4, "big") + self._packed({}))
+            self._out.append(_control_frame(SYN_REPLY, 0, number.to_bytes(4, "big") + self._packed({})))
         events.append(Opened(number, headers, fin))
 
     def _headers(self, block: bytes) -> dict[str, str]:
@@ -256,7 +256,7 @@ class Spdy:
 
     def take(self) -> bytes:
         """What is to be sent now."""
-        out = bytes(self._out)
+        out = b"".join(self._out)
         self._out.clear()
         return out
 
@@ -274,7 +274,7 @@ class Spdy:
         stream = self._streams.get(number)
         return stream is not None and stream.writing
 
-    def send(self, number: int, data: bytes, *, fin: bool = False) -> None:
+    def send(self, number: int, data: bytes | memoryview, *, fin: bool = False) -> None:
         """Send bytes, at most `writable`, and perhaps the end of our half. They are discarded if the stream has ended."""
         stream = self._streams.get(number)
         if stream is None or not stream.writing:
@@ -282,8 +282,7 @@ class Spdy:
         stream.window -= len(data)
         self._session_window -= len(data)
         head = number.to_bytes(4, "big") + bytes((FIN if fin else 0,)) + len(data).to_bytes(3, "big")
-        self._out += head
-        self._out += data
+        self._out.extend((head, data))
         if fin:
             stream.writing = False
             if not stream.reading:
@@ -292,9 +291,9 @@ class Spdy:
     def consumed(self, number: int, count: int) -> None:
         """Notify the peer that bytes of a stream were consumed."""
         if count and number in self._streams:
-            self._out += _control_frame(WINDOW_UPDATE, 0, number.to_bytes(4, "big") + count.to_bytes(4, "big"))
+            self._out.append(_control_frame(WINDOW_UPDATE, 0, number.to_bytes(4, "big") + count.to_bytes(4, "big")))
         if count:
-            self._out += _control_frame(WINDOW_UPDATE, 0, bytes(4) + count.to_bytes(4, "big"))
+            self._out.append(_control_frame(WINDOW_UPDATE, 0, bytes(4) + count.to_bytes(4, "big")))
 
     def cancel(self, number: int) -> None:
         """Reset a stream."""
@@ -303,13 +302,13 @@ class Spdy:
 
     def ping(self, number: int) -> None:
         """Send a ping; `number` is even."""
-        self._out += _control_frame(PING, 0, number.to_bytes(4, "big"))
+        self._out.append(_control_frame(PING, 0, number.to_bytes(4, "big")))
 
     def go_away(self, status: int = 0) -> None:
-        self._out += _control_frame(GOAWAY, 0, self._last.to_bytes(4, "big") + status.to_bytes(4, "big"))
+        self._out.append(_control_frame(GOAWAY, 0, self._last.to_bytes(4, "big") + status.to_bytes(4, "big")))
 
     def _reset(self, number: int, status: int) -> None:
-        self._out += _control_frame(RST_STREAM, 0, number.to_bytes(4, "big") + status.to_bytes(4, "big"))
+        self._out.append(_control_frame(RST_STREAM, 0, number.to_bytes(4, "big") + status.to_bytes(4, "big")))
 
     def _end_reading(self, number: int) -> None:
         stream = self._streams[number]

@@ -8,13 +8,13 @@ import signal
 import stat
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext
 
+from steersman._shared.frames import FRAME_BYTES, send_input
 from steersman.streams import ended
 from steersman.transport import Duplex
 from steersman.v1 import streams_pb2 as pb
 
-CHUNK = 32 << 10
 _SIZE_POLL_S = 0.25  # Windows has no signal for a resized window
 
 if sys.platform == "win32":
@@ -55,10 +55,14 @@ else:
 
 async def _send_input(duplex: Duplex) -> None:
     """Pass standard input on until it ends."""
-    with suppress(OSError):  # the terminal was closed
-        while data := await _read_input(CHUNK):
-            await duplex.send(pb.StreamFrame(stdin=data))
-    await duplex.send(pb.StreamFrame(close_stdin=True))
+
+    async def read() -> bytes:
+        try:
+            return await _read_input(FRAME_BYTES)
+        except OSError:  # the terminal was closed
+            return b""
+
+    await send_input(read, duplex.send)
 
 
 async def _send_sizes(duplex: Duplex) -> None:

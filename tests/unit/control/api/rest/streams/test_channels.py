@@ -10,6 +10,7 @@ import pytest
 from control.api.rest.streams.channels import STDOUT, ChannelError, Channels
 from control.api.rest.streams.command import exit_status, expected_streams, failure_status
 from control.api.rest.streams.log import log_request
+from steersman._shared.frames import FRAME_BYTES
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import ExecStart, StreamFrame
 
@@ -36,13 +37,13 @@ def test_text_is_taken_in_binary_protocols_as_some_clients_send_it() -> None:
 
 
 def test_a_large_message_becomes_frames_of_bounded_size() -> None:
-    frames = V4.frames(b"\x00" + bytes(100_000))
-    assert sum(len(frame.stdin) for frame in frames) == 100_000
-    assert max(len(frame.stdin) for frame in frames) == 32 << 10
+    frames = V4.frames(b"\x00" + bytes(1_200_000))
+    assert sum(len(frame.stdin) for frame in frames) == 1_200_000
+    assert max(len(frame.stdin) for frame in frames) == FRAME_BYTES
 
 
 def test_base64_is_spoken_in_text() -> None:
-    assert OLD64.encode(STDOUT, b"hi") == "1" + base64.b64encode(b"hi").decode()
+    assert OLD64.encode(STDOUT, b"hi") == b"\x81\x051" + base64.b64encode(b"hi")  # a text message of 5 bytes
     (frame,) = OLD64.frames("0" + base64.b64encode(b"in").decode())
     assert frame.stdin == b"in"
 

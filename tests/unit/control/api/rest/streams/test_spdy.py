@@ -107,11 +107,13 @@ def test_windows_bind_only_once_the_peer_keeps_them() -> None:
     server.receive(client.open(1))
     for _ in range(4):
         server.send(1, bytes(server.writable(1)))
-    assert server.writable(1) == spdy.DATA_CHUNK  # 128 KiB without a word from the peer: it keeps no windows
+    assert server.writable(1) == spdy.DATA_CHUNK  # 1 MiB without a word from the peer: it keeps no windows
     assert server.receive(control(spdy.WINDOW_UPDATE, (1).to_bytes(4, "big") + (10).to_bytes(4, "big"))) == [Window(1)]
     assert server.writable(1) == 0
     for number in (0, 1):
-        server.receive(control(spdy.WINDOW_UPDATE, number.to_bytes(4, "big") + (70_000).to_bytes(4, "big")))
+        server.receive(
+            control(spdy.WINDOW_UPDATE, number.to_bytes(4, "big") + (4 * spdy.DATA_CHUNK).to_bytes(4, "big"))
+        )
     assert 0 < server.writable(1) <= spdy.DATA_CHUNK
 
 

@@ -1,0 +1,113 @@
+"""Moves the bytes of exec, attach and port forwarding in large frames.
+
+A gRPC message costs each process about as much CPU time as copying and encrypting 100 KiB. A bulk transfer is therefore
+cheap only if its frames are large, while a keystroke must be sent at once. So a sender sends whatever it has, and after
+a frame that looks like part of a bulk transfer, it pauses briefly to let the next frame fill.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from steersman.v1.streams_pb2 import StreamFrame
+
+FRAME_BYTES: Final = 512 << 10  # larger frames save little CPU time, and delay the member's other requests
+BULK_BYTES: Final = 16 << 10  # smaller frames are taken as interactive, and cause no pause
+FILL_S: Final = 0.001  # the shortest timer of the event loop
+MAX_QUEUED_FRAMES: Final = 4  # consecutive input counts as one frame
+
+Send = Callable[[StreamFrame], Awaitable[None]]
+
+
+async def let_fill(sent_bytes: int) -> None:
+    """Call this between two frames, with the size of the first."""
+    if BULK_BYTES <= sent_bytes < FRAME_BYTES:
+        await asyncio.sleep(FILL_S)
+
+
+class FrameQueue:
+    """Frames on their way from one task to another. Input that has piled up leaves as one frame.
+
+    It holds little, so a slow receiver slows the sender down. Reading a frame's data copies it, so input is read
+    once, and output is not read at all.
+    """
+
+    def __init__(self) -> None:
+        self._entries: deque[StreamFrame | list[bytes]] = deque()  # a list is consecutive input
+        self._input_bytes = 0
+        self._taken_bytes = 0  # of input in the last frame that left
+        self._closed = False
+        self._filled = asyncio.Event()
+        self._emptied = asyncio.Event()
+
+    async def put(self, frame: StreamFrame) -> None:
+        """Add a frame as soon as there is room. A closed queue discards it."""
+        while not self._closed and (self._input_bytes >= FRAME_BYTES or len(self._entries) >= MAX_QUEUED_FRAMES):
+            self._emptied.clear()
+            await self._emptied.wait()
+        if self._closed:
+            return
+        if not frame.HasField("stdin"):
+            self._entries.append(frame)
+        elif data := frame.stdin:
+            self._input_bytes += len(data)
+            if self._entries and isinstance(pieces := self._entries[-1], list):
+                pieces.append(data)
+            else:
+                self._entries.append([data])
+        else:
+            return
+        self._filled.set()
+
+    async def get(self) -> StreamFrame | None:
+        """The next frame, or None when the queue is closed and empty."""
+        while not self._entries:
+            if self._closed:
+                return None
+            self._filled.clear()
+            await self._filled.wait()
+        entry = self._entries.popleft()
+        self._emptied.set()
+        self._taken_bytes = 0
+        if not isinstance(entry, list):
+            return entry
+        data = b"".join(entry)
+        self._taken_bytes = len(data)
+        self._input_bytes -= len(data)
+        return StreamFrame(stdin=data)
+
+    async def forward(self, send: Send) -> None:
+        """Send all frames until the queue is closed and empty. If sending fails, the queue is closed."""
+        try:
+            while (frame := await self.get()) is not None:
+                await send(frame)
+                await let_fill(self._taken_bytes)
+        finally:
+            self.close()
+
+    def close(self) -> None:
+        """Accept no more frames. The queued frames can still be taken."""
+        self._closed = True
+        self._filled.set()
+        self._emptied.set()
+
+
+async def send_input(read: Callable[[], Awaitable[bytes]], send: Send) -> None:
+    """Send what `read` returns, in frames as large as possible, and the end of the input when it returns nothing.
+
+    Raises what either function raises.
+    """
+    queue = FrameQueue()
+    sending = asyncio.create_task(queue.forward(send))
+    try:
+        while not sending.done() and (data := await read()):
+            await queue.put(StreamFrame(stdin=data))
+        await queue.put(StreamFrame(close_stdin=True))
+        queue.close()
+        await sending
+    finally:
+        sending.cancel()
+        await asyncio.gather(sending, return_exceptions=True)
