@@ -131,6 +131,7 @@ class RemoteDuplex:
 
     async def close(self) -> None:
         self._call.cancel()
+        self._to_leader.close()
         self._sending.cancel()
 
 

@@ -241,12 +241,24 @@ async def copy_to(
     )
     duplex = await client.exec(start)
 
-    packing = asyncio.ensure_future(_send_written(lambda pipe: _pack(pipe, source, into.name), duplex.send))
+    unreadable: list[OSError] = []
+
+    def pack(pipe: IO[bytes]) -> None:
+        try:
+            _pack(pipe, source, into.name)
+        except BrokenPipeError:
+            raise
+        except OSError as error:  # the input still ends, so that the container's tar does not wait for ever
+            unreadable.append(error)
+
+    packing = asyncio.ensure_future(_send_written(pack, duplex.send))
     stderr = bytearray()
     try:
         while (frame := await duplex.receive()) is not None and frame.WhichOneof("frame") in ("stdout", "stderr"):
             stderr += frame.stderr
         code = ended(frame)
+        if unreadable:
+            raise unreadable[0]
         if packing.done():
             packing.result()
         if code != 0:
@@ -283,15 +295,9 @@ async def _send_written(write: Callable[[IO[bytes]], None], send: Send) -> None:
             write(pipe)
 
     worker = asyncio.ensure_future(asyncio.to_thread(work))
-
-    async def read() -> bytes:
-        data = await asyncio.to_thread(os.read, reading, CHUNK)
-        if not data:
-            await worker  # a writer that failed must not look like the end of the input
-        return data
-
     try:
-        await send_input(read, send)
+        await send_input(lambda: asyncio.to_thread(os.read, reading, CHUNK), send)
+        await worker
     finally:
         os.close(reading)
         await asyncio.gather(worker, return_exceptions=True)

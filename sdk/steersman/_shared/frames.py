@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Final
 
 from steersman.v1.streams_pb2 import StreamFrame
@@ -96,15 +97,16 @@ class FrameQueue:
 
 
 async def send_input(read: Callable[[], Awaitable[bytes]], send: Send) -> None:
-    """Send what `read` returns, in frames as large as possible, and the end of the input when it returns nothing.
+    """Send what `read` returns, in frames as large as possible, and then `close_stdin`. Raises what `send` raises.
 
-    Raises what either function raises.
+    The input ends when `read` returns nothing or raises OSError, as for a closed terminal or a reset connection.
     """
     queue = FrameQueue()
     sending = asyncio.create_task(queue.forward(send))
     try:
-        while not sending.done() and (data := await read()):
-            await queue.put(StreamFrame(stdin=data))
+        with suppress(OSError):
+            while not sending.done() and (data := await read()):
+                await queue.put(StreamFrame(stdin=data))
         await queue.put(StreamFrame(close_stdin=True))
         queue.close()
         await sending

@@ -55,14 +55,7 @@ else:
 
 async def _send_input(duplex: Duplex) -> None:
     """Pass standard input on until it ends."""
-
-    async def read() -> bytes:
-        try:
-            return await _read_input(FRAME_BYTES)
-        except OSError:  # the terminal was closed
-            return b""
-
-    await send_input(read, duplex.send)
+    await send_input(lambda: _read_input(FRAME_BYTES), duplex.send)
 
 
 async def _send_sizes(duplex: Duplex) -> None:
