@@ -26,7 +26,7 @@ async def _share(pid: int, topology: Topology, *, scraped: bool) -> float:
     began, used = CLOCK.monotonic(), cpu_s(pid)
     while CLOCK.monotonic() - began < SPAN_S:
         if scraped:
-            on_host(topology, "node-1", "curl -sf -o /dev/null http://127.0.0.1:9100/metrics/cadvisor")
+            on_host(topology, "node-1", "curl -sf -o /dev/null http://127.0.0.1:10248/metrics/cadvisor")
         await asyncio.sleep(SCRAPE_S)
     return 100 * (cpu_s(pid) - used) / (CLOCK.monotonic() - began)
 

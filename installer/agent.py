@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import http.client
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
@@ -12,9 +12,10 @@ from installer import services, units
 from installer.flags import Flags
 from installer.host import Host, Layout
 from installer.units import AGENT, PODS
-from node.checks.servers import LISTENERS, NODE
 from node.controlplane import credentials
 from node.controlplane.credentials import Identity, IdentityFile
+from node.listeners import DEFAULTS, METRICS_FLAG
+from node.metrics import formerport
 from steersman import Client
 from steersman.client import AsyncClient
 from steersman.clock import SystemClock
@@ -97,23 +98,35 @@ def apply(host: Host, flags: Flags, timeout_s: float) -> None:
 def _readiness_problem(host: Host, flags: Flags) -> str:
     """The Node stays Ready for a while without an agent, so the new agent is asked first."""
     name = flags.get("--name")
-    listen = flags.get("--metrics-listen", LISTENERS[NODE]["--metrics-listen"]).replace("0.0.0.0", "127.0.0.1")
-    try:
-        with closing(http.client.HTTPConnection(listen, timeout=REQUEST_TIMEOUT_S)) as connection:
-            connection.request("GET", "/metrics")
-            if SESSION_IS_UP not in connection.getresponse().read():
-                return "the agent has no session with the control plane"
-            connection.request("GET", "/healthz")
-            if (health := connection.getresponse().read().decode()) != "ok":
-                return health
-    except (OSError, http.client.HTTPException):
-        return "the agent has not joined the cluster"
+    if problem := _health_problem(flags):
+        return problem
     own = identity(host)
     assert own is not None
     with connect(own) as client:
         node = client.get(Node, name)
     condition = node.condition("Ready")
     return "" if node.ready else f"node {name} is not Ready: {condition.message if condition else 'no status yet'}"
+
+
+def _health_problem(flags: Flags) -> str:
+    """Ask the agent's loopback listener. After a rollback, the agent has an earlier release's default port."""
+    defaults = [DEFAULTS[METRICS_FLAG], f"{formerport.HOST}:{formerport.PORT}"]
+    is_configured = any(flag.name == METRICS_FLAG for flag in flags)
+    addresses = [flags.get(METRICS_FLAG).replace("0.0.0.0", "127.0.0.1")] if is_configured else defaults
+    problem = "the agent has not joined the cluster"
+    for address in addresses:
+        with (
+            suppress(OSError, http.client.HTTPException),
+            closing(http.client.HTTPConnection(address, timeout=REQUEST_TIMEOUT_S)) as connection,
+        ):
+            connection.request("GET", "/metrics")
+            if SESSION_IS_UP not in connection.getresponse().read():
+                problem = "the agent has no session with the control plane"
+                continue
+            connection.request("GET", "/healthz")
+            health = connection.getresponse().read().decode()
+            return "" if health == "ok" else health
+    return problem
 
 
 def label_control_host(host: Host, member: Client, name: str) -> None:

@@ -31,6 +31,7 @@ class HostNetwork:
         state_dir: the directory where the next agent finds the DNS server's process and the WireGuard keys.
         proxy_mode: how Services' packets reach their endpoints; see `net.services.modes`.
         manage_firewall: whether to add rules for the cluster's traffic to the host's firewall; see `net.firewall`.
+        kubelet_port: the port of the kubelet API, which the firewall opens to pods and nodes; 0 for none.
     """
 
     node_name: str
@@ -45,6 +46,7 @@ class HostNetwork:
     state_dir: str = "/run"
     proxy_mode: str = "nftables"
     manage_firewall: bool = True
+    kubelet_port: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -162,7 +162,15 @@ class Agent:
         self._early_exits = await parts.exits.start()
         runtime_version = await parts.runtime.version()
         parts.status.start(
-            NodeStatus(config.name, config.address, parts.facts, runtime_version, config.pressure, config.registration)
+            NodeStatus(
+                config.name,
+                config.address,
+                parts.facts,
+                runtime_version,
+                config.pressure,
+                config.registration,
+                kubelet_port=config.kubelet_port,
+            )
         )
 
     async def _follow_exits(self) -> None:

@@ -34,6 +34,7 @@ class AgentConfig:
     pressure: PressureSettings = field(default_factory=PressureSettings)
     registration: Registration = field(default_factory=Registration)
     default_runtime: str | None = None  # the program that replaces runc; None: chosen by the cgroup version
+    kubelet_port: int = 0  # on which the kubelet API is served; 0: it is not
 
     @property
     def logs_dir(self) -> Path:
@@ -82,5 +83,8 @@ def kubelet_configuration(config: AgentConfig, cluster: ClusterFacts, ranges: Ne
         "imageGCLowThresholdPercent": round(LOW_THRESHOLD * 100),
         "registerWithTaints": list(config.registration.taints),
         "providerID": config.registration.provider_id,
-        "enableServer": False,
+        "enableServer": bool(config.kubelet_port),
+        "port": config.kubelet_port,
+        "authentication": {"anonymous": {"enabled": False}, "webhook": {"enabled": True}},
+        "authorization": {"mode": "Webhook"},
     }

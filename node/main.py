@@ -12,6 +12,7 @@ import signal
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +30,7 @@ from node.controlplane import credentials
 from node.controlplane.credentials import IdentityFile, JoinError
 from node.controlplane.enrolment import Enrolment
 from node.host.isolation import keep_running
-from node.metrics import MetricsServer
+from node.listeners import Listeners, listener_options
 from node.metrics.sampler import INTERVAL_S
 from node.nodestatus import MAX_PODS
 from node.pods import podlogs
@@ -138,12 +139,7 @@ def main() -> None:
 @click.option(
     "--containerd", default="/run/containerd/containerd.sock", show_default=True, help="Path of containerd's socket."
 )
-@click.option(
-    "--metrics-listen",
-    default="127.0.0.1:9100",
-    show_default=True,
-    help="HOST:PORT on which to serve metrics and /healthz, without authentication.",
-)
+@listener_options
 @registration.registration_options
 @pulloptions.pull_options
 @pressureoptions.pressure_options
@@ -210,7 +206,6 @@ def run(
     data_dir: Path,
     address: str,
     containerd: str,
-    metrics_listen: str,
     cgroup_parent: str,
     node_cgroup: str,
     metrics_interval: str,
@@ -236,6 +231,7 @@ def run(
     members, token = _addresses(servers), _token(token, token_file)
     pressure = pressureoptions.pop_settings(options)
     registered_as = registration.pop_settings(options)
+    listeners = Listeners(options)
     pulls, providers = pulloptions.read(**options)
     interval_s = _interval(metrics_interval)
     resolv_conf = resolv_conf and str(Path(resolv_conf).absolute())
@@ -267,6 +263,8 @@ def run(
         standby.start(data_dir)
         _share(kubelet_dir)
         podlogs.bind_mount(config.logs_dir)
+        listeners.open(data_dir, has_joined=IdentityFile(data_dir).load() is not None)
+        config = replace(config, kubelet_port=listeners.kubelet_port)
         from steersman._shared.eventloop import EventLoop  # noqa: PLC0415
 
         with asyncio.Runner(loop_factory=EventLoop) as runner:
@@ -277,7 +275,7 @@ def run(
                     token,
                     ca_hash,
                     containerd,
-                    metrics_listen,
+                    listeners,
                     pulls,
                     proxy_mode,
                     manage_firewall=manage_firewall,
@@ -289,6 +287,8 @@ def run(
     except OSError as error:
         log.error("the agent cannot run: %s", error)  # noqa: TRY400
         sys.exit(1)
+    finally:
+        listeners.close()
 
 
 def _share(kubelet_dir: Path) -> None:
@@ -305,7 +305,7 @@ async def _run(
     token: str,
     ca_hash: str,
     containerd: str,
-    metrics_listen: str,
+    listeners: Listeners,
     pulls: PullSettings,
     proxy_mode: str,
     *,
@@ -339,6 +339,7 @@ async def _run(
                 state_dir=str(data_dir.absolute()),
                 proxy_mode=usable(proxy_mode),
                 manage_firewall=manage_firewall,
+                kubelet_port=config.kubelet_port,
             ),
             clock,
         )
@@ -357,8 +358,7 @@ async def _run(
     runtime.use_cluster_images(
         lambda: member_addresses(parts.assignments.objects["EndpointSlice"].values()), enrolment.tls
     )
-    server = MetricsServer(parts.pages.public)
-    await server.start(metrics_listen)
+    serving = asyncio.ensure_future(listeners.run(parts, enrolment.cluster_ca))
     gc.freeze()  # what is loaded by now stays: keep the collector from walking it again and again
     loop = asyncio.get_running_loop()
     work = asyncio.ensure_future(agent.run())
@@ -377,7 +377,7 @@ async def _run(
         renewal.cancel()
         checks.cancel()
         trimming.cancel()
-        await server.stop()
+        serving.cancel()
 
 
 if __name__ == "__main__":

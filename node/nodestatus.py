@@ -137,7 +137,10 @@ class NodeStatus:
         runtime_version: str,
         settings: PressureSettings,
         registration: Registration,
+        *,
+        kubelet_port: int = 0,
     ) -> None:
+        self._kubelet_port = kubelet_port
         self._registration = registration
         self._name = name
         self._address = address
@@ -203,6 +206,7 @@ class NodeStatus:
                 *([{"type": "ExternalIP", "address": external_ip}] if external_ip else []),
                 {"type": "Hostname", "address": self._name},
             ],
+            "daemonEndpoints": {"kubeletEndpoint": {"Port": self._kubelet_port}},
             "nodeInfo": {
                 "machineID": facts.machine_id,
                 "systemUUID": facts.system_uuid,

@@ -10,6 +10,8 @@ import shutil
 from dataclasses import replace
 from functools import partial
 
+import msgspec
+
 from net.dns.resolvconf import ResolvConf
 from node.cleanup.housekeeping import Housekeeping
 from node.cleanup.image_gc import ImageCollector
@@ -275,7 +277,7 @@ class Parts:
         sources = PageSources(
             node=config.name,
             problem=self.status.problem,
-            pods=lambda: list(self.assignments.documents.values()),
+            pods=self._pod_documents,
             configuration=lambda: kubelet_configuration(config, data_plane.cluster, data_plane.network.facts),
             identity={
                 "boot_id": facts.boot_id,
@@ -301,3 +303,13 @@ class Parts:
         self.streams = StreamServer(
             self.runtime, self.workers.find, config.logs_dir, self.clock, self.pages, volume_streams, inspections
         )
+
+    def _pod_documents(self) -> list[bytes]:
+        """The assigned pods with their current status. The leader does not send back what the agent has reported."""
+        documents = []
+        for document in self.assignments.documents.values():
+            pod = msgspec.json.decode(document)
+            if observation := self.workers.observe(pod["metadata"]["uid"]):
+                pod["status"] = msgspec.Raw(observation.status)
+            documents.append(msgspec.json.encode(pod))
+        return documents

@@ -32,6 +32,7 @@ CA_LIFE: Final = 3652 * DAY
 MEMBER_LIFE: Final = 365 * DAY
 USER_LIFE: Final = 365 * DAY
 MESH_LIFE: Final = DAY  # agents renew at half of it
+SERVING_LIFE: Final = DAY  # of the kubelet API's certificate, which cannot be revoked; agents renew at half of it
 NODE_LIFE: Final = 7 * DAY  # agents renew at half of it, or after it has expired (`node_keys`)
 BACKDATED: Final = dt.timedelta(minutes=5)  # clocks of hosts may differ by that much
 RSA_MIN_BITS: Final = 2048
@@ -161,11 +162,21 @@ class CertificateAuthority:
             CertificateError: as `sign_node`.
         """
         usages = [ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.SERVER_AUTH]
+        return self._sign_without_subject(csr_pem, [x509.UniformResourceIdentifier(identity)], usages, MESH_LIFE)
+
+    def sign_serving(self, csr_pem: bytes, names: Sequence[str]) -> bytes:
+        """A certificate for a node's kubelet API. It is not valid for clients. Raises CertificateError."""
+        usages = [ExtendedKeyUsageOID.SERVER_AUTH]
+        return self._sign_without_subject(csr_pem, [_general_name(name) for name in names], usages, SERVING_LIFE)
+
+    def _sign_without_subject(
+        self, csr_pem: bytes, names: list[x509.GeneralName], usages: list[x509.ObjectIdentifier], life: dt.timedelta
+    ) -> bytes:
         return (
-            self._leaf(x509.Name([]), requested_key(csr_pem), MESH_LIFE)
+            self._leaf(x509.Name([]), requested_key(csr_pem), life)
             .add_extension(_key_usage(ca=False), critical=True)
             .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-            .add_extension(x509.SubjectAlternativeName([x509.UniformResourceIdentifier(identity)]), critical=True)
+            .add_extension(x509.SubjectAlternativeName(names), critical=True)
             .sign(self._key, hashes.SHA256())
             .public_bytes(serialization.Encoding.PEM)
         )

@@ -24,6 +24,7 @@ import grpc.aio
 from prometheus_client import CollectorRegistry
 
 from control import admission, identity
+from control.api import kubeletaccess
 from control.api.audit.calls import CallLog
 from control.api.authentication.impersonation import impersonated, is_requested
 from control.api.authentication.methods import authentication, openid_pages
@@ -263,6 +264,10 @@ class Member:
         self.sessions.take_samples = self.metrics_cache.update
         self.handlers.reasons.open_stream = self.sessions.connect
         self.sessions.admit = access.admit
+        self.sessions.review_access = partial(
+            kubeletaccess.review, self._authentication.authenticator, self.context.authorizer
+        )
+        self.sessions.bootstrap.member_names = lambda: self.members.announced
         self.sessions.bootstrap.pki = PkiFolder(config.pki_dir)
         self._grpc: GrpcServer | None = None
         self._bridged: BridgedServer | None = None

@@ -5,14 +5,21 @@ from __future__ import annotations
 import asyncio
 import logging
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Any, cast
+from urllib.parse import unquote
 
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from control.ca.certificates import CertificateAuthority, CertificateError, load_certificate, requested_key
+from control.ca.certificates import (
+    CertificateAuthority,
+    CertificateError,
+    load_certificate,
+    requested_key,
+    server_names,
+)
 from control.ca.files import PkiFolder
 from control.ca.node_keys import NodeKeys, fingerprint, refusal
 from control.ca.tokens import JoinTokens, TokenError
@@ -21,6 +28,7 @@ from control.identity import MEMBER_PREFIX, NODE_PREFIX, holder_of
 from control.rpc import unary
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
+from control.sessions.servingcertificates import serving_names
 from control.store.interface import NoLeaderError, StoreError
 from steersman.client import AsyncClient
 from steersman.clock import Clock, rfc3339
@@ -65,6 +73,7 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         self._lease = lease
         self._serving = serving  # raises ApiError while this member serves no sessions
         self.pki: PkiFolder | None = None  # this member's, with the keys and settings for joining hosts
+        self.member_names: Callable[[], Iterable[str]] = tuple
 
     async def Join(self, request: node_pb2.JoinRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802 - the rpc's name
         """Trade a token for a certificate."""
@@ -223,10 +232,26 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
         except CertificateError as error:
             raise bad_request(str(error)) from None
 
+    async def serving(self, node: str, csr_pem: bytes, context: Any) -> node_pb2.JoinResponse:
+        """A certificate for a node's kubelet API. Raises ApiError."""
+        peer = _host(unquote(context.peer()).partition(":")[2]).removeprefix("::ffff:")
+        try:
+            api_names = {*map(_host, self._members()), *self.member_names()}
+            if self.pki is not None:
+                api_names.update(server_names(await asyncio.to_thread(self.pki.read, self.pki.certificate)))
+            names = serving_names(await self._client.get(Node, node), peer, api_names)
+            return self._response(self._authority.sign_serving(csr_pem, names))
+        except CertificateError as error:
+            raise bad_request(str(error)) from None
+
     def _response(self, certificate: bytes) -> node_pb2.JoinResponse:
         return node_pb2.JoinResponse(
             certificate_pem=certificate, ca_pem=self._authority.certificate_pem, members=list(self._members())
         )
+
+
+def _host(address: str) -> str:
+    return address.rpartition(":")[0].strip("[]")
 
 
 def _check_name(name: str) -> None:

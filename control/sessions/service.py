@@ -80,6 +80,10 @@ IssueToken = Callable[[str, str, str, str, str, int], Awaitable[tuple[str, int]]
 Admit = Callable[[Caller, str, str, str, str, Any], Awaitable[None]]
 
 
+# Decides about a request to a node's kubelet API: (node, request). Raises ApiError.
+ReviewAccess = Callable[[str, node_pb2.KubeletAccessRequest], Awaitable[node_pb2.KubeletAccessResponse]]
+
+
 # Sends documents of its own to the nodes, as the Ingress controller does. It runs until it is cancelled.
 Publisher = Callable[[Feeds], Coroutine[Any, Any, None]]
 
@@ -147,6 +151,7 @@ class SessionService:
         self.issue_token = issue_token
         self.take_samples = take_samples
         self.admit: Admit | None = None  # None: nobody is asked
+        self.review_access: ReviewAccess | None = None
         self._term: _Term | None = None
         self.bootstrap = Bootstrap(
             authority,
@@ -365,6 +370,27 @@ class _NodeGateway(node_pb2_grpc.NodeGatewayServicer):
             return service.mesh_certificate(service.node(context), request)
 
         return cast(node_pb2.JoinResponse, await unary("MeshCertificate", context, service.clock, answer))
+
+    async def ServingCertificate(self, request: node_pb2.RenewRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802
+        service = self._service
+
+        async def answer() -> node_pb2.JoinResponse:
+            return await service.bootstrap.serving(service.node(context), request.csr_pem, context)
+
+        return cast(node_pb2.JoinResponse, await unary("ServingCertificate", context, service.clock, answer))
+
+    async def KubeletAccess(  # noqa: N802
+        self, request: node_pb2.KubeletAccessRequest, context: Any
+    ) -> node_pb2.KubeletAccessResponse:
+        service = self._service
+
+        async def answer() -> node_pb2.KubeletAccessResponse:
+            node = service.node(context)
+            if service.review_access is None:
+                raise ApiError("MethodNotAllowed", "this member does not review requests to the kubelet API")
+            return await service.review_access(node, request)
+
+        return cast(node_pb2.KubeletAccessResponse, await unary("KubeletAccess", context, service.clock, answer))
 
 
 class _Streams(streams_pb2_grpc.StreamsServicer):

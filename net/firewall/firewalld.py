@@ -30,26 +30,28 @@ def controls(table_name: str) -> bool:
     return table_name == "inet firewalld" and shutil.which(PROGRAM) is not None
 
 
-def node_zone_rules(openings: Openings) -> set[str]:
+def node_zone_rules(host: HostNetwork, openings: Openings) -> set[str]:
     """The rich rules for the zone of the node's interface, spelled as firewalld lists them."""
-    tunnel = {
-        f'source address="{address}" {_port("udp", port)}'
-        for address in openings.nodes
-        for port in openings.tunnel_ports
-    }
+    for_nodes = [_port("udp", port) for port in openings.tunnel_ports] + _kubelet_api(host)
+    from_nodes = {f'source address="{address}" {port}' for address in openings.nodes for port in for_nodes}
     ports = {_port(port.protocol, port.number) for port in openings.ports}
-    return {f"{ACCEPTING} {condition} accept" for condition in tunnel | ports}
+    return {f"{ACCEPTING} {condition} accept" for condition in from_nodes | ports}
 
 
 def pod_zone_rules(host: HostNetwork, openings: Openings) -> set[str]:
-    """The rich rules that leave pods only DNS, ping and the open ports of the host."""
+    """The rich rules that leave pods only DNS, ping, the kubelet API and the open ports of the host."""
     conditions = {'protocol value="icmp"', *(_port(port.protocol, port.number) for port in openings.ports)}
+    conditions.update(_kubelet_api(host))
     if host.dns_ip:
         conditions |= {f'destination address="{host.dns_ip}" {_port(protocol, 53)}' for protocol in ("udp", "tcp")}
     if host.proxy_mode == "ipvs":
         conditions.add(f'destination address="{host.service_cidr}"')
     pods = f'source address="{host.cluster_cidr}"'
     return {f"{ACCEPTING} {pods} {condition} accept" for condition in conditions} | {f"{REJECTING} {pods} reject"}
+
+
+def _kubelet_api(host: HostNetwork) -> list[str]:
+    return [_port("tcp", host.kubelet_port)] if host.kubelet_port else []
 
 
 def _port(protocol: str, number: int) -> str:
@@ -70,7 +72,7 @@ def configure(host: HostNetwork, underlay: str, openings: Openings | None) -> bo
 
     wanted: dict[str, set[str]] = {zone: set() for zone in present}
     if openings:
-        wanted[node_zone] |= node_zone_rules(openings)
+        wanted[node_zone] |= node_zone_rules(host, openings)
         wanted[POD_ZONE] |= set() if placed else pod_zone_rules(host, openings)
     links = () if placed else (BRIDGE, *openings.tunnel_links) if openings else OWN_LINKS
     # In this order, the pods are never trusted without the rules that restrict them.

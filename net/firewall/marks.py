@@ -63,6 +63,8 @@ def needed_traffic(host: HostNetwork, pod_cidr: str, tunnel_ports: Sequence[int]
     ]
     if host.dns_ip:
         to_host.append(f'iifname {{ "{BRIDGE}", "lo" }} ip daddr {host.dns_ip} meta l4proto {{ 6, 17 }} th dport 53')
+    if host.kubelet_port:  # pods of other nodes are masqueraded to their node's address
+        to_host += [f"{source} tcp dport {host.kubelet_port}" for source in (f"iifname {links}", "ip saddr @nodes")]
     if host.proxy_mode == "ipvs":  # all ClusterIPs are addresses of the host then
         to_host.append(f'iifname "{BRIDGE}" ip daddr {host.service_cidr}')
     return {
@@ -79,6 +81,7 @@ def needed_traffic(host: HostNetwork, pod_cidr: str, tunnel_ports: Sequence[int]
             f"ip daddr {host.cluster_cidr}",
             service + only_to_pods,
             "meta l4proto . th sport @ports ct direction reply",
+            *([f"tcp sport {host.kubelet_port} ct direction reply"] if host.kubelet_port else []),
         ],
     }
 

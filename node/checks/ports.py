@@ -9,7 +9,8 @@ from typing import Final, NamedTuple
 
 from node.checks import processes
 from node.checks.system import read_text
-from steersman._doctor.findings import Finding, error, ok, skipped
+from node.listeners import KUBELET_FLAG
+from steersman._doctor.findings import Finding, error, ok, skipped, warning
 
 CHECK: Final = "ports"
 WAITING: Final = {"tcp": "0A", "udp": "07"}  # the states in /proc/net of a listening and of an unconnected socket
@@ -106,5 +107,5 @@ def judge(listeners: Sequence[Listener], ports: Sequence[Port], server: str, pid
         fix = (
             f"stop that program (`sudo ss -ltnp sport = :{port.number}` shows it), or give {server} another {port.flag}"
         )
-        findings.append(error(CHECK, message, fix))
+        findings.append((warning if port.flag == KUBELET_FLAG else error)(CHECK, message, fix))  # pods run without it
     return findings or [ok(CHECK, f"no other program uses {', '.join(str(port.number) for port in ports)}")]

@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from net.dns import resolvconf
+from node import listeners
 from node.checks import addresses, clock, firewall, host, limits, ports, processes, resolver, runtime, storage, system
 from node.checks.system import read_text
 from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile
@@ -26,7 +27,7 @@ UNIT_DIRECTORY: Final = Path("/etc/systemd/system")
 DATA_DIRECTORY: Final = "/var/lib/steersman"
 JOIN_FLAG: Final = "--bootstrap-listen"
 LISTENERS: Final = {  # flag -> its default
-    NODE: {"--metrics-listen": "127.0.0.1:9100"},
+    NODE: listeners.DEFAULTS,
     CONTROL: {"--grpc-listen": "0.0.0.0:7443", "--raft-listen": "", "--rest-listen": "0.0.0.0:6443", JOIN_FLAG: ""},
 }
 SPARE_MEMORY: Final = 256 << 20
@@ -48,12 +49,10 @@ class Server:
 
     @property
     def ports(self) -> list[ports.Port]:
-        listeners = {
-            flag: self.flag(flag, default).rpartition(":") for flag, default in LISTENERS[self.program].items()
-        }
+        values = {flag: self.flag(flag, default).rpartition(":") for flag, default in LISTENERS[self.program].items()}
         listening = [
             ports.Port(address.strip("[]"), int(port), flag)
-            for flag, (address, _, port) in listeners.items()
+            for flag, (address, _, port) in values.items()
             if port.isdecimal()
         ]
         grpc = next((port for port in listening if port.flag == "--grpc-listen"), None)
@@ -113,8 +112,8 @@ def check(servers: list[Server], time: Clock) -> list[Finding]:
         ]
     findings += limits.judge_memory(limits.read_memory(), machine, SPARE_MEMORY)
     for server in servers:
-        listeners = ports.read({port.number for port in server.ports})
-        findings += [judge_running(server), *ports.judge(listeners, server.ports, server.program, server.pid)]
+        sockets = ports.read({port.number for port in server.ports})
+        findings += [judge_running(server), *ports.judge(sockets, server.ports, server.program, server.pid)]
         if server.program == NODE:
             managed = "--no-manage-firewall" not in server.arguments
             findings += firewall.judge_node(firewall.read(("input", "forward")), managed=managed)

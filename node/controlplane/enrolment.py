@@ -154,6 +154,11 @@ class Enrolment:
         assert self.identity is not None
         return grpc.aio.secure_channel(address, self.identity.channel_credentials(), options=PATIENT_OPTIONS)
 
+    def cluster_ca(self) -> bytes:
+        """The CA certificates that the node trusts now, PEM."""
+        assert self.identity is not None
+        return self.identity.ca
+
     def tls(self) -> ssl.SSLContext:
         """TLS with a member's HTTPS port, likewise."""
         assert self.identity is not None

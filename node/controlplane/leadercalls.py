@@ -1,4 +1,4 @@
-"""Requests to the leader that have a response: service account tokens and mesh certificates.
+"""Requests to the leader that have a response: service account tokens, certificates and access reviews.
 
 They use the channel of the current session, so they fail at once while there is no session.
 """
@@ -33,6 +33,14 @@ class LeaderCalls:
         response: node_pb2.JoinResponse = await self._call("MeshCertificate", request)
         return response
 
+    async def serving_certificate(self, request: node_pb2.RenewRequest) -> node_pb2.JoinResponse:
+        response: node_pb2.JoinResponse = await self._call("ServingCertificate", request)
+        return response
+
+    async def kubelet_access(self, request: node_pb2.KubeletAccessRequest) -> node_pb2.KubeletAccessResponse:
+        response: node_pb2.KubeletAccessResponse = await self._call("KubeletAccess", request)
+        return response
+
     async def _call(self, method: str, request: Any) -> Any:
         channel = self._control.channel
         if channel is None or not self._control.connected:
@@ -40,6 +48,8 @@ class LeaderCalls:
         try:
             return await getattr(node_pb2_grpc.NodeGatewayStub(channel), method)(request, timeout=TIMEOUT_S)
         except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.UNIMPLEMENTED:
+                raise TokenError("the leader runs an older release: upgrade the control plane") from None
             raise TokenError(ApiError.from_rpc(error).message) from None
         except asyncio.CancelledError:
             if is_cancelled():

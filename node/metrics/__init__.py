@@ -5,10 +5,10 @@
     cadvisor, resource, summary     the pages that Kubernetes' kubelet serves, from readings
     pages       which page a path means
 
-The pages are reached through the control plane (nodes/proxy), over a stream that the agent opens; the metrics among
-them also on the agent's loopback listener.
+The pages are served by the kubelet API (`node.kubeletapi`), and through the control plane (nodes/proxy) over a stream that
+the agent opens. The metrics are also on the agent's loopback listener (`node.listeners`, `formerport`).
 """
 
-from node.metrics.agent import MetricsServer, NodeMetrics
+from node.metrics.agent import NodeMetrics
 
-__all__ = ["MetricsServer", "NodeMetrics"]
+__all__ = ["NodeMetrics"]

@@ -1,10 +1,6 @@
-"""The agent's own Prometheus metrics, and the small HTTP server that exposes metrics on the loopback address."""
+"""The agent's own Prometheus metrics."""
 
 from __future__ import annotations
-
-import asyncio
-from collections.abc import Awaitable, Callable
-from http import HTTPStatus
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
@@ -38,6 +34,12 @@ class NodeMetrics:
         self.restarts = Counter(
             "steersman_node_container_restarts_total", "Number of container restarts.", registry=registry
         )
+        self.terminations = Counter(
+            "kubelet_terminated_containers_total",
+            "Number of container terminations.",
+            ("container_type", "exit_code", "reason"),
+            registry=registry,
+        )
         self.probes = Counter(
             "steersman_node_probes_total", "Probes by kind and outcome.", ("kind", "outcome"), registry=registry
         )
@@ -65,46 +67,3 @@ class NodeMetrics:
             "Number of pods stopped because the node's lease expired.",
             registry=registry,
         )
-
-
-# What a path is answered with: HTTP's status, the content's type, the content; None: there is no such page.
-Answer = Callable[[str, str], Awaitable[tuple[int, str, bytes] | None]]
-
-
-class MetricsServer:
-    """Serves the agent's public pages over HTTP/1.1, one answer per connection. `answer` is given path and query."""
-
-    def __init__(self, answer: Answer) -> None:
-        self._answer_of = answer
-        self._server: asyncio.Server | None = None
-
-    async def start(self, listen: str) -> int:
-        """Listen on "host:port"; return the port."""
-        host, _, port = listen.rpartition(":")
-        self._server = await asyncio.start_server(self._serve, host.strip("[]"), int(port))
-        return int(self._server.sockets[0].getsockname()[1])
-
-    async def stop(self) -> None:
-        if self._server is not None:
-            self._server.close()
-            await self._server.wait_closed()
-
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        try:
-            async with asyncio.timeout(10):
-                request = (await reader.readline()).split()
-                while (await reader.readline()).strip():
-                    pass
-            path, _, query = (request[1].decode("latin-1") if len(request) > 1 else "").partition("?")
-            found = await self._answer_of(path.strip("/"), query)
-            status, kind, body = found or (404, "text/plain; charset=utf-8", b"404 page not found\n")
-            head = (
-                f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\nContent-Type: {kind}\r\n"
-                f"Content-Length: {len(body)}\r\nConnection: close\r\n\r\n"
-            )
-            writer.write(head.encode() + body)
-            await writer.drain()
-        except (OSError, TimeoutError, ValueError):
-            pass  # the client is gone or does not speak HTTP
-        finally:
-            writer.close()

@@ -7,8 +7,8 @@
     metrics/envoy       requests by route, of the proxy for Ingresses and Gateways; empty while there are none
     volumes             the local volumes on this node's disks; `?parent=DIRECTORY` names more places to search
 
-Requests come through the control plane, which authorizes them. The agent's own listener has no authentication and serves
-only the pages that show no object's content (`PUBLIC`).
+The control plane authorizes the requests that come through it or through the kubelet API. The loopback listener has no
+authentication, and serves only the pages that show no object's content (`PUBLIC`).
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from urllib.parse import parse_qs
 import msgspec
 from prometheus_client import REGISTRY, generate_latest
 
+from node.host.httpserver import NOT_FOUND, PLAIN, Request, Response
 from node.host.isolation import in_thread
 from node.metrics import cadvisor, exposition, resource, summary
 from node.metrics.agent import NodeMetrics
@@ -29,7 +30,6 @@ from node.metrics.summary import Rates
 from node.metrics.usage import Reader
 from node.runtime.interface import RuntimeFailure
 
-PLAIN: Final = "text/plain; charset=utf-8"
 JSON: Final = "application/json"
 PUBLIC: Final = frozenset(
     (
@@ -43,15 +43,6 @@ PUBLIC: Final = frozenset(
     )
 )
 TRUE: Final = ("true", "1")
-
-
-@dataclass(frozen=True, slots=True)
-class Page:
-    """An answer: HTTP's status, the content's type, the content."""
-
-    status: int
-    content_type: str
-    body: bytes
 
 
 async def _nothing() -> bytes:
@@ -93,47 +84,44 @@ class Pages:
         self._sources = sources
         self._rates = Rates()
 
-    async def page(self, path: str, query: str = "") -> Page:
+    async def page(self, path: str, query: str = "") -> Response:
         """The page of a path, without slashes around it."""
         sources = self._sources
         match path.strip("/"):
             case "metrics":
-                return Page(200, exposition.CONTENT_TYPE, await asyncio.to_thread(self._own))
+                return Response(200, exposition.CONTENT_TYPE, await asyncio.to_thread(self._own))
             case "metrics/probes":
-                return Page(200, exposition.CONTENT_TYPE, generate_latest(self._metrics.of_containers.registry))
+                return Response(200, exposition.CONTENT_TYPE, generate_latest(self._metrics.of_containers.registry))
             case "healthz":
                 problem = sources.problem()
-                return Page(503 if problem else 200, PLAIN, (problem or "ok").encode())
+                return Response(503 if problem else 200, PLAIN, (problem or "ok").encode())
             case "pods":
                 items = b",".join(sources.pods())
                 body = b'{"kind":"PodList","apiVersion":"v1","metadata":{},"items":[' + items + b"]}\n"
-                return Page(200, JSON, body)
+                return Response(200, JSON, body)
             case "configz":
-                return Page(200, JSON, msgspec.json.encode({"kubeletconfig": dict(sources.configuration())}))
+                return Response(200, JSON, msgspec.json.encode({"kubeletconfig": dict(sources.configuration())}))
             case "volumes":
                 try:
                     volumes = await in_thread(sources.stored, parse_qs(query).get("parent", []))
                 except OSError as error:
-                    return Page(503, PLAIN, f"{error}\n".encode())
-                return Page(200, JSON, msgspec.json.encode({"volumes": volumes}))
+                    return Response(503, PLAIN, f"{error}\n".encode())
+                return Response(200, JSON, msgspec.json.encode({"volumes": volumes}))
             case "metrics/envoy":
-                return Page(200, exposition.CONTENT_TYPE, await sources.proxy())
+                return Response(200, exposition.CONTENT_TYPE, await sources.proxy())
             case "metrics/cadvisor" | "metrics/resource" | "stats/summary" as name:
                 return await self._measured(name, query)
-        return Page(404, PLAIN, b"404 page not found\n")
+        return NOT_FOUND
 
-    async def public(self, path: str, query: str) -> tuple[int, str, bytes] | None:
-        """For the loopback listener: a page that anybody on the host may read, None for any other."""
-        if path not in PUBLIC:
-            return None
-        page = await self.page(path, query)
-        return page.status, page.content_type, page.body
+    async def public(self, request: Request) -> Response:
+        """For the loopback listener, which serves only the pages that anybody on the host may read."""
+        return await self.page(request.path, request.query) if request.path in PUBLIC else NOT_FOUND
 
-    async def _measured(self, name: str, query: str) -> Page:
+    async def _measured(self, name: str, query: str) -> Response:
         try:
             readings = await self._reader.read()
         except RuntimeFailure as error:
-            return Page(503, PLAIN, f"{error.message}\n".encode())
+            return Response(503, PLAIN, f"{error.message}\n".encode())
         if name == "metrics/cadvisor":
             text = await asyncio.to_thread(cadvisor.render, readings, self._sources.identity)
         elif name == "metrics/resource":
@@ -143,8 +131,8 @@ class Pages:
             found = summary.document(readings, self._sources.node, self._rates, only_cpu_and_memory=brief)
             for pod in found["pods"] if not brief else ():
                 pod["volume"] += self._sources.volumes(f"{pod['podRef']['namespace']}/{pod['podRef']['name']}")
-            return Page(200, JSON, msgspec.json.encode(found))
-        return Page(200, exposition.CONTENT_TYPE, text.encode())
+            return Response(200, JSON, msgspec.json.encode(found))
+        return Response(200, exposition.CONTENT_TYPE, text.encode())
 
     def _own(self) -> bytes:
         """The agent's own, and those of the runtime, the network and the process, which live in the default registry."""

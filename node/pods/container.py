@@ -388,6 +388,8 @@ class ContainerWorker:
         local.started = False
         # A container that is done has no back-off when a restart of all containers runs it again.
         local.crashes = 0 if replaced or local.done else backoff.crashes_after(local.crashes, ran)
+        kind = "ephemeral_container" if self._ephemeral else "init_container" if self.init else "container"
+        self._host.metrics.terminations.labels(kind, terminated.exit_code, terminated.reason).inc()
         termination.forget_old_logs(self._host, self._key())
         self.pod.changed(urgent=True)
 

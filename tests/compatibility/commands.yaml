@@ -3100,7 +3100,7 @@ steer-node run --log-level: {takes: text, default: INFO}
 steer-node run --manage-firewall: {takes: nothing, default: true}
 steer-node run --max-pods: {takes: integer range, default: 110}
 steer-node run --metrics-interval: {takes: text, default: 15s}
-steer-node run --metrics-listen: {takes: text, default: '127.0.0.1:9100'}
+steer-node run --metrics-listen: {takes: text, default: '127.0.0.1:10248'}
 steer-node run --name: {takes: text, required: true}
 steer-node run --no-manage-firewall: {takes: nothing, default: true}
 steer-node run --node-cgroup: {takes: text, default: /}

@@ -266,6 +266,7 @@ def test_a_used_up_join_token_is_refused(lab: Lab, tmp_path: Path) -> None:
                 str(directory / "none.sock"),
                 "--metrics-listen",
                 "127.0.0.1:9199",
+                "--kubelet-listen=",
             ),
         ]
         output = ""

@@ -1,8 +1,8 @@
 """The right that each endpoint of a node agent requires, by the kubelet's own rules. Pure.
 
-A kubelet requires `nodes/metrics`, `nodes/stats`, … from its clients; the API server's proxy to it requires
-`nodes/proxy`. Agents here are reached through the control plane alone, so either right will do: a role for Prometheus
-needs `nodes/metrics` and not `nodes/proxy`, which allows everything.
+The kubelet API requires `nodes/metrics`, `nodes/stats`, … from its clients. Kubernetes' API server requires `nodes/proxy`
+for its proxy to that API. Our proxy accepts either right, so a role for Prometheus does not need `nodes/proxy`, which
+allows everything.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 PROXY: Final = "proxy"
+VERBS: Final = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _TREES: Final = {"stats": "stats", "metrics": "metrics", "logs": "log", "checkpoint": "checkpoint"}
 _PAGES: Final = {"configz": "configz", "healthz": "healthz", "pods": "pods", "runningpods": "pods"}
 
@@ -25,3 +26,13 @@ def rights(path: str) -> tuple[str, ...]:
     path = path.strip("/")
     narrow = _TREES.get(path.partition("/")[0]) or _PAGES.get(path)
     return (narrow, PROXY) if narrow else (PROXY,)
+
+
+def kubelet_api_rights(path: str) -> tuple[str, ...]:
+    """Like `rights`, for a request to the node's own port. There, `nodes/proxy` does not include metrics and stats.
+
+    >>> kubelet_api_rights("metrics/cadvisor"), kubelet_api_rights("healthz/ping")
+    (('metrics',), ('healthz', 'proxy'))
+    """
+    tree = path.strip("/").partition("/")[0]
+    return (_TREES[tree],) if tree in _TREES else rights(tree)

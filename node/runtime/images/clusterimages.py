@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-import os
 import ssl
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
@@ -17,7 +16,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from weakref import WeakValueDictionary
 
-from node.host import syscalls
+from node.host.tls import load_key_pair
 from node.runtime.background import in_daemon_thread
 from node.runtime.images.reference import Reference
 from node.runtime.images.sources import Source
@@ -51,14 +50,9 @@ def member_addresses(slices: Iterable[EndpointSlice]) -> list[str]:
 
 
 def client_tls(ca: bytes, certificate: bytes, key: bytes) -> ssl.SSLContext:
-    """TLS with a member, presenting a node's certificate. Python reads the key from an in-memory file."""
+    """TLS with a member, presenting a node's certificate."""
     context = ssl.create_default_context(cadata=ca.decode())
-    file = syscalls.memfd_create("identity")
-    try:
-        os.write(file, certificate + b"\n" + key)
-        context.load_cert_chain(f"/proc/self/fd/{file}")
-    finally:
-        os.close(file)
+    load_key_pair(context, certificate, key)
     return context
 
 

@@ -19,7 +19,7 @@ SERVED, PORT_CONFLICT, NO_NODE, OTHER_CONTROLLER = "Served", "PortConflict", "No
 PORTS_IN_USE: Final = "LoadBalancerPortsInUse"  # a Node's condition. Its message is a list such as "80/TCP, 53/UDP".
 PROXY_SERVICE: Final = "kube-system/ingress"  # has the ports of the proxies of Ingresses and Gateways
 # Ports that the cluster itself needs on its hosts: SSH, the control plane's, the agent's, the mesh's.
-RESERVED_PORTS: Final = frozenset((22, 6443, 7443, 7444, 7445, 8472, 9100, 10250, 15001, 15006))
+RESERVED_PORTS: Final = frozenset((22, 6443, 7443, 7444, 7445, 8472, 9100, 10248, 10250, 15001, 15006))
 
 
 def port_name(number: int, protocol: str) -> str:

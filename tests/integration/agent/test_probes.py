@@ -13,7 +13,8 @@ import grpc.aio
 import pytest
 from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 
-from node.metrics import MetricsServer, NodeMetrics
+from node.host import httpserver
+from node.metrics import NodeMetrics
 from node.metrics.host import Host
 from node.metrics.pages import Pages, PageSources
 from node.metrics.usage import Reader, Size
@@ -156,8 +157,9 @@ async def test_metrics_are_served_and_garbage_is_survived(tmp_path: Path) -> Non
     runtime, clock = FakeRuntime(ManualClock()), ManualClock()
     reader = Reader(runtime, Host(), "none", tmp_path, tmp_path, Size(1, 1 << 30), clock)
     sources = PageSources("node-1", lambda: problem["is"], lambda: [b'{"secret":"shown to nobody here"}'], dict, {})
-    listener = MetricsServer(Pages(metrics, reader, sources).public)
-    port = await listener.start("127.0.0.1:0")
+    listener = httpserver.listen("127.0.0.1", 0)
+    port = listener.getsockname()[1]
+    serving = asyncio.ensure_future(httpserver.serve(listener, Pages(metrics, reader, sources).public))
 
     async def ask(request: bytes) -> bytes:
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
@@ -190,4 +192,6 @@ async def test_metrics_are_served_and_garbage_is_survived(tmp_path: Path) -> Non
         assert b"machine_memory_bytes" in await ask(b"GET /metrics/cadvisor HTTP/1.1\r\n\r\n")
         assert b"404" in await ask(b"GET /pods HTTP/1.1\r\n\r\n"), "nobody is authenticated here"
     finally:
-        await listener.stop()
+        serving.cancel()
+        await asyncio.wait([serving])
+        listener.close()

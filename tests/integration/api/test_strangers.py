@@ -31,7 +31,14 @@ METHODS = [
 ]
 # The kinds, their fields, and which revision was the newest when: open to any client with a certificate.
 OPEN = {"Objects.Kinds", "Objects.Schema", "Objects.Moment"}
-AGENTS = {"NodeGateway.Session", "NodeGateway.Stream", "NodeGateway.Renew", "NodeGateway.MeshCertificate"}
+AGENTS = {
+    "NodeGateway.Session",
+    "NodeGateway.Stream",
+    "NodeGateway.Renew",
+    "NodeGateway.MeshCertificate",
+    "NodeGateway.ServingCertificate",
+    "NodeGateway.KubeletAccess",
+}
 
 
 def plausible(method: MethodDescriptor) -> Message:

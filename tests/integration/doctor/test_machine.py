@@ -152,13 +152,13 @@ def test_a_stopped_agent_whose_port_is_taken():
         mkdir -p /etc/systemd/system
         echo 'ExecStart=/opt/steer-node run --data-dir /mnt' >/etc/systemd/system/steersman-node.service
         python -c 'import socket, subprocess, sys
-exporter = socket.create_server(("::", 9100), family=socket.AF_INET6, dualstack_ipv6=True)
+other = socket.create_server(("::", 10248), family=socket.AF_INET6, dualstack_ipv6=True)
 subprocess.run([sys.executable, *sys.argv[1:]])' $inside servers
     """
     (findings,) = run(script, "--pid", "--fork", "--mount-proc")
     messages = {finding["check"]: finding["message"] for finding in findings if finding["status"] == "error"}
     assert messages["services"] == "steer-node is not running"
-    assert messages["ports"].startswith("steer-node needs TCP port 9100, which python")
+    assert messages["ports"].startswith("steer-node needs TCP port 10248, which python")
 
 
 def test_a_stopped_lab_and_a_deleted_one():

@@ -109,7 +109,7 @@ def test_firewalld_restricts_pods_before_it_trusts_them_and_is_then_left_alone(m
     assert changes[-2:] == ["--zone=trusted --add-interface=st-br0", "--zone=trusted --add-interface=st-vx0"]
     assert [change.split()[0] for change in changes if "192.0.2.2" in change] == ["--zone=work"]
     configured = zone(
-        "public", "", [*firewalld.node_zone_rules(OPENINGS), 'rule family="ipv4" source address="192.0.2.9" drop']
+        "public", "", [*firewalld.node_zone_rules(HOST, OPENINGS), 'rule family="ipv4" source address="192.0.2.9" drop']
     )
     configured += zone("trusted", "st-br0 st-vx0", firewalld.pod_zone_rules(HOST, OPENINGS))
     assert firewalld_changes(monkeypatch, configured, OPENINGS) == []

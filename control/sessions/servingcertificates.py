@@ -1,0 +1,43 @@
+"""Decides which names a node gets in the serving certificate of its kubelet API. Pure.
+
+Clients trust the same CA for members, and a node reports its own address. A node must therefore not get a certificate
+for a name or an address of the API, with which it could impersonate a member. The exception is a control host's own
+agent, which is recognized by a label that nodes cannot set.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from steersman.errors import ApiError
+from steersman.types import Node
+
+CONTROL_PLANE_LABEL: Final = "node-role.kubernetes.io/control-plane"
+
+
+def serving_names(node: Node, peer: str, api_names: Collection[str]) -> list[str]:
+    """The node's address, and its name unless that is reserved. `peer` is the request's source address.
+
+    Raises:
+        ApiError: the node may not have a certificate for its address.
+    """
+    address = next((entry.address for entry in node.status.addresses if entry.type == "InternalIP"), "")
+    if not address:
+        raise ApiError("Forbidden", f'node "{node.name}" has not reported its address yet')
+    if CONTROL_PLANE_LABEL in node.metadata.labels:
+        return [address, node.name]
+    if address in api_names:
+        raise ApiError(
+            "Forbidden",
+            f'{address} is also an address of the API. If node "{node.name}" runs on a control host, run '
+            f"`steer label node {node.name} {CONTROL_PLANE_LABEL}=`",
+        )
+    if peer != address:
+        raise ApiError(
+            "Forbidden",
+            f'node "{node.name}" has the address {address}, but connects from {peer}. Route its traffic to the '
+            "members from its --address, or let clients skip the verification",
+        )
+    is_reserved = node.name in api_names or "svc" in node.name.split(".") or node.name.replace(".", "").isdecimal()
+    return [address] if is_reserved else [address, node.name]

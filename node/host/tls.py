@@ -1,0 +1,18 @@
+"""Loads a certificate and its key from memory, which Python's `ssl` can read only from files."""
+
+from __future__ import annotations
+
+import os
+import ssl
+
+from node.host import syscalls
+
+
+def load_key_pair(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
+    """Both are PEM. The key goes through an in-memory file, and never reaches a disk."""
+    file = syscalls.memfd_create("identity")
+    try:
+        os.write(file, certificate + b"\n" + key)
+        context.load_cert_chain(f"/proc/self/fd/{file}")
+    finally:
+        os.close(file)

@@ -1,0 +1,47 @@
+"""Handles the requests of the kubelet API. Access is checked first, so a client learns nothing without permission."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable
+from functools import cache, partial
+from typing import Final
+
+from node.host import httpserver
+from node.host.httpserver import NOT_FOUND, PLAIN, Request, Response
+from node.kubeletapi.access import AccessControl
+from node.kubeletapi.certificate import ServingCertificate
+from node.metrics.pages import PUBLIC, Pages
+from node.parts import Parts
+
+log = logging.getLogger(__name__)
+
+PATHS: Final = PUBLIC | {"pods", "configz"}
+READ_ONLY: Final = Response(
+    405, PLAIN, b"This kubelet API is read-only. Use the API server for exec, attach and port forwarding.\n"
+)
+
+
+async def run(listener: socket.socket, parts: Parts, cluster_ca: Callable[[], bytes]) -> None:
+    """Serve the API and keep its certificate valid, until cancelled."""
+
+    @cache  # each problem is reported once
+    def warn(message: str) -> None:
+        log.warning("%s", message)
+        parts.events.node("ServingCertificateNotIssued", message, warning=True)
+
+    certificate = ServingCertificate(parts.config.name, cluster_ca, parts.leader.serving_certificate, warn, parts.clock)
+    access = AccessControl(parts.leader.kubelet_access, parts.clock)
+    async with asyncio.TaskGroup() as group:
+        group.create_task(certificate.run(parts.control))
+        await httpserver.serve(listener, partial(_handle, access, parts.pages), certificate.context)
+
+
+async def _handle(access: AccessControl, pages: Pages, request: Request) -> Response:
+    if (refusal := await access.refusal(request)) is not None:
+        return refusal
+    if request.method not in ("GET", "HEAD"):
+        return READ_ONLY
+    return await pages.page(request.path, request.query) if request.path in PATHS else NOT_FOUND

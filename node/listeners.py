@@ -1,0 +1,119 @@
+"""The agent's listening ports and their flags: unauthenticated metrics on the loopback address, and the kubelet API.
+
+Pods run without these ports. A port that cannot be opened causes a warning in the log and an event, and nothing else.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable, Iterable
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from node.host import httpserver
+from node.host.isolation import keep_running
+from node.metrics import formerport
+
+if TYPE_CHECKING:
+    from node.parts import Parts
+    from steersman.types import Pod
+
+log = logging.getLogger("node")
+
+METRICS_FLAG, KUBELET_FLAG = "--metrics-listen", "--kubelet-listen"
+DEFAULTS: Final = {METRICS_FLAG: "127.0.0.1:10248", KUBELET_FLAG: "0.0.0.0:10250"}  # the kubelet's ports
+MAX_PORT: Final = 65535
+
+
+def _parse_address(_context: click.Context, parameter: click.Parameter, text: str) -> tuple[str, int] | None:
+    if not text and KUBELET_FLAG in parameter.opts:
+        return None
+    host, colon, port = text.rpartition(":")
+    if not (colon and port.isdecimal() and int(port) <= MAX_PORT):
+        raise click.BadParameter(f"{text!r} is not HOST:PORT")
+    return host.strip("[]"), int(port)
+
+
+def listener_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the flags to a command."""
+    helps = {
+        KUBELET_FLAG: 'HOST:PORT on which to serve the read-only kubelet API, with TLS and authentication; "" for none.',
+        METRICS_FLAG: "HOST:PORT on which to serve metrics and /healthz, without authentication.",
+    }
+    for flag, text in helps.items():
+        option = click.option(flag, default=DEFAULTS[flag], show_default=True, callback=_parse_address, help=text)
+        command = option(command)
+    return command
+
+
+class Listeners:
+    """Removes the flags' values from a command's options. `open` binds the ports, and `run` serves them."""
+
+    def __init__(self, options: dict[str, Any]) -> None:
+        self._metrics_address = options.pop("metrics_listen")
+        self._kubelet_address = options.pop("kubelet_listen")
+        source = click.get_current_context().get_parameter_source("metrics_listen")
+        self._has_default_metrics = source is click.core.ParameterSource.DEFAULT
+        self._metrics: socket.socket | None = None
+        self._former_metrics: socket.socket | None = None
+        self._kubelet: socket.socket | None = None
+        self._problems: list[str] = []
+
+    @property
+    def kubelet_port(self) -> int:
+        """The port of the kubelet API, or 0 if it is not served."""
+        return int(self._kubelet.getsockname()[1]) if self._kubelet else 0
+
+    def open(self, data_dir: Path, *, has_joined: bool) -> None:
+        self._metrics = self._listen(self._metrics_address, METRICS_FLAG, "Local metrics and health checks are")
+        self._kubelet = self._listen(self._kubelet_address, KUBELET_FLAG, "The kubelet API is")
+        self._former_metrics = formerport.listen(data_dir, may_be_in_use=has_joined and self._has_default_metrics)
+
+    def close(self) -> None:
+        for listener in filter(None, (self._metrics, self._former_metrics, self._kubelet)):
+            listener.close()
+
+    def _listen(self, address: tuple[str, int] | None, flag: str, subject: str) -> socket.socket | None:
+        if address is None:
+            return None
+        try:
+            return httpserver.listen(*address)
+        except OSError as error:
+            self._problems.append(
+                f"{subject} not served: {error.strerror}. Stop the program that uses the port "
+                f"(`sudo ss -ltnp sport = :{address[1]}` shows it) or change {flag}, and then restart the agent"
+            )
+            log.warning("%s", self._problems[-1])
+            return None
+
+    async def run(self, parts: Parts, cluster_ca: Callable[[], bytes]) -> None:
+        """Serve until cancelled."""
+        for problem in self._problems:
+            parts.events.node("PortUnavailable", problem, warning=True)
+        async with asyncio.TaskGroup() as group:
+            if self._metrics:
+                group.create_task(keep_running("metrics", partial(httpserver.serve, self._metrics, parts.pages.public)))
+            if self._former_metrics:
+                group.create_task(_serve_former_port(self._former_metrics, parts))
+            if self._kubelet:
+                from node.kubeletapi import server  # noqa: PLC0415 - not loaded if the API is off
+
+                group.create_task(keep_running("kubelet API", partial(server.run, self._kubelet, parts, cluster_ca)))
+
+
+async def _serve_former_port(listener: socket.socket, parts: Parts) -> None:
+    address = DEFAULTS[METRICS_FLAG]
+    log.info("metrics have moved to %s, and stay on port %d until a pod needs that port", address, formerport.PORT)
+
+    def pods() -> Iterable[Pod]:
+        return parts.assignments.pods.values()
+
+    pod = await formerport.serve(listener, parts.pages.public, pods, parts.config.data_dir, parts.sleep)
+    message = f"Released port {formerport.PORT} for pod {pod.key}. The agent's metrics are served on {address}"
+    log.warning("%s", message)
+    parts.events.node("MetricsPortReleased", message, warning=True)
