@@ -171,7 +171,8 @@ def _description(topology: Topology, host: Host, secrets: dict[str, str]) -> dic
         binds.append([str(own / "images"), "/var/lib/registry"])
     return {
         "hostname": host.name,
-        "tmpfs": ["/run"],
+        # Empty, so that the agent mounts its logs there even if the machine has pods of its own.
+        "tmpfs": ["/run", *(["/var/log/pods", "/var/log/containers"] if host.role == "node" else [])],
         "binds": binds,
         "files": {
             "/etc/hosts": f"127.0.0.1 localhost\n{names}",

@@ -145,7 +145,7 @@ class Parts:
             in_thread,
             self.sleep,
         )
-        self.volumes = Volumes(config.pods_dir, [self.csi.plugin])
+        self.volumes = Volumes(config.pods_dir, [self.csi.plugin], config.kubelet_dir)
         self.local_volumes = ProvisionedVolumes(
             assignments.volumes, self.volumes.made, self.status_changed, in_thread, self.sleep, copy_failed
         )

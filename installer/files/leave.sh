@@ -42,7 +42,9 @@ if [ -d "$data/node" ]; then
   for directory in "$data/node" "$data/volumes" /var/lib/kubelet; do
     mounts_below "$directory" | while IFS= read -r mount; do umount --lazy "$mount" || ! mountpoint --quiet "$mount"; done
   done
-  ! mountpoint --quiet /var/log/pods || umount --lazy /var/log/pods
+  for directory in /var/log/pods /var/log/containers; do
+    ! mountpoint --quiet $directory || umount --lazy $directory
+  done
   # The agent has mounted this directory on itself. A disk of its own stays.
   ! findmnt --noheadings --output FSROOT /var/lib/kubelet | tail -n 1 | grep -q '/kubelet$' || umount --lazy /var/lib/kubelet
 fi

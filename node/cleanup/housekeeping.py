@@ -11,6 +11,7 @@ import logging
 from collections.abc import Awaitable
 
 from node.network.networking import Networking
+from node.pods import podlogs
 from node.pods.host import PodHost
 from node.pods.podworkers import PodWorkers
 
@@ -60,6 +61,7 @@ class Housekeeping:
         for uid in host.checkpoint.directories():
             if uid not in self._workers:
                 await _try_removal(f"the directory of unknown pod {uid}", self._forget(uid), quiet=True)
+        await host.in_thread(podlogs.remove_dangling_links, host.node.logs_root)
 
     async def _remove(self, container_id: str) -> None:
         await self._host.runtime.remove(container_id)

@@ -23,7 +23,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from node.devices.selection import asks_for_devices
-from node.pods import backoff, healthcheck, termination
+from node.pods import backoff, healthcheck, podlogs, termination
 from node.pods.context import PodContext, Stopping
 from node.pods.images import ContainerImages
 from node.pods.instance import RunningInstance
@@ -108,6 +108,7 @@ class ContainerWorker:
         container = await self._adopt_or_start()
         if container is None:
             return  # it did not start, which counted as an instance
+        podlogs.link(self._host.node.logs_root, container)
         await self._retire(container, await self._live(container))
         if self.pod.stopping:
             raise Stopping

@@ -1,33 +1,73 @@
-"""Mounts the pod log directory at /var/log/pods, where log collectors expect NAMESPACE_POD_UID/CONTAINER/N.log.
+"""Provides containers' logs at the kubelet's paths, where log collectors look for them.
 
-It is a mount, not a link: a collector that mounts /var/log from the host finds files in it.
+    /var/log/pods/NAMESPACE_POD_UID/CONTAINER/N.log         the files
+    /var/log/containers/POD_NAMESPACE_CONTAINER-ID.log      a symbolic link to each file
+
+Both directories are in the agent's data directory, and are mounted at these paths. Links would not do: a collector that
+mounts only /var/log could not follow them. Pods run without these paths, so failures are only logged.
 """
 
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from node.host import mounts as kernel
+from node.runtime.interface import Container
+from node.runtime.stdio.logs import rotated
 
 log = logging.getLogger(__name__)
 
-KUBELET_LOG_DIR: Final = Path("/var/log/pods")
+HOST_LOG_DIR: Final = Path("/var/log")
+LINK_TARGET_DIR: Final = HOST_LOG_DIR / "pods"
+MAX_STEM: Final = 255 - len(".log")  # the kubelet also cuts off what does not fit into a file name
 
 
-def bind_mount(folder: Path, place: Path = KUBELET_LOG_DIR) -> None:
-    """Mount the directory at its usual place. Pods run without it, so whatever prevents that is only logged."""
+def _links_dir(logs_dir: Path) -> Path:
+    return logs_dir.with_name("loglinks")
+
+
+def bind_mount(logs_dir: Path, host_log_dir: Path = HOST_LOG_DIR) -> None:
+    """Mount both directories. Files that are already there, such as a real kubelet's, are never covered."""
     try:
-        folder.mkdir(parents=True, exist_ok=True)
-        place.mkdir(parents=True, exist_ok=True)
-        if place.samefile(folder):
-            return
-        if not place.is_mount() and any(place.iterdir()):
-            log.warning(
-                "%s already contains other files, so this node's pod logs are available only in %s", place, folder
-            )
-            return
-        kernel.mount(str(folder), place, flags=kernel.MS_BIND)
+        for source, place in ((logs_dir, host_log_dir / "pods"), (_links_dir(logs_dir), host_log_dir / "containers")):
+            source.mkdir(parents=True, exist_ok=True)
+            place.mkdir(parents=True, exist_ok=True)
+            if place.samefile(source):
+                continue
+            if any(place.iterdir()):
+                raise FileExistsError(f"{place} contains other files. Move them away, and restart the agent")
+            kernel.mount(str(source), place, flags=kernel.MS_BIND)
     except OSError as error:
-        log.warning("this node's pod logs are available only in %s: %s", folder, error)
+        log.warning("log collectors will not find this node's pod logs, which are in %s: %s", logs_dir, error)
+
+
+def link(logs_dir: Path, container: Container) -> None:
+    """Create the link of a container that was started or adopted."""
+    key = container.key
+    stem = f"{key.pod}_{key.namespace}_{key.container}-{container.id}"[:MAX_STEM]
+    path = _links_dir(logs_dir) / f"{stem}.log"
+    target = LINK_TARGET_DIR.joinpath(*Path(container.log_path).parts[-3:])
+    try:
+        path.parent.mkdir(exist_ok=True)
+        if path.is_symlink() and path.readlink() == target:
+            return
+        path.unlink(missing_ok=True)  # instances can share a name that was cut off
+        path.symlink_to(target)
+    except OSError as error:
+        log.warning("log collectors will not find the log of %s in pod %s: %s", key.container, key.pod, error)
+
+
+def remove_dangling_links(logs_dir: Path, pod: str = "") -> None:
+    """Remove the links whose log files were deleted: all of them, or those of the pods with one name."""
+    links_dir = _links_dir(logs_dir)
+    for path in links_dir.iterdir() if links_dir.is_dir() else ():
+        if not path.name.startswith(pod[:MAX_STEM]):
+            continue
+        with suppress(OSError):
+            file = logs_dir.joinpath(*path.readlink().parts[-3:])
+            # The file is missing for a moment while it is rotated.
+            if not file.exists() and not rotated(file, 1).exists():
+                path.unlink()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
+from node.pods import podlogs
 from node.pods.host import PodHost
 from node.pods.spec import log_file, message_file
 from node.runtime import interface as rt
@@ -33,6 +34,7 @@ def forget_old_logs(host: PodHost, key: rt.ContainerKey) -> None:
         return
     for path in log_file(host, key).parent.glob(f"{attempt}.log*"):
         path.unlink(missing_ok=True)
+    podlogs.remove_dangling_links(host.node.logs_root, key.pod)
     message_file(host, key).with_name(f"{attempt}-termination-log").unlink(missing_ok=True)
 
 

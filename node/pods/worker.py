@@ -29,7 +29,7 @@ from typing import Any, TypeVar
 
 from msgspec import UNSET
 
-from node.pods import admission, backoff, monitors, sandbox, storage
+from node.pods import admission, backoff, monitors, podlogs, sandbox, storage
 from node.pods.amounts import allocated_pod, record_initial_amounts
 from node.pods.context import Stopping
 from node.pods.group import ContainerGroup
@@ -360,6 +360,7 @@ class PodWorker:
         """Delete the pod's log files, after the pod has left the API."""
         key = rt.ContainerKey(self.pod.uid, self.pod.namespace, self.pod.name, "any")
         shutil.rmtree(rt.log_directory(self.host.node.logs_root, key).parent, ignore_errors=True)
+        podlogs.remove_dangling_links(self.host.node.logs_root, self.pod.name)
 
     # --- status ---
 

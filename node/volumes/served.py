@@ -13,7 +13,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from node.podspec.environment import ConfigError, Surroundings
-from node.volumes import claims
+from node.volumes import claims, kubeletpaths
+from node.volumes.kubeletpaths import KubeletPaths
 from node.volumes.plugin import VolumePlugin, VolumeUsage, VolumeUse
 from steersman.types.core import Pod, Volume
 
@@ -26,6 +27,10 @@ class MountedVolume:
     use: VolumeUse
     place: Path
 
+    @property
+    def kubelet_path(self) -> str:
+        return kubeletpaths.of_storage(self.plugin.source, self.use)
+
 
 @dataclass(slots=True)
 class _Pod:
@@ -37,7 +42,8 @@ class _Pod:
 class ServedVolumes:
     """All such volumes on this node. Everything but `find` may wait for storage."""
 
-    def __init__(self, plugins: Iterable[VolumePlugin]) -> None:
+    def __init__(self, plugins: Iterable[VolumePlugin], kubelet_paths: KubeletPaths) -> None:
+        self._kubelet_paths = kubelet_paths
         self._plugins = {plugin.source: plugin for plugin in plugins}
         self._pods: defaultdict[str, _Pod] = defaultdict(_Pod)
         self._alone: dict[str, str] = {}  # by volume that one pod may have to itself: that pod's uid
@@ -54,7 +60,8 @@ class ServedVolumes:
             if held.gone:
                 raise ConfigError(f"pod {pod.key} no longer exists")
             self._refuse_second(use)
-            held.volumes[volume.name] = MountedVolume(plugin, use, plugin.set_up(use))
+            mounted = held.volumes[volume.name] = MountedVolume(plugin, use, plugin.set_up(use))
+            self._kubelet_paths.publish(pod.uid, mounted.kubelet_path, mounted.place)
 
     def _refuse_second(self, use: VolumeUse) -> None:
         """Keep a volume of the mode ReadWriteOncePod to one pod, also where no scheduler was asked. Raises ConfigError."""
@@ -79,11 +86,17 @@ class ServedVolumes:
     def remount_if_needed(self, pod_uid: str, name: str) -> None:
         """Set up a volume again if its mount has failed since. Raises ConfigError, OSError."""
         served = self.find(pod_uid, name)
-        if served is not None and served.plugin.needs_remount(served.use, served.place):
+        if served is None:
+            return
+        has_failed = served.plugin.needs_remount(served.use, served.place)
+        if has_failed or not self._kubelet_paths.is_current(pod_uid, served.kubelet_path, served.place):
             pod = self._pods[pod_uid]
             with pod.working:
-                if not pod.gone:
-                    pod.volumes[name] = replace(served, place=served.plugin.set_up(served.use))
+                if pod.gone:
+                    return
+                if has_failed:
+                    served = pod.volumes[name] = replace(served, place=served.plugin.set_up(served.use))
+                self._kubelet_paths.publish(pod_uid, served.kubelet_path, served.place)
 
     def measure(self, pod_uid: str, name: str) -> VolumeUsage | None:
         """How full a volume is; None: it isn't set up, or can't be measured. Raises OSError."""
@@ -95,6 +108,7 @@ class ServedVolumes:
         held = self._pods[pod_uid]
         with held.working:
             held.gone = True
+            self._kubelet_paths.unmount(pod_uid)
             problem: Exception | None = None
             for plugin in self._plugins.values():
                 try:

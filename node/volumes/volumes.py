@@ -22,7 +22,7 @@ from pathlib import Path
 from node.host import mounts as kernel
 from node.podspec.environment import ConfigError, Surroundings, sub_path
 from node.runtime.interface import Device, Mount
-from node.volumes import claims, hostpath
+from node.volumes import claims, hostpath, kubeletpaths
 from node.volumes.atomicwriter import DATA, write_payload
 from node.volumes.interface import VolumeError, VolumeWaits, group_of, make_directory
 from node.volumes.payload import payload
@@ -39,13 +39,16 @@ POD_MOUNTS = "podmounts"  # there, too: what plug-ins mount for single pods
 
 
 class Volumes:
-    """The volumes of all pods on this node, below `pods/<uid>/volumes/<name>`."""
+    """The volumes of all pods on this node, below `pods/<uid>/volumes/<name>`. They are also shown in `kubelet_dir`."""
 
-    def __init__(self, pods_root: Path, plugins: Iterable[VolumePlugin] = ()) -> None:
+    def __init__(self, pods_root: Path, plugins: Iterable[VolumePlugin] = (), kubelet_dir: Path | None = None) -> None:
+        self._kubelet_paths = kubeletpaths.KubeletPaths(kubelet_dir)
         self._root = pods_root
         self._parts = pods_root.parent / CLAIM_PARTS
         self.made = pods_root.parent / PROVISIONED_RECORDS
-        self._served = ServedVolumes((*claims.sources(self.made, pods_root.parent / POD_MOUNTS), *plugins))
+        self._served = ServedVolumes(
+            (*claims.sources(self.made, pods_root.parent / POD_MOUNTS), *plugins), self._kubelet_paths
+        )
         self._turns: defaultdict[str, threading.Lock] = defaultdict(threading.Lock)  # by pod: who writes its files
 
     def path(self, pod: Pod, volume: Volume) -> Path:
@@ -67,6 +70,7 @@ class Volumes:
             VolumeError: the first that cannot be made; VolumeWaits: nothing is wrong with it yet.
         """
         with self._turns[pod.uid]:
+            self._kubelet_paths.add_pod(pod.uid)
             for volume in pod.spec.volumes:
                 if wanted is not None and volume.name not in wanted:
                     continue
@@ -92,6 +96,7 @@ class Volumes:
             _open_to_all(path, group_of(pod), sticky=_in_memory(volume))
         elif volume.image is None:  # its files are there when the first container starts that mounts it
             self._fill(pod, volume, around)
+        self._kubelet_paths.publish(pod.uid, kubeletpaths.of_pod_volume(volume), path)
 
     def _fill(self, pod: Pod, volume: Volume, around: Surroundings) -> bool:
         files = payload(pod, volume, around)
@@ -221,6 +226,7 @@ class Volumes:
         self._turns.pop(uid, None)
         _release_parts(self._parts / uid)
         self._served.tear_down(uid)
+        self._kubelet_paths.remove_pod(uid)
         for directory in (self._root / uid / PARTS, self._root / uid / VOLUMES):
             if not directory.exists():
                 continue

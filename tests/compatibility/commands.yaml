@@ -3096,6 +3096,7 @@ steer-node run --image-credential-provider-bin-dir: {takes: path}
 steer-node run --image-credential-provider-config: {takes: path}
 steer-node run --kube-reserved: {takes: text, default: memory=256Mi}
 steer-node run --kubelet-dir: {takes: path, default: /var/lib/kubelet}
+steer-node run --kubelet-listen: {takes: text, default: '0.0.0.0:10250'}
 steer-node run --log-level: {takes: text, default: INFO}
 steer-node run --manage-firewall: {takes: nothing, default: true}
 steer-node run --max-pods: {takes: integer range, default: 110}

@@ -335,6 +335,14 @@ steersman.v1.KindInfo.stored_as: 10 string
 steersman.v1.KindInfo.subresources: 9 repeated string
 steersman.v1.KindInfo.verbs: 7 repeated string
 steersman.v1.KindsResponse.kinds: 1 repeated steersman.v1.KindInfo
+steersman.v1.KubeletAccessRequest.authorization: 2 string
+steersman.v1.KubeletAccessRequest.certificate: 1 bytes
+steersman.v1.KubeletAccessRequest.method: 3 string
+steersman.v1.KubeletAccessRequest.path: 4 string
+steersman.v1.KubeletAccessResponse.allowed: 1 bool
+steersman.v1.KubeletAccessResponse.subresources: 4 repeated string
+steersman.v1.KubeletAccessResponse.user: 2 string
+steersman.v1.KubeletAccessResponse.verb: 3 string
 steersman.v1.ListJoinTokensResponse.tokens: 1 repeated steersman.v1.JoinToken
 steersman.v1.ListRequest.as_table: 9 bool
 steersman.v1.ListRequest.at: 10 string
@@ -412,8 +420,10 @@ steersman.v1.NodeBootstrap/Join: steersman.v1.JoinRequest -> steersman.v1.JoinRe
 steersman.v1.NodeBootstrap/PrepareJoin: steersman.v1.PrepareJoinRequest -> steersman.v1.PrepareJoinResponse
 steersman.v1.NodeBootstrap/RenewExpired: steersman.v1.RenewExpiredRequest -> steersman.v1.JoinResponse
 steersman.v1.NodeGateway/AccountToken: steersman.v1.AccountTokenRequest -> steersman.v1.AccountTokenResponse
+steersman.v1.NodeGateway/KubeletAccess: steersman.v1.KubeletAccessRequest -> steersman.v1.KubeletAccessResponse
 steersman.v1.NodeGateway/MeshCertificate: steersman.v1.MeshCertificateRequest -> steersman.v1.JoinResponse
 steersman.v1.NodeGateway/Renew: steersman.v1.RenewRequest -> steersman.v1.JoinResponse
+steersman.v1.NodeGateway/ServingCertificate: steersman.v1.RenewRequest -> steersman.v1.JoinResponse
 steersman.v1.NodeGateway/Session: stream steersman.v1.AgentMessage -> stream steersman.v1.GatewayMessage
 steersman.v1.NodeGateway/Stream: stream steersman.v1.StreamFrame -> stream steersman.v1.StreamFrame
 steersman.v1.Object.api_version: 1 string

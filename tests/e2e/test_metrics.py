@@ -92,17 +92,37 @@ def test_a_new_leader_knows_what_is_used(lab: Lab, namespace: str, at_member: Re
     eventually(lambda: names() == set(lab.nodes), "all nodes reported by the new leader")
 
 
-def test_pages_need_a_right_and_nodes_need_no_port(lab: Lab, at_member: Read) -> None:
+def test_pages_need_a_right_and_nodes_open_only_the_kubelet_port(lab: Lab, at_member: Read) -> None:
     node, member = lab.nodes[0], lab.members[0]
     assert at_member(member, f"/api/v1/nodes/{node}/proxy/healthz") == "ok"
     assert "kubeletconfig" in json.loads(at_member(member, f"/api/v1/nodes/{node}/proxy/configz"))
     pods = json.loads(at_member(member, f"/api/v1/nodes/{node}/proxy/pods"))
     assert all(one["spec"]["nodeName"] == node for one in pods["items"])
-    listening = lab.on(node, "ss -Hltn")
-    assert all(line.split()[3].startswith(("127.", "[::1]", "10.96.")) for line in listening.splitlines()), listening
+    listening = [line.split()[3] for line in lab.on(node, "ss -Hltn").splitlines()]
+    assert [address for address in listening if not address.startswith(("127.", "[::1]", "10.96."))] == [
+        "0.0.0.0:10250"
+    ]
+    assert "127.0.0.1:9100" not in listening, "node-exporter needs it"
     argv = [KUBECTL, "--kubeconfig", str(lab.topology.kubeconfig), "--as", "nobody", "get", "--raw"]
     refused = subprocess.run(
         [*argv, f"/api/v1/nodes/{node}/proxy/metrics"], capture_output=True, text=True, check=False
     )
     assert refused.returncode == 1
     assert 'cannot get resource "nodes/proxy"' in refused.stderr
+
+
+def test_add_ons_find_the_kubelets_api_logs_and_volumes(lab: Lab, namespace: str) -> None:
+    lab.apply(pod("talker", "echo hello; sleep 3600"), namespace=namespace)
+    (talker,) = lab.wait_ready(namespace, "talker")
+    node = talker.spec.node_name
+    port = lab.client.get("nodes", node)["status"]["daemonEndpoints"]["kubeletEndpoint"]["Port"]
+    account = f"$(echo /var/lib/kubelet/pods/{talker.uid}/volumes/kubernetes.io~projected/*)"
+    url = f"https://{lab.topology.host(node).address}:{port}/pods"
+    request = f'curl -s --cacert {account}/ca.crt -H "Authorization: Bearer $(cat {account}/token)" {url}'
+    refusal = f"Forbidden (user=system:serviceaccount:{namespace}:default,"
+    eventually(lambda: refusal in lab.on(node, request, check=False), "the verified node refuses a team's token")
+    logs = f"/var/log/containers/talker_{namespace}_*.log"
+    eventually(lambda: lab.on(node, f"cat {logs}", check=False).endswith(" stdout F hello\n"), "the log is linked")
+    lab.steer("delete", "pod", "talker", "-n", namespace, "--grace-period", "1")
+    leftovers = f"ls -d {logs} /var/lib/kubelet/pods/{talker.uid}"
+    eventually(lambda: not lab.on(node, leftovers, check=False), "the link and the volumes are gone")

@@ -79,7 +79,7 @@ class Host:
 
     def make_network(self, **settings: Any) -> PodNetwork:
         where = {"netns": str(NETNS / self.netns), "state_dir": str(self.state)}
-        described = HostNetwork(self.name, self.address, dns_ip=self.dns_ip, **where, **settings)
+        described = HostNetwork(self.name, self.address, dns_ip=self.dns_ip, kubelet_port=10250, **where, **settings)
         return PodNetwork(described, SystemClock())
 
     def node(self) -> Node:

@@ -85,6 +85,7 @@ async def test_the_cluster_works_beside_a_firewall_and_nothing_else_is_opened(wo
         answering(world, host.netns, 9090, "on-host"),
         answering(world, host.netns, 80, "ingress"),
         answering(world, host.netns, 2222, "ssh"),
+        answering(world, host.netns, 10250, "kubelet"),
     ):
         for netns, address, port, server in (
             (client.netns, near.address, 8080, "near"),
@@ -93,6 +94,8 @@ async def test_the_cluster_works_beside_a_firewall_and_nothing_else_is_opened(wo
             (client.netns, "10.96.0.41", 80, "far"),
             (client.netns, "10.96.0.42", 80, "on-host"),
             (client.netns, CLIENT, 8080, "outside"),
+            (client.netns, host.address, 10250, "kubelet"),
+            (far.netns, host.address, 10250, "kubelet"),
             (host.netns, "10.96.0.41", 80, "far"),
             (world.switch, host.address, 30040, "near"),
             (world.switch, host.address, 30041, "far"),
@@ -107,6 +110,7 @@ async def test_the_cluster_works_beside_a_firewall_and_nothing_else_is_opened(wo
         closed = {
             "the host's port, from outside": (world.switch, host.address, 9090),
             "the host's port, from a pod": (near.netns, host.address, 9090),
+            "the kubelet API, from outside": (world.switch, host.address, 10250),
             "a pod, routed from outside": (world.switch, near.address, 8080),
             "the Ingress, from a banned client": (world.switch, host.address, 80, BANNED),
             "a node port, from a banned client": (world.switch, host.address, 30040, BANNED),

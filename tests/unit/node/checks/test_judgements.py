@@ -138,7 +138,10 @@ def test_a_servers_flags_are_read_from_its_unit():
     unit = "[Service]\nExecStart=/opt/bin/steer-node run \\\n  --data-dir /srv/node \\\n  --metrics-listen=[::1]:9200\n"
     server = servers.from_unit(unit)
     assert str(server.data_directory) == "/srv/node"
-    assert server.ports == [ports.Port("::1", 9200, "--metrics-listen")]
+    assert server.ports == [
+        ports.Port("::1", 9200, "--metrics-listen"),
+        ports.Port("0.0.0.0", 10250, "--kubelet-listen"),
+    ]
 
 
 @pytest.mark.parametrize(
