@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from steersman._shared.containeroptions import HEALTHY, valid_options_of
 from steersman.client import AsyncClient
+from steersman.compose._gpus import GPU
 from steersman.compose.convert import CONFIG_HASH, PROJECT, SERVICE
 from steersman.types import Pod
 from steersman.types.core import ContainerStatus
@@ -106,7 +107,7 @@ class Container:
             return ended.message or ended.reason
         if self.pod.status.phase == "Failed" and ended is None:
             return self.pod.status.message or "its pod failed"
-        no_gpu = "nvidia.com/gpu" in self.delay
+        no_gpu = waiting is None and GPU in self.delay  # the scheduler found none; a node only makes it wait
         return (
             self.delay or "its container cannot be created"
             if no_gpu or (waiting and waiting.reason in CANNOT_START)

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from steersman._shared.containeroptions import health_command
 from steersman._shared.durations import parse_duration
+from steersman.compose._gpus import GPU, gpu_count, gpu_environment
 from steersman.compose.notes import Notes
 
 Document = dict[str, Any]
@@ -16,7 +17,6 @@ Document = dict[str, Any]
 # Docker's defaults, but for the interval: a service that others wait for is noticed sooner than after 30 s.
 HEALTH_INTERVAL_S, HEALTH_TIMEOUT_S, HEALTH_RETRIES = 5, 30, 3
 _PULL: Final = {"always": "Always", "never": "Never"}
-_GPU: Final = "nvidia.com/gpu"
 _SIGNALS: Final = {"1": "HUP", "2": "INT", "3": "QUIT", "9": "KILL", "10": "USR1", "12": "USR2", "15": "TERM"}
 
 
@@ -29,7 +29,7 @@ def seconds(text: str | float | None, default: int) -> int:
 
 def container(name: str, service: Document, image: str, notes: Notes) -> Document:
     """The container of a service; its volumes are added by `storage`."""
-    environment = service.get("environment") or {}
+    environment = gpu_environment(service)
     pull_policy = service.get("pull_policy") or "missing"
     if pull_policy not in (*_PULL, "missing", "if_not_present", "build"):
         notes.leave_out("images are not refreshed on a schedule: run `steer compose pull`", "pull_policy")
@@ -149,26 +149,9 @@ def _resources(service: Document, notes: Notes) -> Document:
     }
     # Kubernetes would reserve the whole limit, so services whose limits exceed a node together would not start.
     resources["requests"] = dict.fromkeys(resources["limits"], "0") | resources["requests"]
-    gpus = sum(_gpus({"capabilities": ["gpu"]} | request, notes, "gpus") for request in service.get("gpus") or ())
-    for request in reserved.get("devices") or ():
-        gpus += _gpus(request, notes, "deploy", "resources", "reservations", "devices")
-    if gpus:
-        resources["limits"][_GPU] = str(gpus)
+    if gpus := gpu_count(service, notes):
+        resources["limits"][GPU] = str(gpus)
     return {key: amounts for key, amounts in resources.items() if amounts}
-
-
-def _gpus(request: Document, notes: Notes, *path: str) -> int:
-    """How many NVIDIA GPUs a device request asks for."""
-    if request.get("driver", "nvidia" if "gpu" in request.get("capabilities", ()) else "") != "nvidia":
-        notes.leave_out("only NVIDIA GPUs can be reserved", *path)
-        return 0
-    if devices := request.get("device_ids"):
-        notes.change(f"the service gets {len(devices)} of a node's free GPUs, not the named ones", *path)
-        return len(devices)
-    count = int(request.get("count", -1))
-    if count < 0:
-        notes.change("the service gets one GPU instead of all: set `count` for more", *path)
-    return 1 if count < 0 else count
 
 
 def _amounts(cpus: Any, memory: Any) -> Document:

@@ -86,6 +86,7 @@ _SUPPORTED_KEYS: Final = frozenset(
         "pull_policy",
         "read_only",
         "restart",
+        "runtime",
         "scale",
         "secrets",
         "security_opt",

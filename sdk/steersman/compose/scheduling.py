@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
+from steersman.compose._gpus import uses_gpus
 from steersman.compose.notes import Notes
 
 Document = dict[str, Any]
@@ -108,6 +109,7 @@ def strategy(service: Document, *, keeps_data: bool) -> Document:
     """How a Deployment replaces its pods. Two that write to one volume never run side by side.
 
     As with Docker, a single container stops before its successor starts, unless `update_config` says otherwise.
+    So does a container with GPUs, because its successor may need them.
     """
     update = (service.get("deploy") or {}).get("update_config") or {}
     if keeps_data or (not update and replicas(service) <= 1):
@@ -115,4 +117,8 @@ def strategy(service: Document, *, keeps_data: bool) -> Document:
     at_once = int(update.get("parallelism", 1)) or "100%"
     first = update.get("order") == "start-first"
     rolling = {"maxSurge": at_once, "maxUnavailable": 0} if first else {"maxSurge": 0, "maxUnavailable": at_once}
-    return {"type": "RollingUpdate", "rollingUpdate": rolling} if update else {"type": "RollingUpdate"}
+    return (
+        {"type": "RollingUpdate", "rollingUpdate": rolling}
+        if update or uses_gpus(service)
+        else {"type": "RollingUpdate"}
+    )

@@ -60,6 +60,31 @@ def test_gpus_are_a_limit():
     }
 
 
+@pytest.mark.parametrize(
+    "service",
+    [
+        {"runtime": "nvidia"},
+        {"runtime": "nvidia", "gpus": [{"count": -1}]},
+        {"gpus": [{"driver": "cdi", "device_ids": ["nvidia.com/gpu=all"]}]},
+        {"gpus": [{"capabilities": ["compute"], "count": 1}]},
+    ],
+)
+def test_a_service_sees_only_the_gpu_that_it_was_given(service):
+    container = container_of(service | {"environment": {"NVIDIA_VISIBLE_DEVICES": "all"}})
+    assert container["resources"] == {"limits": {"nvidia.com/gpu": "1"}}
+    assert "NVIDIA_VISIBLE_DEVICES" not in [variable["name"] for variable in container.get("env", ())]
+
+
+def test_gpu_capabilities_select_the_drivers_libraries():
+    container = container_of({"gpus": [{"count": 1, "capabilities": ["gpu", "video", "compute"]}]})
+    assert container["env"] == [{"name": "NVIDIA_DRIVER_CAPABILITIES", "value": "compute,video"}]
+
+
+def test_an_update_of_replicas_needs_no_spare_gpu():
+    conversion = converted({"web": {"gpus": [{"count": 1}], "deploy": {"replicas": 2}}})
+    assert one("Deployment", conversion, "web")["spec"]["strategy"]["rollingUpdate"]["maxSurge"] == 0
+
+
 def test_an_alias_of_two_services_belongs_to_both():
     shared = {"networks": {"default": {"aliases": ["pool"]}}}
     services = [own for own in converted({"a": shared, "b": shared}).documents if own["kind"] == "Service"]
