@@ -17,6 +17,7 @@ from typing import Any
 
 import jsonschema_rs
 
+from control.registry.codec import copy
 from control.registry.context import IGNORE, STRICT
 from control.registry.emptiness import Emptiness
 from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, at, format_value
@@ -54,6 +55,15 @@ def normalize(
     if mode == STRICT:
         raise DecodingError(f"strict decoding error: {', '.join(messages)}")
     return messages
+
+
+def pruned(schema: Schema, value: dict[str, Any], path: str, unknown: list[str]) -> dict[str, Any]:
+    """Return a normalized copy of the object at `path`, and add the paths of its unknown fields to `unknown`.
+
+    Raises:
+        DecodingError: a value has the wrong type.
+    """
+    return _Walk(unknown, partial=True).object(schema, copy(value), path)
 
 
 _GO_TYPE = {

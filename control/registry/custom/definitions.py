@@ -14,7 +14,7 @@ from typing import Any, Final
 from control import cel
 from control.registry import expressions, formats
 from control.registry.codec import copy
-from control.registry.custom import jsonpath
+from control.registry.custom import columns, jsonpath
 from control.registry.custom.costs import check_costs
 from control.registry.custom.keywords import NO_FIELD
 from control.registry.custom.rules import compile_rules
@@ -25,11 +25,7 @@ from control.registry.fielderrors import ErrorList, at, keyed
 from control.registry.resources import Column, Document, Resource
 
 CLEANUP: Final = "customresourcecleanup.apiextensions.k8s.io"
-COLUMN_LIMIT: Final = 100  # printer columns of one version; public CRDs have up to 15
-DESCENT_LIMIT: Final = 2  # `..` in one column: each multiplies the values that are visited
 PATTERN_LIMIT: Final = 2_000_000  # RE2 instructions of all patterns: about a second to compile
-COLUMN_TYPES: Final = ("boolean", "date", "integer", "number", "string")
-COLUMN_FORMATS: Final = ("int32", "int64", "float", "double", "byte", "date", "date-time", "password")
 SELECTABLE_MAX: Final = 8
 CONVERSION_REVIEWS: Final = ("v1", "v1beta1")  # supported versions of ConversionReview
 APPROVED: Final = "api-approved.kubernetes.io"
@@ -211,7 +207,7 @@ def _versions(versions: list[Document], errors: ErrorList) -> None:
         raw = (version.get("schema") or {}).get("openAPIV3Schema")
         has_status = "status" in (version.get("subresources") or {})
         _schema(raw, f"{path}.schema.openAPIV3Schema", errors, has_status=has_status)
-        _columns(version.get("additionalPrinterColumns") or (), f"{path}.additionalPrinterColumns", errors)
+        columns.validate(version.get("additionalPrinterColumns") or (), f"{path}.additionalPrinterColumns", errors)
         scale = (version.get("subresources") or {}).get("scale")
         if scale is not None:
             _scale(scale, f"{path}.subresources.scale", errors)
@@ -264,39 +260,6 @@ def _defaults(schema: StructuralSchema, path: str, errors: ErrorList) -> None:
         _defaults(schema.items, f"{path}.items", errors)
     if isinstance(schema.extra, StructuralSchema):
         _defaults(schema.extra, f"{path}.additionalProperties", errors)
-
-
-def _columns(columns: Any, path: str, errors: ErrorList) -> None:
-    if len(columns) > COLUMN_LIMIT:
-        errors.too_many(path, len(columns), COLUMN_LIMIT)
-        return
-    for index, column in enumerate(columns):
-        where = at(path, index)
-        if not column.get("name"):
-            errors.required(f"{where}.name")
-        if not column.get("type"):
-            errors.required(f"{where}.type", "must be one of " + ",".join(COLUMN_TYPES))
-        for field, known in (("type", COLUMN_TYPES), ("format", COLUMN_FORMATS)):
-            if column.get(field) and column[field] not in known:
-                errors.invalid(f"{where}.{field}", column[field], "must be one of " + ",".join(sorted(known)))
-        if not column.get("jsonPath"):
-            errors.required(f"{where}.JSONPath")  # Kubernetes' spelling
-        elif not column["jsonPath"].startswith("."):
-            errors.invalid(f"{where}.JSONPath", column["jsonPath"], "must be a simple json path starting with .")
-        else:
-            _path(column["jsonPath"], f"{where}.JSONPath", errors)
-
-
-def _path(text: str, path: str, errors: ErrorList) -> None:
-    try:
-        jsonpath.parse(text)
-    except ValueError as error:
-        errors.invalid(path, text, str(error))
-    else:
-        if text.count("..") > DESCENT_LIMIT:
-            errors.invalid(
-                path, text, f"may use recursive descent (..) at most {DESCENT_LIMIT} times: use explicit field names"
-            )
 
 
 def _scale(scale: Mapping[str, Any], path: str, errors: ErrorList) -> None:
@@ -424,6 +387,7 @@ DEFINITIONS = Resource(
     validate=_validate,
     validate_update=_validate_update,
     validate_status=_validate_status,
+    warn=columns.warnings,
     prepare_for_update=_carry,
     initial_status=_initial_status,
     before_delete=_before_delete,

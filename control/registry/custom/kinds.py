@@ -11,7 +11,6 @@ is checked only once.
 
 from __future__ import annotations
 
-import datetime as dt
 import re
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -22,26 +21,16 @@ import jsonschema_rs
 
 from control.registry import codec, formats, structure
 from control.registry.context import IGNORE, STRICT
-from control.registry.custom import jsonpath
+from control.registry.custom.columns import table_of
 from control.registry.custom.keywords import NO_FIELD
 from control.registry.custom.rules import Rules, compile_rules
 from control.registry.custom.schema import StructuralSchema
 from control.registry.custom.values import validate
 from control.registry.fielderrors import CAUSE_LIMIT, PATH_LIMIT, ErrorList
-from control.registry.resources import Column, Document, Resource, ScalePaths
+from control.registry.resources import Document, Resource, ScalePaths
 from control.registry.schemas import META, Field, Schema, compile_check, published
-from control.registry.tables import age, created
-from steersman._shared.jsonpath import Budget
 from steersman.errors import ApiError, bad_request
 
-NAME: Final = Column("Name", "string", "Name must be unique within a namespace.", format="name")
-AGE_COLUMN: Final = {
-    "name": "Age",
-    "type": "date",
-    "jsonPath": ".metadata.creationTimestamp",
-    "description": "CreationTimestamp is a timestamp representing the server time when this object was created.",
-}
-CELL_LIMIT: Final = 32 << 10  # characters in one cell of a table
 NORMALIZED_CACHE_SIZE: Final = 20_000  # values known to need no work: as many objects as are listed again and again
 # After one of these errors the rules' types do not hold, so the rules are not run, and the error says so.
 BLOCKING_ERROR_TYPES: Final = frozenset(
@@ -221,7 +210,7 @@ def _kind(
     rules = compile_rules(tree, "", ErrorList())
     subresources = version.get("subresources") or {}
     has_status, scale = "status" in subresources, subresources.get("scale")
-    columns = version.get("additionalPrinterColumns") or [AGE_COLUMN]
+    columns, row = table_of(version)
     check = _checks(tree, rules)
     storage_version = next(v["name"] for v in spec["versions"] if v["storage"])
     made: list[CustomKind] = []
@@ -240,8 +229,8 @@ def _kind(
         validate=lambda document, errors: check(document, None, errors),
         validate_update=check,
         validate_status=check,
-        columns=(NAME, *(_column(column) for column in columns)),
-        row=_row(columns),
+        columns=columns,
+        row=row,
         selectable={field["jsonPath"].removeprefix("."): "" for field in version.get("selectableFields") or ()},
         initial_status=lambda _: tree.default_of("status"),
         has_generation=True,
@@ -287,63 +276,3 @@ def _checks(tree: StructuralSchema, rules: Rules | None) -> Callable[[Document, 
             rules.check(document, errors, *before)
 
     return check
-
-
-def _column(column: Mapping[str, Any]) -> Column:
-    return Column(
-        column["name"],
-        column["type"],
-        column.get("description", "")
-        or f"Custom resource definition column (in JSONPath format): {column['jsonPath']}",
-        column.get("priority", 0),
-        column.get("format", ""),
-    )
-
-
-def _row(columns: list[Mapping[str, Any]]) -> Callable[[Document, dt.datetime], list[Any]]:
-    def row(document: Document, now: dt.datetime) -> list[Any]:
-        cells: list[Any] = [document["metadata"]["name"]]
-        budget = Budget(jsonpath.STEP_LIMIT)
-        for column in columns:
-            if column["jsonPath"] == ".metadata.creationTimestamp" and column["type"] == "date":
-                cells.append(created(document, now))
-            else:
-                try:
-                    cells.append(_cell(column["type"], jsonpath.find(document, column["jsonPath"], budget), now))
-                except ValueError as error:
-                    cells.append(f"<{error}>"[:CELL_LIMIT] if column["type"] == "string" else None)
-        return cells
-
-    return row
-
-
-def _cell(kind: str, found: list[Any], now: dt.datetime) -> Any:
-    """A cell as kubectl prints it; None where there is nothing."""
-    if not found or (found[0] is None and len(found) == 1):
-        return None
-    first = found[0]
-    match kind:
-        case "integer":
-            return int(first) if isinstance(first, int | float) and not isinstance(first, bool) else None
-        case "number":
-            return first if isinstance(first, int | float) and not isinstance(first, bool) else None
-        case "boolean":
-            return first if isinstance(first, bool) else None
-        case "date":
-            try:
-                return age(first, now) if isinstance(first, str) else None
-            except ValueError:
-                return "<invalid>"
-    texts, room = [], CELL_LIMIT
-    for value in found:
-        texts.append(_text(value)[:room])
-        room -= len(texts[-1]) + 1
-        if room < 0:
-            return " ".join(texts) + "…"
-    return " ".join(texts)
-
-
-def _text(value: Any) -> str:
-    if isinstance(value, str):
-        return value
-    return codec.text(value)

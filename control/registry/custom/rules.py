@@ -82,7 +82,7 @@ class Rule:
     message: str
     message_program: cel.Program | None
     reason: str
-    field_path: tuple[str, ...]
+    field_path: str
     uses_old_self: bool
     optional_old: bool
 
@@ -112,9 +112,10 @@ class Rules:
             holder = old if isinstance(old, dict) else {}
             for name, inner in value.items():
                 below = self.properties.get(name, self.extra)
-                if below is not None and not below.run_all(
-                    inner, holder.get(name, _ABSENT), at(path, name), errors, budget
-                ):
+                if below is None:
+                    continue
+                where = keyed(path, name) if below is self.extra else at(path, name)
+                if not below.run_all(inner, holder.get(name, _ABSENT), where, errors, budget):
                     return False
         elif isinstance(value, list) and self.items is not None:
             keys = self.schema.list_keys if self.schema.list_type == "map" else ()
@@ -163,9 +164,7 @@ def _run(
             text = result.strip() if isinstance(result, str) and result.strip() and "\n" not in result else text
         except cel.EvaluationError:
             pass  # fall back to the rule's own message
-    where = path
-    for part in rule.field_path:
-        where = at(where, part)
+    where = at(path, rule.field_path) if rule.field_path else path
     match rule.reason:
         case "FieldValueRequired":
             errors.required(where, text)
@@ -262,9 +261,9 @@ class _RuleCompiler:
             self.errors.required(f"{path}.message", "message must be specified if rule contains line breaks")
         if "reason" in raw:
             self.errors.one_of(f"{path}.reason", raw["reason"], REASONS)
-        parts: tuple[str, ...] = ()
+        field_path = ""
         if raw.get("fieldPath"):
-            parts = _field_path(str(raw["fieldPath"]), self.schema, f"{path}.fieldPath", self.errors)
+            field_path = _field_path(str(raw["fieldPath"]), self.schema, f"{path}.fieldPath", self.errors)
         optional_old = raw.get("optionalOldSelf") is True
         variables = {"self": self.type, "oldSelf": types.optional_of(self.type) if optional_old else self.type}
         program = self.program(text, variables, types.BOOL, f"{path}.rule")
@@ -297,7 +296,7 @@ class _RuleCompiler:
             message,
             message_program,
             str(raw.get("reason", "")),
-            parts,
+            field_path,
             uses_old_self,
             optional_old,
         )
@@ -312,17 +311,19 @@ class _RuleCompiler:
         return None
 
 
-def _field_path(text: str, schema: StructuralSchema, path: str, errors: ErrorList) -> tuple[str, ...]:
-    parts = jsonpath.simple_path(text) or _bracketed(text)
-    place: Any = schema
-    for part in parts or ():
-        place = place.properties.get(part) if isinstance(place, StructuralSchema) else None
-        if place is None and not isinstance(place, StructuralSchema):
+def _field_path(text: str, schema: StructuralSchema, path: str, errors: ErrorList) -> str:
+    """Check a rule's fieldPath, and return it as errors write it: `limits[cpu].max`."""
+    place: StructuralSchema | bool | None = schema
+    written = ""
+    for name in jsonpath.simple_path(text) or _bracketed(text) or ():
+        if not isinstance(place, StructuralSchema):
             break
-    if not parts or not isinstance(place, StructuralSchema):
+        written = at(written, name) if name in place.properties else keyed(written, name)
+        place = place.properties.get(name, place.extra)
+    if not written or not isinstance(place, StructuralSchema):
         errors.invalid(path, text, "fieldPath must be a valid path to a field in the schema")
-        return ()
-    return tuple(parts)
+        return ""
+    return written
 
 
 def _bracketed(text: str) -> list[str] | None:

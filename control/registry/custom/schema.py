@@ -19,6 +19,7 @@ from typing import Any, Final
 import msgspec
 
 from control.registry.codec import DOCUMENT_LIMIT
+from control.registry.custom.embedded import prune_metadata
 from control.registry.custom.structural import DEPTH_LIMIT
 from control.registry.fielderrors import at
 from control.registry.schemas import META, Field, Schema, published
@@ -152,6 +153,8 @@ class StructuralSchema:
         keep = keep or self.preserves
         changed = False
         if isinstance(value, dict):
+            if self.embedded and not root:
+                changed = prune_metadata(value, path, unknown)
             for name in list(value):
                 if name in IMPLICIT and (root or self.embedded):
                     continue

@@ -13,6 +13,7 @@ from typing import Any, Final
 from control.cel.values import equal
 from control.registry import formats as names
 from control.registry import metadata
+from control.registry.custom.embedded import metadata_problem
 from control.registry.custom.keywords import check
 from control.registry.custom.schema import StructuralSchema
 from control.registry.fielderrors import ErrorList, at
@@ -95,17 +96,10 @@ def _embedded(value: dict[str, Any], path: str, errors: ErrorList) -> None:
     if not isinstance(meta, dict):
         errors.mistyped(where, meta, "must be an object")
         return
-    called = meta.get("name")
-    if isinstance(called, str) and called:
-        errors.format(f"{where}.name", called, names.dns_subdomain(called))
-    labels, annotations = meta.get("labels"), meta.get("annotations")
-    for found, check_map, field in (
-        (labels, metadata.validate_labels, "labels"),
-        (annotations, metadata.validate_annotations, "annotations"),
-    ):
-        if found is None:
-            continue
-        if not isinstance(found, dict) or not all(isinstance(text, str) for text in found.values()):
-            errors.mistyped(f"{where}.{field}", found, "must be a map of strings")
-        else:
-            check_map(found, f"{where}.{field}", errors)
+    if problem := metadata_problem(meta):
+        errors.invalid(where, meta, problem)
+        return
+    if meta.get("name"):
+        errors.format(f"{where}.name", meta["name"], names.path_segment(meta["name"]))
+    metadata.validate_labels(meta.get("labels") or {}, f"{where}.labels", errors)
+    metadata.validate_annotations(meta.get("annotations") or {}, f"{where}.annotations", errors)

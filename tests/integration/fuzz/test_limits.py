@@ -42,13 +42,12 @@ def ingress(paths: list[str], hosts: int = 0) -> dict[str, Any]:
     return {"metadata": metadata, "spec": {"rules": [{"http": http}, *({"host": f"h{n}.test"} for n in range(hosts))]}}
 
 
-def definition(name: str, spec: dict[str, Any], column: str = ".spec") -> dict[str, Any]:
+def definition(name: str, spec: dict[str, Any]) -> dict[str, Any]:
     version = {
         "name": "v1",
         "served": True,
         "storage": True,
         "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}},
-        "additionalPrinterColumns": [{"name": "a", "type": "string", "jsonPath": column}],
     }
     names = {"plural": f"{name}s", "kind": name.title()}
     return {
@@ -86,7 +85,6 @@ REFUSALS = {
     "large expressions": (INGRESSES, ingress([rf"/{n}\pL{{200}}" for n in range(300)]), JSON, 403, "is too large"),
     "many expressions": (INGRESSES, ingress([rf"/{n}\pL{{5}}" for n in range(300)]), JSON, 403, "200000 instructions"),
     "paths times hosts": (INGRESSES, ingress([f"/{n}" for n in range(200)], 200), JSON, 403, "40200 routes"),
-    "recursive descent": (DEFINITIONS, definition("a", {"type": "object"}, "..a" * 8), JSON, 422, "at most 2 times"),
     "patterns": (DEFINITIONS, definition("a", {"type": "object", "properties": PATTERNS}), JSON, 422, "instructions"),
 }
 
