@@ -8,6 +8,7 @@ and their messages.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
@@ -27,6 +28,8 @@ LEGACY: Final = frozenset(
 # A quota of these is only fair when every container says how much it wants.
 MUST_SPECIFY: Final = ("cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 ONE: Final = Decimal(1)
+DEVICE_CLASS_SUFFIX: Final = ".deviceclass.resource.k8s.io/devices"
+MAX_CLAIM_DEVICES: Final = 32  # Kubernetes' limit for one claim, which a request for all devices is charged
 
 
 def is_counted(resource: Resource) -> bool:
@@ -49,6 +52,8 @@ def usage(resource: Resource, document: Mapping[str, Any]) -> Amounts:
             counted |= _service_usage(document.get("spec", {}))
         case "persistentvolumeclaims":
             counted |= _claim_usage(document)
+        case "resourceclaims.resource.k8s.io":
+            counted |= _device_usage(document)
     return counted
 
 
@@ -86,6 +91,29 @@ def _claim_usage(claim: Mapping[str, Any]) -> Amounts:
     return counted
 
 
+def _device_usage(claim: Mapping[str, Any]) -> Amounts:
+    """The most devices of each class that a ResourceClaim can get."""
+    total: Counter[str] = Counter()
+    for request in claim["spec"].get("devices", {}).get("requests") or ():
+        largest: Counter[str] = Counter()
+        for choice in request.get("firstAvailable") or (request.get("exactly", {}),):
+            count = MAX_CLAIM_DEVICES if choice.get("allocationMode") == "All" else choice.get("count", 0)
+            largest |= Counter({choice.get("deviceClassName", ""): count})
+        total += largest
+    return {name + DEVICE_CLASS_SUFFIX: Decimal(count) for name, count in total.items()}
+
+
+def attributes_classes(claim: Mapping[str, Any]) -> set[str]:
+    """The VolumeAttributesClasses that a claim requests, has, or is changing to."""
+    status = claim.get("status", {})
+    names = (
+        claim.get("spec", {}).get("volumeAttributesClassName"),
+        status.get("currentVolumeAttributesClassName"),
+        status.get("modifyVolumeStatus", {}).get("targetVolumeAttributesClassName"),
+    )
+    return {name for name in names if name}
+
+
 # --- scopes ---------------------------------------------------------------------------------------------------------
 
 
@@ -105,8 +133,9 @@ def _in_scope(
 ) -> bool:
     spec = document.get("spec", {})
     if scope == "VolumeAttributesClass":
-        named = spec.get("volumeAttributesClassName", "")
-        return resource.qualified == "persistentvolumeclaims" and _selected(named, operator, values)
+        return resource.qualified == "persistentvolumeclaims" and any(
+            _selected(name, operator, values) for name in attributes_classes(document) or ("",)
+        )
     if resource.qualified != "pods":
         return False
     match scope:
@@ -175,6 +204,8 @@ def _may_count(resource: Resource, hard: Mapping[str, Any]) -> bool:
             name == "pods" or name in COMPUTE or name.startswith(("requests.", "limits.", "hugepages-"))
             for name in hard
         )
+    if resource.qualified == "resourceclaims.resource.k8s.io":
+        return any(name.endswith(DEVICE_CLASS_SUFFIX) for name in hard)
     if resource.qualified in ("services", "persistentvolumeclaims"):
         return any(
             resource.plural in name or name == STORAGE or STORAGE_CLASS_SUFFIX in name or "services." in name

@@ -79,7 +79,9 @@ class QuotaAccounting:
             itself = (after or before or {})["metadata"].get("uid") == quota["metadata"].get("uid")
             if itself:
                 continue  # counted when its status is
-            new = resourcequota.charged(quota, resource, before, after)
+            # A change of the status alone reports what has already happened, so it is counted but never refused.
+            is_report = before is not None and after is not None and before.get("spec") == after.get("spec")
+            new = resourcequota.charged(quota, resource, before, after, force=is_report)
             if isinstance(new, ApiError):
                 raise new
             if new is not None:
@@ -104,6 +106,10 @@ def _same_usage(resource: Resource, before: Mapping[str, Any], after: Mapping[st
     """Whether a change clearly affects nothing that quotas count. Most changes do not, and this spares adding anything up."""
     if resource.qualified not in ("pods", "services", "persistentvolumeclaims", "resourcequotas"):
         return True
+    if resource.qualified == "persistentvolumeclaims" and (
+        resourcequota.attributes_classes(before) != resourcequota.attributes_classes(after)
+    ):
+        return False
     phases = (one.get("status", {}).get("phase") for one in (before, after))
     return bool(before.get("spec") == after.get("spec")) and len(set(phases)) == 1
 

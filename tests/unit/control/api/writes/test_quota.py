@@ -125,3 +125,34 @@ async def test_a_resize_is_held_to_quotas_and_limit_ranges(api: Api) -> None:
         await resize("memory", "2Gi")
     await resize("cpu", "2")
     assert await used(api) == {"requests.cpu": "2"}
+
+
+async def test_a_resource_claim_is_charged_the_most_devices_that_it_can_get(api: Api) -> None:
+    gold, silver = (f"{name}.deviceclass.resource.k8s.io/devices" for name in ("gold", "silver"))
+    choices = [{"name": f"c{count}", "deviceClassName": "gold", "count": count} for count in (3, 2)]
+    requests = [
+        {"name": "a", "exactly": {"deviceClassName": "gold"}},
+        {"name": "b", "firstAvailable": choices},
+        {"name": "c", "exactly": {"deviceClassName": "silver", "allocationMode": "All"}},
+    ]
+    claim = {"apiVersion": "resource.k8s.io/v1", "kind": "ResourceClaim", "spec": {"devices": {"requests": requests}}}
+    await api.client.create({**claim, "metadata": {"name": "a"}})
+    await api.client.create(quota(**{gold: "7", silver: "100"}))
+    assert await used(api) == {gold: "4", silver: "32"}
+    with pytest.raises(ApiError, match="exceeded quota"):
+        await api.client.create({**claim, "metadata": {"name": "b"}})
+
+
+async def test_a_claims_status_puts_it_into_the_scope_of_an_attributes_class(api: Api) -> None:
+    scoped = quota(persistentvolumeclaims="0")
+    term = {"scopeName": "VolumeAttributesClass", "operator": "In", "values": ["gold"]}
+    scoped["spec"]["scopeSelector"] = {"matchExpressions": [term]}
+    await api.client.create(scoped)
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    await api.client.create(
+        {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "a"}, "spec": spec}
+    )
+    for name, count in (("gold", "1"), ("silver", "0")):
+        patch = {"status": {"currentVolumeAttributesClassName": name}}
+        await api.client.patch("persistentvolumeclaims", "a", patch, subresource="status")
+        assert await used(api) == {"persistentvolumeclaims": count}
