@@ -113,6 +113,7 @@ class Change(Write):
         _validate(request, view)
         if webhooks is not None:
             await webhooks.validate(request, view, self._webhook_responses)
+        self._check_admitted()
         if not self._dry_run:
             warnings += unsupported.without_controller(resource)
         if entries:
@@ -270,6 +271,9 @@ class Change(Write):
 
     # --- individual steps ---
 
+    def _check_admitted(self) -> None:
+        """Refuse a new object for a reason that Kubernetes checks only after admission."""
+
     async def _mutate(
         self, webhooks: DynamicAdmission, request: admission.Request, view: admission.View, entries: list[Entry]
     ) -> tuple[Document, list[Entry]]:
@@ -395,6 +399,11 @@ class Create(Change):
         self._target_namespace = ""
         self._authorized_namespace: str | None = None  # the namespace for which the request was already authorized
         self._generates_name = False
+        self._has_resource_version = False
+
+    def _check_admitted(self) -> None:
+        if self._has_resource_version:
+            raise bad_request("resourceVersion should not be set on objects to be created")
 
     def _decode(self) -> tuple[Resource, Document, list[str]]:
         data, resource, namespace = self._data, self._resource, self._requested_namespace
@@ -410,8 +419,7 @@ class Create(Change):
             effective_namespace = document["metadata"].get("namespace") or namespace or "default"
             resource.set_namespace(document, effective_namespace if resource.namespaced else "")
         metadata = document["metadata"]
-        if metadata.get("resourceVersion"):
-            raise bad_request("resourceVersion should not be set on objects to be created")
+        self._has_resource_version = bool(metadata.get("resourceVersion"))
         self._target_namespace = metadata.get("namespace", "")
         self._generates_name = not metadata.get("name")
         require_stored(resource)
