@@ -28,6 +28,7 @@ from control.ingress.gateway.definitions import definitions, gateway_class
 from control.ingress.ingressclass import CLASS, CONTROLLER
 from control.raft.interface import RaftStatus
 from control.registry import REGISTRY
+from control.registry.kinds.ipaddresses import range_status
 from control.registry.kinds.scheduling import SYSTEM_CLASSES
 from control.registry.kinds.storage import DEFAULT_CLASS, is_default
 from control.store.encryption import DecryptionError
@@ -175,7 +176,7 @@ async def ensure(client: AsyncClient, service_cidr: str, dns_ip: str, *, balance
     for group in (wanted[: len(NAMESPACES)], [*wanted[len(NAMESPACES) :], *chosen]):
         for what, error in (await _make_missing(client, group)).items():
             log.warning("cannot create %s: %s", what, error)
-    await _publish_service_cidr(client)
+    await _publish_service_cidrs(client)
     await roles.ensure(client)
     await upkeep.ensure(client)
 
@@ -224,19 +225,12 @@ async def keep_definitions(client: AsyncClient) -> None:
     await asyncio.Event().wait()
 
 
-async def _publish_service_cidr(client: AsyncClient) -> None:
-    """Mark the range that Services' addresses are taken from as ready, for clients that wait for it."""
-    held = await client.get("servicecidrs", SERVICE_RANGE)
-    if held.get("status", {}).get("conditions"):
-        return
-    ready = {
-        "type": "Ready",
-        "status": "True",
-        "reason": "InUse",
-        "message": "Service cluster IPs are allocated from this range",
-        "lastTransitionTime": held["metadata"]["creationTimestamp"],
-    }
-    await client.patch("servicecidrs", SERVICE_RANGE, {"status": {"conditions": [ready]}}, subresource="status")
+async def _publish_service_cidrs(client: AsyncClient) -> None:
+    """Give the condition Ready to the ServiceCIDRs that earlier releases created without it."""
+    for service_cidr in await client.list("servicecidrs"):
+        if not service_cidr.get("status", {}).get("conditions"):
+            patch = {"status": range_status(service_cidr)}
+            await client.patch("servicecidrs", service_cidr["metadata"]["name"], patch, subresource="status")
 
 
 async def keep_api_published(

@@ -62,7 +62,6 @@ WITHOUT_CONTROLLER: Final = frozenset(
     (
         ("certificates.k8s.io", "ClusterTrustBundle"),
         ("networking.k8s.io", "IPAddress"),
-        ("networking.k8s.io", "ServiceCIDR"),  # except the one that reflects --service-cidr
         ("resource.k8s.io", "DeviceClass"),
         ("resource.k8s.io", "DeviceTaintRule"),
         ("resource.k8s.io", "ResourceClaim"),

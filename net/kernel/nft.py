@@ -62,6 +62,7 @@ CONTAINERS = {
     "arrivals": "map {table} arrivals {{ type inet_proto : verdict; }}",
     "virtual": "set {table} virtual {{ type ipv4_addr . inet_proto . inet_service; }}",
     "balancers": "set {table} balancers {{ type ipv4_addr; }}",
+    "clusterips": "set {table} clusterips {{ type ipv4_addr; }}",  # those outside the host's `service_cidr`
     "nodes": "set {table} nodes {{ type ipv4_addr; }}",
     "ingress": "map {table} ingress {{ type ipv4_addr : verdict; }}",
     "egress": "map {table} egress {{ type ipv4_addr : verdict; }}",
@@ -127,6 +128,8 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
                 dropped,
                 f"{to_service} meta l4proto 6 reject with tcp reset",
                 f"{to_service} reject with icmp type port-unreachable",
+                "ip daddr @clusterips meta l4proto 6 reject with tcp reset",
+                "ip daddr @clusterips reject with icmp type port-unreachable",
                 f"meta l4proto 6 {refused} reject with tcp reset",
                 f"{refused} reject with icmp type port-unreachable",
             ),

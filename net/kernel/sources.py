@@ -29,6 +29,7 @@ def fixed_rules(host: HostNetwork) -> dict[str, tuple[Rule, ...]]:
             "fib daddr . iif type local accept",  # even if the host's network overlaps the cluster's ranges
             f"{_FROM_OUTSIDE} ip daddr {host.cluster_cidr} goto outsiders",
             f"{_FROM_OUTSIDE} ip daddr {host.service_cidr} goto outsiders",
+            f"{_FROM_OUTSIDE} ip daddr @clusterips goto outsiders",
         ),
         "tunnel-sources": (
             f"{_OUR_VXLAN} ip saddr @nodes ip daddr {host.host_ip} accept",

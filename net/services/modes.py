@@ -12,7 +12,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from functools import partial
+from ipaddress import IPv4Address, IPv4Network
 from typing import Final
 
 from net.ipam import gateway
@@ -23,9 +25,10 @@ from net.services import iptables, ipvs
 from net.services.endpointslicecache import EndpointSliceCache
 from net.services.iptables import Iptables
 from net.services.ipvs import Ipvs
-from net.services.rules import rules_of
+from net.services.rules import cluster_addresses, rules_of
 from net.services.userspace import Userspace
 from net.view import HostNetwork, NodeEndpoint
+from steersman.types import Service
 
 log = logging.getLogger(__name__)
 
@@ -48,6 +51,7 @@ class ServiceProxy:
 
     def __init__(self, host: HostNetwork) -> None:
         self._host = host
+        self._service_range = IPv4Network(host.service_cidr)
         self._iptables = Iptables() if host.proxy_mode == "iptables" else None
         self._ipvs = Ipvs(host.service_cidr) if host.proxy_mode == "ipvs" else None
         self._userspace: Userspace | None = None
@@ -96,9 +100,14 @@ class ServiceProxy:
                 found[key] = make(through=partial(self._userspace.instead, key))
             else:
                 found[key] = make()
+            # IPVS only gets the packets for the main range, so nftables translates the addresses of further ServiceCIDRs.
+            further = self._further_addresses(service)
+            if further:
+                elements = {**found[key].elements, **{("clusterips", address): "" for address in further}}
+                found[key] = replace(found[key], elements=elements)
             if self._ipvs is not None:
                 there = {"node_name": self._host.node_name, "zone": zone, "dns_ip": self._host.dns_ip}
-                servers = ipvs.servers_of(service, slices, **there) if key not in self.mesh else {}
+                servers = ipvs.servers_of(service, slices, **there) if key not in self.mesh and not further else {}
                 self._ipvs.apply(key, servers)
                 found[key] = ipvs.split_rules(found[key], servers.keys())
         if self._iptables is not None:
@@ -106,6 +115,11 @@ class ServiceProxy:
             self._pending += self._iptables.apply({key: own for key, (own, _) in parts.items()})
             return {key: rest for key, (_, rest) in parts.items()}
         return found
+
+    def _further_addresses(self, service: Service | None) -> list[str]:
+        """A Service's cluster IPs that come from a ServiceCIDR other than the main range."""
+        addresses = cluster_addresses(service, self._host.dns_ip) if service is not None else ()
+        return [address for address in addresses if IPv4Address(address) not in self._service_range]
 
     async def commit(self, thread: NamespaceThread) -> None:
         """Apply the pending changes.

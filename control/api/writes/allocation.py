@@ -20,8 +20,9 @@ import msgspec
 from control.api.context import ApiContext
 from control.api.writes import ipfamilies, namespace_defaults
 from control.ca.users import node_revocation
-from control.registry import Resource
+from control.registry import Resource, decode_stored
 from control.registry.kinds import services
+from control.registry.kinds.ipaddresses import SERVICE_RANGES, ipv4_range
 from control.store.interface import Delete, Put
 from steersman.errors import ApiError, Cause, invalid
 
@@ -36,7 +37,7 @@ MIN_RESERVED, MAX_RESERVED, RESERVED_SHARE = 16, 256, 16
 RESERVED_PORTS: Final = 86  # likewise the lowest node ports, 30000 to 30085, for Services that name theirs: KEP-3668
 
 # The resources whose objects hold something, or come with something (namespaces): all others need no allocator.
-ALLOCATING_RESOURCES: Final = frozenset(("services", "nodes", "namespaces"))
+ALLOCATING_RESOURCES: Final = frozenset(("services", "nodes", "namespaces", SERVICE_RANGES.qualified))
 
 Document = dict[str, Any]
 Op = Put | Delete
@@ -79,6 +80,24 @@ class Allocator:
             for key in _cluster_ips(document):
                 self._check_range(key, document)
 
+    def _check_service_cidr(self, document: Document) -> None:
+        network = ipv4_range(document)
+        if network is not None and network.overlaps(self._cluster):
+            why = f"overlaps the pod range {self._cluster}: choose a range that neither pods nor hosts use"
+            raise _refused(document, "spec.cidrs", f'Invalid value: "{network}": {why}')
+
+    def _service_ranges(self) -> list[ipaddress.IPv4Network]:
+        """--service-cidr, and then the ranges of the other ServiceCIDRs that are not being deleted."""
+        ranges = [self._services]
+        for kv in self._context.store.present(SERVICE_RANGES.prefix).kvs:
+            document = decode_stored(kv.value)
+            network = ipv4_range(document)
+            if network is None or "deletionTimestamp" in document["metadata"]:
+                continue
+            if network not in ranges and not network.overlaps(self._cluster):  # earlier releases accepted an overlap
+                ranges.append(network)
+        return ranges
+
     def release(self, allocation: Allocation) -> None:
         """Forget the reservations after the commit: the store now has what is held."""
         self._under_way.difference_update(allocation.reserved)
@@ -97,6 +116,8 @@ class Allocator:
                 await self._service(old, document, allocation)
             elif resource.qualified == "nodes":
                 await self._node(old, document, allocation)
+            elif resource is SERVICE_RANGES and old.get("spec") != document["spec"]:
+                self._check_service_cidr(document)
             elif resource.qualified == "namespaces" and not old:
                 allocation.ops += namespace_defaults.operations(self._context, document["metadata"]["name"])
         except ApiError:
@@ -153,28 +174,29 @@ class Allocator:
             address = ipaddress.ip_address(text)
         except ValueError:
             return  # validation reports it, with the field's other errors
-        if address not in self._services or address in (
-            self._services.network_address,
-            self._services.broadcast_address,
-        ):
+        ranges = self._service_ranges()
+        if not any(address in network and address not in (network[0], network[-1]) for network in ranges):
             raise _refused(
                 document,
                 "spec.clusterIPs",
                 f'Invalid value: ["{text}"]: failed to allocate IP {text}: the provided IP ({text}) is not in the valid '
-                f"range. The range of valid IPs is {self._services}",
+                f"range. The range of valid IPs is {', '.join(map(str, ranges))}",
             )
 
     async def _free_cluster_ip(self, document: Document) -> str:
-        first = int(self._services.network_address) + 1
-        size = self._services.num_addresses - 2
-        low = min(max(MIN_RESERVED, size // RESERVED_SHARE), MAX_RESERVED, size)
-        for number in _around(low, size, self._context.entropy.jitter()):
-            key = CLUSTER_IPS + str(ipaddress.IPv4Address(first + number))
-            if not await self._is_held(key):
-                return key
-        raise _refused(
-            document, "spec.clusterIPs", f"the Service CIDR {self._services} has no free addresses: delete a Service"
+        ranges = self._service_ranges()
+        for network in ranges:
+            size = max(network.num_addresses - 2, 0)
+            low = min(max(MIN_RESERVED, size // RESERVED_SHARE), MAX_RESERVED, size)
+            for number in _around(low, size, self._context.entropy.jitter()):
+                key = CLUSTER_IPS + str(network[1 + number])
+                if not await self._is_held(key):
+                    return key
+        full = ", ".join(map(str, ranges))
+        why = (
+            f"the Service CIDR {full} has no free addresses: delete a Service, or add a range with a ServiceCIDR object"
         )
+        raise _refused(document, "spec.clusterIPs", why)
 
     async def _node_ports(self, old: Document, document: Document, allocation: Allocation) -> None:
         spec = document["spec"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import ipaddress
+from collections.abc import Mapping
 from typing import Any, Final
 
 from control.registry import formats
@@ -14,6 +15,7 @@ from control.registry.tables import created
 
 PARENT_FIELDS: Final = ("resource", "name")
 CIDRS_MAX: Final = 2  # one of each family
+NO_IPV6: Final = "Services get only IPv4 addresses"
 
 
 def _canonical_address(value: str) -> str | None:
@@ -95,6 +97,28 @@ def _validate_range_update(new: Document, old: Document, errors: ErrorList) -> N
         errors.invalid("spec.cidrs", after, "field is immutable, but a second family may be added")
 
 
+def ipv4_range(document: Mapping[str, Any]) -> ipaddress.IPv4Network | None:
+    """Return the IPv4 range of a valid ServiceCIDR, if it has one."""
+    return next((ipaddress.IPv4Network(text) for text in document["spec"]["cidrs"] if ":" not in text), None)
+
+
+def range_status(document: Document) -> Document:
+    """Return a ServiceCIDR's status. The allocator reads the objects themselves, so a range is ready as soon as it exists."""
+    has_ipv4 = any(":" not in text for text in document["spec"].get("cidrs") or ())
+    ready = {
+        "type": "Ready",
+        "status": str(has_ipv4),
+        "reason": "InUse" if has_ipv4 else "NoIPv4Range",
+        "message": "Service cluster IPs are allocated from this range" if has_ipv4 else NO_IPV6,
+        "lastTransitionTime": document["metadata"]["creationTimestamp"],
+    }
+    return {"conditions": [ready]}
+
+
+def _range_warnings(document: Document, _old: Document | None) -> list[str]:
+    return [f"spec.cidrs: {text} has no effect: {NO_IPV6}" for text in document["spec"]["cidrs"] if ":" in text]
+
+
 SERVICE_RANGES = Resource(
     group="networking.k8s.io",
     version="v1",
@@ -106,6 +130,8 @@ SERVICE_RANGES = Resource(
     default=_default_spec,
     validate=_validate_range,
     validate_update=_validate_range_update,
+    warn=_range_warnings,
+    initial_status=range_status,
     columns=(NAME, Column("CIDRs", description="The ranges that Service cluster IPs are allocated from"), AGE),
     row=lambda document, now: [
         document["metadata"]["name"],

@@ -193,3 +193,33 @@ async def test_a_dry_run_gives_a_node_no_range(api):
     tried = await api.client.create(node("n"), dry_run=True)
     assert "podCIDR" not in tried["spec"]
     assert await api.keys(NODE_CIDRS) == []
+
+
+def service_cidr(name: str, *cidrs: str) -> dict:
+    metadata = {"name": name}
+    return {"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR", "metadata": metadata, "spec": {"cidrs": cidrs}}
+
+
+async def test_a_service_cidr_adds_addresses_until_it_is_deleted(api):
+    client = with_network(api, service_cidr="10.96.0.0/30")
+    created = await client.create(service_cidr("more", "203.0.113.0/24"))
+    assert [(condition["type"], condition["status"]) for condition in created["status"]["conditions"]] == [
+        ("Ready", "True")
+    ]
+    await client.create(service("requested", clusterIP="203.0.113.10"))
+    addresses = [(await client.create(service(name)))["spec"]["clusterIP"] for name in "abc"]
+    assert [address.startswith("10.96.") for address in addresses] == [True, True, False]
+    await client.delete("servicecidrs", "more")
+    await client.patch("services", "requested", {"metadata": {"labels": {"keeps": "its-address"}}})
+    with pytest.raises(ApiError, match="not in the valid range"):
+        await client.create(service("late", clusterIP="203.0.113.11"))
+
+
+async def test_a_service_cidr_may_not_overlap_the_pod_range(api):
+    with pytest.raises(ApiError, match="overlaps the pod range"):
+        await api.client.create(service_cidr("wrong", "10.244.8.0/24"))
+
+
+async def test_an_ipv6_service_cidr_is_not_ready(api):
+    created = await api.client.create(service_cidr("six", "2001:db8::/64"))
+    assert created["status"]["conditions"][0]["status"] == "False"
