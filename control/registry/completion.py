@@ -39,7 +39,7 @@ class Completion:
                 document[name] = _fresh(zero)
         for name, kind, inner in self.below:
             value = document.get(name)
-            if not value:
+            if value is None:
                 continue
             if kind == "object":
                 inner.complete(value)

@@ -95,14 +95,32 @@ _NO_STRUCTS: Final = _names("""
     WebhookConversion.clientConfig
 """)
 
-# Always written, though optional. (An EndpointSlice's lists belong here, too: see docs/reference/differences.md.)
+# Always written, though optional.
 _WRITTEN: Final = _names("""
     AzureFilePersistentVolumeSource.secretNamespace CSINodeDriver.topologyKeys ClusterRole.rules
-    ControllerRevision.revision Event.reportingComponent Event.reportingInstance FlowSchemaSpec.matchingPrecedence
+    ControllerRevision.revision FlowSchemaSpec.matchingPrecedence NodeRuntimeHandler.name
     PodDisruptionBudgetStatus.currentHealthy PodDisruptionBudgetStatus.desiredHealthy
     PodDisruptionBudgetStatus.disruptionsAllowed PodDisruptionBudgetStatus.expectedPods PriorityClass.value
     ProjectedVolumeSource.sources Role.rules RoleRef.apiGroup StatefulSetOrdinals.start StatefulSetSpec.serviceName
     StatefulSetStatus.availableReplicas TypedLocalObjectReference.apiGroup TypedObjectReference.apiGroup
+    DaemonSetCondition.status DaemonSetCondition.type DeploymentCondition.status DeploymentCondition.type
+    ReplicaSetCondition.status ReplicaSetCondition.type StatefulSetCondition.status StatefulSetCondition.type
+    core.v1.Event.reportingComponent core.v1.Event.reportingInstance
+""")
+
+# Times behind pointers, and `creationTimestamp`, which is tagged `omitzero`. Go writes null for any other unset time.
+_OMITTED_TIMES: Final = _names("""
+    acquireTime allocationTimestamp beginRefreshAt completionTime creationTimestamp deletionTimestamp
+    lastPhaseTransitionTime lastScaleTime lastScheduleTime lastSuccessfulTime notAfter notBefore renewTime startTime
+    timeAdded ManagedFieldsEntry.time
+""")
+# Other fields that Go writes as null and that we do not store as null.
+_SENT_AS_NULL: Final = _names("""
+    AllocatedDeviceStatus.conditions CSINodeSpec.drivers CapacityRequestPolicy.default ContainerImage.names
+    CustomResourceDefinitionStatus.conditions CustomResourceDefinitionStatus.storedVersions DeviceClaim.requests
+    EndpointSlice.endpoints EndpointSlice.ports GRPCAction.service HorizontalPodAutoscalerStatus.currentMetrics
+    LimitRangeSpec.limits NodeSelector.nodeSelectorTerms PodFailurePolicy.rules PodSpec.containers
+    ResourcePolicyRule.namespaces
 """)
 
 _ZEROS: Final[dict[str, Any]] = {"string": "", "integer": 0, "number": 0, "boolean": False, "bytes": "", "object": {}}
@@ -127,3 +145,11 @@ def emptiness(definition: str, name: str, kind: str, *, required: bool) -> tuple
     if pointer or kind not in _ZEROS:
         return Emptiness.KEPT, None
     return (Emptiness.WRITTEN if required else Emptiness.OMITTED), zero
+
+
+def is_sent_as_null(definition: str, name: str, kind: str) -> bool:
+    """Whether Kubernetes sends null for a field that is not stored; `kind` is the field's `Schema.type`."""
+    qualified = f"{definition.rpartition('.')[2]}.{name}"
+    if kind in ("time", "microtime"):
+        return name not in _OMITTED_TIMES and qualified not in _OMITTED_TIMES
+    return qualified in _SENT_AS_NULL

@@ -46,7 +46,7 @@ def apply_patch(
         raise ApiError("UnsupportedMediaType", NOT_STRATEGIC)
     lenient = WARN if mode == STRICT else mode
     value, messages = codec.parse_value(patch, lenient)
-    document = codec.copy(dict(current))
+    document = _as_sent(resource, current) if patch_type == JSON else codec.copy(dict(current))
     match patch_type:
         case "json":
             result = patches.json_patch(document, value)
@@ -82,6 +82,14 @@ def apply_patch(
     if messages and mode == STRICT:
         raise _invalid_patch(patch, f"strict decoding error: {', '.join(messages)}")
     return result, messages
+
+
+def _as_sent(resource: Resource, current: Mapping[str, Any]) -> Document:
+    """Copy an object with the null fields that clients see, because a JSON patch may replace, test or remove them."""
+    serializer = resource.serializer
+    if serializer is None:
+        return codec.copy(dict(current))
+    return codec.decode_stored(serializer.whole(serializer.item(codec.text(dict(current)).encode())))
 
 
 def _check_type(resource: Resource, result: Document) -> None:

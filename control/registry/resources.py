@@ -21,6 +21,7 @@ from control.registry.completion import Completion, completion_of, zero_of
 from control.registry.context import STRICT, WARN
 from control.registry.fielderrors import ErrorList
 from control.registry.metadata import Format
+from control.registry.serialization import Serializer
 from steersman.errors import ApiError, bad_request
 
 Document = dict[str, Any]
@@ -281,6 +282,11 @@ class Resource:
     def completion(self) -> Completion | None:
         """The fields to write into documents that omit them; None for custom kinds, which have none."""
         return None if self.is_custom else completion_of(self.schema)
+
+    @cached_property
+    def serializer(self) -> Serializer | None:
+        """Converts stored objects to Kubernetes' JSON; None for custom kinds, which are sent as they are stored."""
+        return None if self.is_custom else Serializer(self.api_version, self.kind, self.schema)
 
     def empty_status(self) -> Document:
         """The status of an object that nobody has looked at yet: Go's structs are always there, with their zeros."""

@@ -87,10 +87,23 @@ async def read_object(request: Request) -> bytes:
 async def read_patch(request: Request, *, strict: bool = False) -> bytes:
     """A patch, in whichever format; `strict`: YAML may not repeat a key. Raises ApiError 400, 413, 408, 415."""
     body = await read(request)
-    if media_of(request) == APPLY_TYPE and not body.lstrip().startswith(b"{"):
+    if media_of(request) == APPLY_TYPE and not _is_json_object(body):
         body = await _from_yaml(body, strict=strict)  # YAML by name, and JSON nearly always
     audit.note_request(body)
     return body
+
+
+def _is_json_object(body: bytes) -> bool:
+    """Tell JSON from a YAML flow mapping, which also begins with a brace."""
+    if not body.lstrip().startswith(b"{"):
+        return False
+    try:
+        msgspec.json.decode(body, type=msgspec.Raw)
+    except msgspec.DecodeError:
+        return False
+    except RecursionError:
+        pass  # decoding reports it
+    return True
 
 
 async def _from_yaml(body: bytes, *, strict: bool = False) -> bytes:

@@ -6,7 +6,7 @@ equally get JSON.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Final
 
@@ -28,14 +28,16 @@ class Representation:
     """The form and media type in which a client wants a response.
 
     Attributes:
-    shape: WHOLE, TABLE or METADATA.
-    version: of meta.k8s.io, for the latter two.
-    media: JSON_TYPE, YAML_TYPE or PROTOBUF_TYPE.
+        kind: WHOLE, TABLE or METADATA.
+        version: of meta.k8s.io, for the latter two.
+        media: JSON_TYPE, YAML_TYPE or PROTOBUF_TYPE.
+        for_protobuf: whether Kubernetes would send this metadata as protobuf, where list items have no kind.
     """
 
     kind: str = WHOLE
     version: str = "v1"
     media: str = JSON_TYPE
+    for_protobuf: bool = False
 
     @property
     def api_version(self) -> str:
@@ -77,14 +79,11 @@ def media_ranges(accept: str) -> tuple[MediaRange, ...]:
 
 
 @lru_cache(maxsize=512)
-def representation_of(
-    accept: str, *, tables: bool = True, stream: bool = False, protobuf: bool = False
-) -> Representation:
+def representation_of(accept: str, *, stream: bool = False, protobuf: bool = False) -> Representation:
     """The representation of a response.
 
     Args:
         accept: the header.
-        tables: whether it may be a Table.
         stream: whether it is for a watch.
         protobuf: whether whole objects have a protobuf encoding; their metadata always has one.
 
@@ -97,11 +96,12 @@ def representation_of(
     for media_range in media_ranges(accept):
         if found is not None and media_range.quality < found[0]:
             break
-        representation = _representation(media_range, tables=tables, stream=stream, protobuf=protobuf)
+        representation = _representation(media_range, stream=stream, protobuf=protobuf)
         if representation is None:
             continue
         if representation.media != PROTOBUF_TYPE:
-            return representation
+            replaces_protobuf = found is not None and representation.kind is METADATA
+            return replace(representation, for_protobuf=True) if replaces_protobuf else representation
         found = found or (media_range.quality, representation)
     if found is not None:
         return found[1]
@@ -111,7 +111,7 @@ def representation_of(
     raise not_acceptable(JSON_TYPE, YAML_TYPE, *offered[1:])
 
 
-def _representation(media_range: MediaRange, *, tables: bool, stream: bool, protobuf: bool) -> Representation | None:
+def _representation(media_range: MediaRange, *, stream: bool, protobuf: bool) -> Representation | None:
     """What one media range asks for, if it can be given."""
     if media_range.media not in (JSON_TYPE, YAML_TYPE, PROTOBUF_TYPE, *ANYTHING) or (
         media_range.media == YAML_TYPE and stream
@@ -124,7 +124,7 @@ def _representation(media_range: MediaRange, *, tables: bool, stream: bool, prot
         if "g" in given or "v" in given:
             return None  # of which kind?
         return Representation(media=media) if protobuf or media != PROTOBUF_TYPE else None
-    if wanted == TABLE and (not tables or media == PROTOBUF_TYPE):  # its cells have no types
+    if wanted == TABLE and media == PROTOBUF_TYPE:  # its cells have no types
         return None
     if wanted in _AS and given.get("g", META) == META and version in VERSIONS:
         return Representation(_AS[wanted], version, media)

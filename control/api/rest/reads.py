@@ -1,7 +1,7 @@
 """GET of one object and of many.
 
-Stored bytes leave as they are: an object is its stored document, a list is joined from them between a head and a tail.
-Only Tables, and metadata alone, are made by decoding.
+An object is its stored document plus the null fields that Kubernetes sends (`serialized`). A list is joined from such
+bytes between a head and a tail. Only Tables are built from fully decoded objects.
 
 What resourceVersion means for a list (KEP 2340): nothing, the newest state; 0, whatever this member knows; N with
 Exact, the state at N; any other N, a state at least as new as N.
@@ -10,7 +10,7 @@ Exact, the state at N; any other N, a state at least as new as N.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
@@ -25,8 +25,10 @@ from control.api.rest.negotiation import JSON_TYPE, METADATA, TABLE, WHOLE, Repr
 from control.api.rest.query import EXACT, ListOptions, Query, list_options
 from control.api.rest.request import Request
 from control.api.rest.responses import Response
+from control.api.rest.serialized import SerializedObjects
 from control.api.selection import Selection
 from control.registry import Resource
+from control.registry.serialization import TYPE_META
 from control.store.interface import StoreError
 from steersman.errors import bad_request
 from steersman.v1 import objects_pb2 as pb
@@ -46,6 +48,7 @@ class ReadHandlers:
         self._handlers = handlers
         self._reads = handlers.reads
         self._clock = handlers.context.clock
+        self.serialized = SerializedObjects()
 
     async def get(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
         """One object."""
@@ -68,8 +71,7 @@ class ReadHandlers:
                 resource, target.namespace, target.name, target.caller, subresource=subresource, stale_ok=stale_ok
             )
             value = kv.value
-        if representation.kind is not WHOLE:
-            value = self.represent_one(resource, value, representation, query)
+        value = self.represent_one(resource, value, representation, query)
         return responses.of_bytes(request, query, value, representation)
 
     async def list(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
@@ -79,6 +81,8 @@ class ReadHandlers:
         selection = selection_of(target, options)
         if resource.virtual:
             documents = await self._reads.virtual_list(resource, target.namespace, target.caller, selection)
+            if representation.kind is WHOLE:  # as in metrics-server's lists
+                documents = [{name: item[name] for name in item if name not in TYPE_META} for item in documents]
             listing, values = Listing((), 0), [msgspec.json.encode(document) for document in documents]
         else:
             listing = await self._collect(target, options, selection)
@@ -113,7 +117,9 @@ class ReadHandlers:
     # --- representations ---
 
     def represent_one(self, resource: Resource, value: bytes, representation: Representation, query: Query) -> bytes:
-        """One object as a Table of one row, or its metadata alone."""
+        """One object in the representation that the client wants."""
+        if representation.kind is WHOLE:
+            return self.serialized.whole(resource, value)
         if representation.kind is METADATA:
             return partial(value, representation)
         revision = msgspec.json.decode(value).get("metadata", {}).get("resourceVersion", "0")
@@ -132,16 +138,17 @@ class ReadHandlers:
             return self.table(resource, listing, values, representation, query)
         if representation.kind is METADATA:
             kind, api_version = "PartialObjectMetadataList", representation.api_version
-            values = [partial(value, representation) for value in values]
+            values = [partial(value, representation, typed=not representation.for_protobuf) for value in values]
         else:
             kind, api_version = f"{resource.kind}List", resource.api_version
+            values = self.serialized.items(resource, values)
         return joined(kind, api_version, listing, values)
 
     def table(
         self,
         resource: Resource,
         listing: Listing,
-        values: Iterable[bytes],
+        values: Sequence[bytes],
         representation: Representation,
         query: Query,
         *,
@@ -163,6 +170,9 @@ class ReadHandlers:
         if include == "Metadata":
             for row in found["rows"]:
                 row["object"]["apiVersion"] = representation.api_version
+        elif include == "Object":
+            for row, value in zip(found["rows"], values, strict=True):
+                row["object"] = msgspec.Raw(self.serialized.whole(resource, value))
         if not headers:
             found["columnDefinitions"] = None
         return msgspec.json.encode(found)
@@ -199,8 +209,10 @@ def joined(kind: str, api_version: str, listing: Listing, values: Sequence[bytes
     return b",".join(items)
 
 
-def partial(value: bytes, representation: Representation) -> bytes:
-    """An object's metadata as a PartialObjectMetadata, without decoding it."""
+def partial(value: bytes, representation: Representation, *, typed: bool = True) -> bytes:
+    """An object's metadata as a PartialObjectMetadata, without decoding it; `typed`: with kind and apiVersion."""
+    if not typed:
+        return b'{"metadata":%b}' % bytes(_metadata.decode(value).metadata)
     return b'{"kind":"PartialObjectMetadata","apiVersion":"%b","metadata":%b}' % (
         representation.api_version.encode(),
         bytes(_metadata.decode(value).metadata),

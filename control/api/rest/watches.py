@@ -66,14 +66,8 @@ class WatchHandlers:
         """Follow the objects that match."""
         options = list_options(query, watch=True)
         messages = requests_upgrade(request.stream(), "websocket")  # which are text messages
-        if options.initial_events or messages:
-            representation = negotiation.representation_of(
-                request.headers.get("Accept", ""),
-                # a client that lists with a watch (KEP-3157) keeps objects, not rows
-                tables=not options.initial_events,
-                stream=True,
-                protobuf=representation.media == PROTOBUF_TYPE and not messages,
-            )
+        if messages:
+            representation = negotiation.representation_of(request.headers.get("Accept", ""), stream=True)
         if representation.kind is negotiation.TABLE:
             included(query)  # refuse an unknown value before anything is sent
         selection = selection_of(target, options)
@@ -265,29 +259,22 @@ class EventEncoder:
                 )
             case negotiation.METADATA:
                 return partial(change.value, self._representation)
-        return change.value
+        return self._reads.serialized.whole(self._resource, change.value)
 
     def _bookmark(self, revision: int, *, ended: bool = False) -> bytes:
         """A bookmark: the watch's progress, and whether the initial state is complete."""
-        if self._representation.kind is negotiation.TABLE:
-            return self.event(
-                b"BOOKMARK",
-                self._reads.table(
-                    self._resource,
-                    Listing((), revision),
-                    (),
-                    self._representation,
-                    self._query,
-                    headers=not self._headed,
-                ),
-            )
-        kind, api_version = self._resource.kind, self._resource.api_version
-        if self._representation.kind is negotiation.METADATA:
-            kind, api_version = negotiation.METADATA, self._representation.api_version
-        metadata: dict[str, object] = {"resourceVersion": str(revision), "creationTimestamp": None}
+        metadata: dict[str, object] = {"resourceVersion": str(revision)}
         if ended:
             metadata["annotations"] = {INITIAL_END: "true"}
-        return self.event(
-            b"BOOKMARK",
-            msgspec.json.encode({"kind": kind, "apiVersion": api_version, "metadata": metadata}),
+        resource, representation = self._resource, self._representation
+        value = msgspec.json.encode({"kind": resource.kind, "apiVersion": resource.api_version, "metadata": metadata})
+        if representation.kind is not negotiation.TABLE:
+            return self.event(b"BOOKMARK", self._reads.represent_one(resource, value, representation, self._query))
+        listing = Listing((), revision)
+        table = msgspec.json.decode(
+            self._reads.table(resource, listing, (), representation, self._query, headers=not self._headed)
         )
+        if ended:  # a Table has no annotations, so a row carries them
+            row_object = msgspec.Raw(partial(value, representation))
+            table["rows"] = [{"cells": [""] * len(resource.columns), "object": row_object}]
+        return self.event(b"BOOKMARK", msgspec.json.encode(table))

@@ -173,8 +173,10 @@ class WriteHandlers:
         found = await self._lead("DeleteCollection", message, target, query, self._handlers.delete_collection)
         listing = Listing((), found.revision, found.continue_token, found.remaining)
         resource = target.resource
-        documents = found.items[1:-1]  # without the array's brackets
-        body = joined(f"{resource.kind}List", resource.api_version, listing, (documents,))
+        values = [bytes(value) for value in msgspec.json.decode(found.items or b"[]", type=list[msgspec.Raw])]
+        if resource.serializer is not None:
+            values = [resource.serializer.item(value) for value in values]
+        body = joined(f"{resource.kind}List", resource.api_version, listing, values)
         return responses.of_bytes(request, query, body, representation)
 
     def _lead(
@@ -209,7 +211,7 @@ class WriteHandlers:
         status: int,
     ) -> Response:
         value = response.object.json
-        if representation.kind is not WHOLE:
+        if target.subresource != "token":  # a TokenRequest is not a kind of the registry
             resource = registry.SCALES if target.subresource == "scale" else target.resource
             value = self._reads.represent_one(resource, value, representation, query)
         return responses.of_bytes(request, query, value, representation, status=status, warnings=response.warnings)

@@ -132,15 +132,15 @@ _CORE_NAMES: Final[Mapping[str, str]] = {core: new for new, core in _NAMES.items
 def to_core(document: Document) -> Document:
     """An event of events.k8s.io as the core group writes it."""
     converted = {_NAMES.get(key, key): value for key, value in document.items()}
-    converted.setdefault("involvedObject", {})
-    return converted
+    return {"involvedObject": {}, "reportingComponent": "", "reportingInstance": ""} | converted
 
 
 def from_core(document: Document) -> Document:
     """An event of the core group as events.k8s.io writes it."""
     converted = {_CORE_NAMES.get(key, key): value for key, value in document.items()}
-    if not converted.get("regarding"):
-        converted.pop("regarding", None)
+    for name in ("regarding", "reportingController", "reportingInstance"):
+        if not converted.get(name):
+            converted.pop(name, None)
     converted.setdefault("eventTime", None)  # Kubernetes writes null when it is absent
     return converted
 
@@ -181,7 +181,7 @@ def _validate_series(document: Document, errors: ErrorList) -> None:
 def _validate_new_update(new: Document, old: Document, errors: ErrorList) -> None:
     """An event records what happened, so only its series may change."""
     for name in sorted((new.keys() | old.keys()) - {"apiVersion", "kind", "metadata", "series"}):
-        errors.immutable(name, new.get(name), old.get(name))
+        errors.immutable(name, new.get(name) or None, old.get(name) or None)  # an empty struct equals an absent one
     if new.get("series") != old.get("series"):
         _validate_series(new, errors)
 

@@ -71,11 +71,16 @@ async def test_initial_events_end_with_a_bookmark_that_says_so(rest: Any, place:
         assert await watch.next_summary() == ("ADDED", "b")
 
 
-async def test_a_list_by_a_watch_is_no_table(rest: Any, place: str) -> None:
-    path = f"{place}/configmaps?watch=true&allowWatchBookmarks=true&{INITIAL}"
-    assert (await rest.get(path, Accept=TABLE.partition(",")[0])).status == 406
-    async with rest.watch(path, Accept=TABLE) as watch:
-        assert (await watch.next())["object"]["kind"] == "ConfigMap"
+async def test_a_list_by_a_watch_can_be_a_table(rest: Any, place: str) -> None:
+    await rest.made(f"{place}/configmaps", config_map("a"))
+    async with rest.watch(f"{place}/configmaps?{NOW}&allowWatchBookmarks=true&{INITIAL}", Accept=TABLE) as watch:
+        added, end = await watch.next(), await watch.next()
+    assert added["object"]["rows"][0]["cells"][0] == "a"
+    (row,) = end["object"]["rows"]
+    assert (end["type"], row["object"]["metadata"]["annotations"]) == (
+        "BOOKMARK",
+        {"k8s.io/initial-events-end": "true"},
+    )
 
 
 @pytest.mark.parametrize("protocols", [(), ("base64.binary.k8s.io",)])
