@@ -1,0 +1,34 @@
+"""The installer finds the agent's health endpoint with the default port of either release."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+
+import pytest
+
+from installer import agent
+from installer.flags import Flags
+from node.host import httpserver
+from node.listeners import DEFAULTS, METRICS_FLAG
+from node.metrics import formerport
+
+
+async def healthy_agent(request: httpserver.Request) -> httpserver.Response:
+    return httpserver.Response(200, httpserver.PLAIN, agent.SESSION_IS_UP if request.path == "metrics" else b"ok")
+
+
+async def test_the_former_port_is_tried_unless_the_flag_is_set(monkeypatch: pytest.MonkeyPatch) -> None:
+    with httpserver.listen("127.0.0.1", 0) as former, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        unanswered = f"127.0.0.1:{closed.getsockname()[1]}"
+        monkeypatch.setitem(DEFAULTS, METRICS_FLAG, unanswered)
+        monkeypatch.setattr(formerport, "PORT", former.getsockname()[1])
+        serving = asyncio.ensure_future(httpserver.serve(former, healthy_agent))
+        problems = [
+            await asyncio.to_thread(agent._health_problem, flags)
+            for flags in (Flags(), Flags.of(metrics_listen=unanswered))
+        ]
+        serving.cancel()
+        await asyncio.wait([serving])
+    assert problems == ["", "the agent has not joined the cluster"]
