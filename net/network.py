@@ -16,6 +16,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
+from dataclasses import replace
 
 from net import metrics
 from net.diagnosis import HOOKS, Problem, diagnose
@@ -23,6 +24,7 @@ from net.dns.control import Names
 from net.dns.nameserver import Nameserver
 from net.dns.records import entry_of
 from net.encryption.keeper import Encryption, EncryptionStatus
+from net.firewall.keeper import Firewall
 from net.firewall.marks import Openings
 from net.ipam import gateway
 from net.kernel import conntrack, sources
@@ -82,6 +84,7 @@ class PodNetwork:
         self.host = host
         self._clock = clock
         self._pod_cidr = ""
+        self._applied_cidrs: tuple[str, ...] | None = host.added_cidrs  # None after a failure
         self._attachments: dict[str, Attachment] = {}  # by link name
         self._reaping: list[Attachment] = []
         self._retained: set[str] | None = None  # link names given to `retain`; None before
@@ -163,6 +166,39 @@ class PodNetwork:
                 await running.close()
                 raise
             log.info("pod network started %s", fields(range=pod_cidr, underlay=running.underlay.name))
+
+    async def set_added_cidrs(self, cidrs: tuple[str, ...]) -> None:
+        """Treat these ranges as pods too, or keep them for `start`. Pods and their connections are not affected.
+
+        Raises:
+            NetworkError: the kernel refused; the next call tries again.
+        """
+        async with self._life, self._syncing:
+            if cidrs == self._applied_cidrs:
+                return
+            self._applied_cidrs = None
+            self.host = self._proxy.host = replace(self.host, added_cidrs=cidrs)
+            if self._running is not None:
+                await self._follow_host(self._running)
+            self._applied_cidrs = cidrs
+
+    async def _follow_host(self, running: NetworkResources) -> None:
+        """Update everything that depends on the pod ranges."""
+        running.syncer.host = self.host
+        self._services.apply(await self._proxy.rules(self._slices.services, self._slices, self._zone_name))
+        self._rules_doubtful = True
+        if self._informed:  # otherwise the first view writes everything
+            await self._commit(())
+            await self._proxy.commit(running.rules_thread)
+        running.settled = False  # these changes are no drift
+        await running.links_thread.run(self._repair_links, running)
+        outdated, running.firewall = running.firewall, Firewall(self.host, self._pod_cidr, running.underlay.name)
+        await outdated.close()
+        self._update_firewall()
+        if running.dns is not None:  # the old process answers until its successor is ready
+            await running.dns.stop(leave=True)
+            running.dns = Nameserver(self.host, self._all_names)
+            await running.dns.start(running.links_thread)
 
     async def stop(self, *, leave_pods: bool = True) -> None:
         """Stop watching.

@@ -329,7 +329,7 @@ def _tunnels(
     else:
         pairs = zip(WIREGUARD_LINKS, own_keys, strict=False)
         links = [Link(name, "wireguard", "", mtu, wireguard=key) for name, key in pairs]
-        items.append(Route(_network(host.cluster_cidr), ""))
+        items += [Route(_network(cidr), "") for cidr in host.cluster_cidrs]
         # Packets arrive on both links during a key rotation, and rp_filter is strict on a link without an address.
         items += [Address(link.name, bridge_ip) for link in links]
     for link in links:

@@ -16,13 +16,13 @@ from steersman.types.networking import NetworkPolicy, PodPeer
 
 @dataclass(frozen=True, slots=True)
 class HostNetwork:
-    """What does not change while an agent runs.
+    """The settings of a host. Only `added_cidrs` changes while an agent runs.
 
     Attributes:
         node_name: this node's name; its Node object is left out of the routes.
         host_ip: the address that other hosts reach this one at; the tunnel's local end.
         host_interface: the link that carries it; "" finds the link that has `host_ip`.
-        cluster_cidr: all pods of the cluster.
+        cluster_cidr: the cluster's first range of pods.
         service_cidr: all ClusterIPs.
         dns_ip: the ClusterIP that the DNS server answers on; "" runs none.
         cluster_domain: the zone of the cluster's names.
@@ -32,6 +32,7 @@ class HostNetwork:
         proxy_mode: how Services' packets reach their endpoints; see `net.services.modes`.
         manage_firewall: whether to add rules for the cluster's traffic to the host's firewall; see `net.firewall`.
         kubelet_port: the port of the kubelet API, which the firewall opens to pods and nodes; 0 for none.
+        added_cidrs: the other ranges of pods.
     """
 
     node_name: str
@@ -47,6 +48,12 @@ class HostNetwork:
     proxy_mode: str = "nftables"
     manage_firewall: bool = True
     kubelet_port: int = 0
+    added_cidrs: tuple[str, ...] = ()
+
+    @property
+    def cluster_cidrs(self) -> tuple[str, ...]:
+        """The ranges of all pods of the cluster."""
+        return self.cluster_cidr, *self.added_cidrs
 
 
 @dataclass(frozen=True, slots=True)

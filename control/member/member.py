@@ -33,6 +33,7 @@ from control.api.cluster.authority import AuthorityHandlers
 from control.api.cluster.encryption import EncryptionHandlers, KeyRotation
 from control.api.cluster.members import MemberAddresses, Members
 from control.api.cluster.membership import MembershipHandlers
+from control.api.cluster.pod_ranges import PodRangeHandlers
 from control.api.cluster.service import ClusterHandlers
 from control.api.cluster.snapshots import SnapshotHandlers
 from control.api.cluster.users import UserHandlers
@@ -297,8 +298,22 @@ class Member:
         self._forwarded = ForwardingServicer(self.handlers, callers, self.clock)
         authority = AuthorityHandlers(self.context, self._authority)
         users = UserHandlers(self.context, self._authority)
+        pod_ranges = PodRangeHandlers(
+            self.context,
+            parse_pool(config.load_balancer_addresses),
+            lambda: (*self.members.grpc_addresses(), config.api_address),
+            self.sessions.nodes_with_one_pod_range,
+        )
         cluster = ClusterServicer(
-            self._cluster, self._membership, self._snapshots, users, authority, self._link, callers, self.clock
+            self._cluster,
+            self._membership,
+            self._snapshots,
+            users,
+            authority,
+            pod_ranges,
+            self._link,
+            callers,
+            self.clock,
         )
         encryption = EncryptionServicer(self._encryption, self._link, callers, self.clock)
         scheduling = SchedulingServicer(

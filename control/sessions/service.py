@@ -21,6 +21,7 @@ from typing import Any, Final, Protocol, cast
 
 import grpc.aio
 
+from control import podranges
 from control.ca.certificates import CertificateAuthority
 from control.ca.node_keys import NodeKeys
 from control.ca.tokens import JoinTokens
@@ -171,6 +172,10 @@ class SessionService:
         """The nodes that have a session with this member."""
         return self._term.sessions.nodes if self._term is not None else []
 
+    def nodes_with_one_pod_range(self) -> list[str]:
+        """The connected nodes whose agents are too old for added pod ranges. Raises ApiError on a follower."""
+        return self.term().sessions.nodes_with_one_pod_range()
+
     def add_to(self, server: grpc.aio.Server) -> None:
         """Serve NodeGateway and Streams on a server that demands client certificates."""
         node_pb2_grpc.add_NodeGatewayServicer_to_server(_NodeGateway(self), server)
@@ -203,7 +208,7 @@ class SessionService:
                 group.create_task(self.heartbeats.watch())
                 group.create_task(term.feeds.run())
                 await term.feeds.synced()
-                await term.sessions.adapt_lease()
+                await self._update_settings(term.sessions)
                 group.create_task(term.writer.run())
                 group.create_task(term.writer.drivers.run())
                 group.create_task(term.writer.local_volumes.run())
@@ -213,11 +218,16 @@ class SessionService:
                 log.info("serving node sessions: %d pods, %d nodes", len(term.feeds.pods), len(term.feeds.nodes))
                 while True:
                     await asyncio.sleep(ADAPT_PERIOD_S)
-                    await term.sessions.adapt_lease()
+                    await self._update_settings(term.sessions)
         finally:
             self._term = None
             term.sessions.end_all(unavailable(NOT_LEADING))
             term.bridges.close_all()
+
+    async def _update_settings(self, sessions: Sessions) -> None:
+        """Follow the settings that change while the cluster runs."""
+        sessions.announce_pod_ranges((await podranges.added(self._store)).networks)
+        await sessions.adapt_lease()
 
     # --- what the servicers share ---
 

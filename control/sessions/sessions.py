@@ -12,7 +12,8 @@ import asyncio
 import logging
 import math
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from ipaddress import IPv4Network
 from typing import Any
 
 import grpc.aio
@@ -93,15 +94,17 @@ class Session:
         since: the revision at which the Node object said what the agent's Hello says.
         lease_s: the longest lease that this session has granted.
         takes_longer_lease: whether the lease can grow after the Welcome. Agents of version 0.2.0 ignore that.
+        takes_cluster_cidrs: whether the agent supports several pod ranges. Likewise.
         confirmed: whether a heartbeat has shown that the agent received the Welcome.
     """
 
-    def __init__(self, node: str, feed: Feed, since: int, lease_s: float, *, takes_longer_lease: bool) -> None:
+    def __init__(self, node: str, feed: Feed, since: int, lease_s: float, hello: node_pb2.Hello) -> None:
         self.node = node
         self.feed = feed
         self.since = since
         self.lease_s = lease_s
-        self.takes_longer_lease = takes_longer_lease
+        self.takes_longer_lease = hello.takes_longer_lease
+        self.takes_cluster_cidrs = hello.takes_cluster_cidrs
         self.confirmed = False
         self.problem: ApiError | None = None  # why the leader ended it
         self._urgent: deque[node_pb2.GatewayMessage] = deque()
@@ -161,6 +164,7 @@ class Sessions:
         self._heartbeats = heartbeats
         self._lease = lease
         self._settings = settings
+        self._added_cidrs: tuple[str, ...] = ()
         self._sessions: dict[str, Session] = {}
         self._over: ApiError | None = None  # why there are none any more
         self._beginning = asyncio.Semaphore(MAX_STARTING_SESSIONS)
@@ -184,6 +188,17 @@ class Sessions:
         sessions = [self._sessions.get(node.name) for node in self._feeds.nodes.list()]
         return max((session.lease_s if session and session.confirmed else math.inf for session in sessions), default=0)
 
+    def announce_pod_ranges(self, added: Iterable[IPv4Network]) -> None:
+        """Set the pod ranges besides the first. After a change, agents reconnect to get them with a new Welcome."""
+        before, self._added_cidrs = self._added_cidrs, tuple(map(str, added))
+        if before != self._added_cidrs:
+            for session in self._sessions.values():
+                session.end(ApiError("ServiceUnavailable", "the cluster's pod ranges have changed"))
+
+    def nodes_with_one_pod_range(self) -> list[str]:
+        """The connected nodes whose agents are too old for added pod ranges."""
+        return sorted(node for node, session in self._sessions.items() if not session.takes_cluster_cidrs)
+
     def end_all(self, problem: ApiError) -> None:
         """The member no longer leads: every session ends, and none begins."""
         self._over = problem
@@ -201,7 +216,7 @@ class Sessions:
         if before is not None:
             before.end(ApiError("Conflict", f'node "{node}" opened a new session'))
         feed = self._feeds.open(node, takes_packed=hello.takes_packed_changes)
-        session = Session(node, feed, since, self._lease.granted_s, takes_longer_lease=hello.takes_longer_lease)
+        session = Session(node, feed, since, self._lease.granted_s, hello)
         self._sessions[node] = session
         log.info("node %s opened a session (agent %s)", node, hello.agent_version)
         session.known_members = tuple(self._members())
@@ -263,6 +278,7 @@ class Sessions:
             heartbeat_seconds=self._period(session),
             pod_cidr=pod_cidr,
             cluster_cidr=settings.cluster_cidr,
+            cluster_cidrs=(settings.cluster_cidr, *self._added_cidrs),
             service_cidr=settings.service_cidr,
             dns_ip=settings.dns_ip,
             cluster_domain=settings.cluster_domain,

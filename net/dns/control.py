@@ -37,7 +37,7 @@ class Settings(msgspec.Struct, frozen=True):
     address: str
     domain: str
     service_cidr: str
-    cluster_cidr: str
+    cluster_cidrs: tuple[str, ...]
     resolv_conf: str
 
 

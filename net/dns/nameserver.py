@@ -55,7 +55,7 @@ class Nameserver:
                 address=host.dns_ip,
                 domain=host.cluster_domain,
                 service_cidr=host.service_cidr,
-                cluster_cidr=host.cluster_cidr,
+                cluster_cidrs=host.cluster_cidrs,
                 resolv_conf=host.resolv_conf,
             )
         )

@@ -50,7 +50,7 @@ class DnsProcess:
         self._agent = agent  # that started this process
         self._path = Path(settings.control)
         self._inode = self._path.stat().st_ino
-        self._zone = Zone(settings.domain, settings.service_cidr, settings.cluster_cidr, settings.address)
+        self._zone = Zone(settings.domain, settings.service_cidr, settings.cluster_cidrs, settings.address)
         self._resolv_conf = ResolvConf(settings.resolv_conf)
         self._server = DnsServer(self._zone, Upstream(self._nameservers), SystemClock())
         self._health_checks = HealthChecks()

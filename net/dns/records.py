@@ -120,12 +120,12 @@ class Zone:
         serial: grows with every change; caches of answers are good for one value of it.
     """
 
-    def __init__(self, domain: str, service_cidr: str, cluster_cidr: str, server: str = "") -> None:
+    def __init__(self, domain: str, service_cidr: str, cluster_cidrs: Iterable[str], server: str = "") -> None:
         self.domain = domain.lower().strip(".")
         self._server = server  # the address that this zone's server answers on
         self.serial = 1
         self._suffix = "." + self.domain
-        self._reverse = (ipaddress.IPv4Network(service_cidr), ipaddress.IPv4Network(cluster_cidr))
+        self._reverse = [ipaddress.IPv4Network(cidr) for cidr in (service_cidr, *cluster_cidrs)]
         self._entries: dict[str, Entry] = {}
         self._count: dict[str, int] = {}  # Services by namespace
         self._names: dict[str, dict[str, None]] = {}  # names by address, for PTR, oldest first

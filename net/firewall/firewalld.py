@@ -46,8 +46,9 @@ def pod_zone_rules(host: HostNetwork, openings: Openings) -> set[str]:
         conditions |= {f'destination address="{host.dns_ip}" {_port(protocol, 53)}' for protocol in ("udp", "tcp")}
     if host.proxy_mode == "ipvs":
         conditions.add(f'destination address="{host.service_cidr}"')
-    pods = f'source address="{host.cluster_cidr}"'
-    return {f"{ACCEPTING} {pods} {condition} accept" for condition in conditions} | {f"{REJECTING} {pods} reject"}
+    sources = [f'source address="{cidr}"' for cidr in host.cluster_cidrs]
+    accepted = {f"{ACCEPTING} {source} {condition} accept" for source in sources for condition in conditions}
+    return accepted | {f"{REJECTING} {source} reject" for source in sources}
 
 
 def _kubelet_api(host: HostNetwork) -> list[str]:

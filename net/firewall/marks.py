@@ -11,7 +11,7 @@ from typing import Final
 
 from net.ipam import gateway
 from net.kernel.nft import translated_by_us
-from net.kernel.ruleset import PROTOCOLS, any_link
+from net.kernel.ruleset import PROTOCOLS, any_link, any_range
 from net.plan import BRIDGE, OWN_LINKS, TUNNEL, TUNNELS, VXLAN_PORT, WIREGUARD_LINKS, WIREGUARD_PORTS
 from net.view import HostNetwork, OpenPort
 
@@ -49,10 +49,11 @@ class Openings:
 def needed_traffic(host: HostNetwork, pod_cidr: str, tunnel_ports: Sequence[int]) -> dict[str, list[str]]:
     """The conditions under which a packet is marked, by hook."""
     links, tunnels = any_link(OWN_LINKS), any_link(TUNNELS)
+    pods = any_range(host.cluster_cidrs)
     answer = "ct state established,related"
     service = translated_by_us(host)
     # In the proxy mode iptables, Services' connections look like those of any other port forwarding on the host.
-    only_to_pods = f" ct reply ip saddr {host.cluster_cidr}" if host.proxy_mode == "iptables" else ""
+    only_to_pods = f" ct reply ip saddr {pods}" if host.proxy_mode == "iptables" else ""
     to_host = [
         *(f"udp dport {port} ip saddr @nodes" for port in tunnel_ports),
         f"iifname {links} {answer}",
@@ -78,7 +79,7 @@ def needed_traffic(host: HostNetwork, pod_cidr: str, tunnel_ports: Sequence[int]
         ],
         "output": [
             *(f"udp dport {port} ip daddr @nodes" for port in tunnel_ports),
-            f"ip daddr {host.cluster_cidr}",
+            f"ip daddr {pods}",
             service + only_to_pods,
             "meta l4proto . th sport @ports ct direction reply",
             *([f"tcp sport {host.kubelet_port} ct direction reply"] if host.kubelet_port else []),

@@ -40,7 +40,7 @@ from net.kernel import sources
 from net.kernel.conntrack import FORBIDDEN
 from net.kernel.links import NetworkError
 from net.kernel.mesh import DSCP, INBOUND
-from net.kernel.ruleset import TABLE, Element, Rule, RuleTable, any_link, fingerprint
+from net.kernel.ruleset import TABLE, Element, Rule, RuleTable, any_link, any_range, fingerprint
 from net.kernel.servicesyntax import AFFINITY_SET_PREFIX, DROP_MARK, KEEP_SOURCE_MARK
 from net.plan import BRIDGE, TUNNELS
 from net.view import HostNetwork
@@ -91,7 +91,7 @@ def fixed_chains(host: HostNetwork, pod_cidr: str) -> dict[str, FixedChain]:
     """The fixed part, by chain name, in an order in which each chain follows those it jumps to."""
     not_dns = f" ip daddr != {host.dns_ip}" if host.dns_ip else ""
     to_service, to_host = f"ip daddr {host.service_cidr}{not_dns}", f"fib daddr type local{not_dns}"
-    cluster, bridge = host.cluster_cidr, gateway(pod_cidr)
+    cluster, bridge = any_range(host.cluster_cidrs), gateway(pod_cidr)
     dropped = f"meta mark & {DROP_MARK:#x} == {DROP_MARK:#x} drop"
     refused = "ip daddr . meta l4proto . th dport @refused"
     of_the_mesh = f"ip dscp {DSCP} ip daddr {pod_cidr}"  # and for a pod here
@@ -406,7 +406,7 @@ class TableSyncer:
     """Keeps the kernel's table equal to a `RuleTable`. Create it and use it inside one `NamespaceThread`."""
 
     def __init__(self, host: HostNetwork, pod_cidr: str) -> None:
-        self._host = host
+        self.host = host
         self._pod_cidr = pod_cidr
         self._nft = Nftables()
         self._foreign_change = False
@@ -437,9 +437,9 @@ class TableSyncer:
         if trusting and generation == self._generation:
             return False
         self._foreign_change = True
-        differs = content_of(self._nft.list_table()) != expected_content(self._host, self._pod_cidr, services)
+        differs = content_of(self._nft.list_table()) != expected_content(self.host, self._pod_cidr, services)
         if differs:
-            self._nft.run(rebuild_commands(self._host, self._pod_cidr, services))
+            self._nft.run(rebuild_commands(self.host, self._pod_cidr, services))
             generation += 1
         if self._nft.generation() == generation:
             self._generation = generation

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 TABLE = "ip steersman"
@@ -46,6 +46,11 @@ NO_RULES = Rules()
 def any_link(names: Iterable[str]) -> str:
     """The operand of `iifname` or `oifname` that matches these links."""
     return "{ " + ", ".join(f'"{name}"' for name in names) + " }"
+
+
+def any_range(cidrs: Sequence[str]) -> str:
+    """The operand of `ip saddr` or `ip daddr` that matches these ranges."""
+    return cidrs[0] if len(cidrs) == 1 else "{ " + ", ".join(cidrs) + " }"
 
 
 def unique_name(prefix: str, *parts: object) -> str:

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from net.kernel.ruleset import NAMES, Element, Rule, Rules, unique_name
+from net.kernel.ruleset import NAMES, Element, Rule, Rules, any_range, unique_name
 from steersman.types import Service
 from steersman.types.core import ServicePort
 
@@ -54,7 +54,7 @@ class Syntax(Protocol):
         """The name of a chain, or of a session affinity set."""
         ...
 
-    def from_inside(self, cluster_cidr: str, chain: str) -> tuple[Rule, ...]:
+    def from_inside(self, cluster_cidrs: Sequence[str], chain: str) -> tuple[Rule, ...]:
         """Pods, and the host itself, go there."""
         ...
 
@@ -90,8 +90,8 @@ class _Nftables:
     def name(self, prefix: str, *parts: object) -> str:
         return unique_name(prefix, *parts)
 
-    def from_inside(self, cluster_cidr: str, chain: str) -> tuple[Rule, ...]:
-        return f"ip saddr {cluster_cidr} goto {chain}", f"fib saddr type local goto {chain}"
+    def from_inside(self, cluster_cidrs: Sequence[str], chain: str) -> tuple[Rule, ...]:
+        return f"ip saddr {any_range(cluster_cidrs)} goto {chain}", f"fib saddr type local goto {chain}"
 
     def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
         return f"ip saddr != {{ {', '.join(ranges)} }} drop" if ranges else "drop", f"goto {chain}"
@@ -125,8 +125,8 @@ class _Iptables:
         digest = hashlib.sha256("/".join(map(str, (prefix, *parts))).encode()).hexdigest()
         return f"ST-{prefix[:4].upper()}-{digest[:16]}"  # of 28 characters at most
 
-    def from_inside(self, cluster_cidr: str, chain: str) -> tuple[Rule, ...]:
-        return f"-s {cluster_cidr} -g {chain}", f"-m addrtype --src-type LOCAL -g {chain}"
+    def from_inside(self, cluster_cidrs: Sequence[str], chain: str) -> tuple[Rule, ...]:
+        return *(f"-s {cidr} -g {chain}" for cidr in cluster_cidrs), f"-m addrtype --src-type LOCAL -g {chain}"
 
     def admit(self, ranges: tuple[str, ...], chain: str) -> tuple[Rule, ...]:
         return *(f"-s {one} -g {chain}" for one in ranges), self.drop
@@ -232,7 +232,7 @@ class Builder:
         balancers: Iterable[str],
         targets: list[Target],
         local: list[Target] | None,
-        cluster_cidr: str,
+        cluster_cidrs: Sequence[str],
         node_addresses: Iterable[str] = (),
     ) -> None:
         """A port for clients outside. If `local` endpoints are given, they reach only these, and keep their address.
@@ -250,7 +250,7 @@ class Builder:
             chain = self._chain("external", port, protocol, targets, before=())
         else:
             everyone = self._chain("cluster", port, protocol, targets, before=())
-            inside = self._syntax.from_inside(cluster_cidr, everyone)
+            inside = self._syntax.from_inside(cluster_cidrs, everyone)
             chain = self._chain("external", port, protocol, local, before=(*inside, self._syntax.keep_source))
         for address in addresses:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from net.kernel.ruleset import Rule, Rules, any_link
+from net.kernel.ruleset import Rule, Rules, any_link, any_range
 from net.plan import OWN_LINKS, VNI, VXLAN_PORT
 from net.view import HostNetwork
 
@@ -21,13 +21,14 @@ _OUR_VXLAN: Final = f"udp dport {VXLAN_PORT} @th,96,24 {VNI}"  # another overlay
 
 
 def fixed_rules(host: HostNetwork) -> dict[str, tuple[Rule, ...]]:
-    """The rules of the chains that check a packet's source, by chain name. They never change."""
+    """The rules of the chains that check a packet's source, by chain name. They change only with the pod ranges."""
+    pods = any_range(host.cluster_cidrs)
     return {
         "outsiders": (f"jump {ALLOWED}", "counter drop"),
         "routed-sources": (
             "ct state established,related accept",
             "fib daddr . iif type local accept",  # even if the host's network overlaps the cluster's ranges
-            f"{_FROM_OUTSIDE} ip daddr {host.cluster_cidr} goto outsiders",
+            f"{_FROM_OUTSIDE} ip daddr {pods} goto outsiders",
             f"{_FROM_OUTSIDE} ip daddr {host.service_cidr} goto outsiders",
             f"{_FROM_OUTSIDE} ip daddr @clusterips goto outsiders",
         ),
@@ -40,7 +41,7 @@ def fixed_rules(host: HostNetwork) -> dict[str, tuple[Rule, ...]]:
             f"{_OUR_VXLAN} ip daddr @nodes drop",
             "ct state established,related accept",
             # A client of a node port that has a pod's address would get that pod's rights in NetworkPolicies.
-            f"{_FROM_OUTSIDE} ip saddr {host.cluster_cidr} ip daddr {host.cluster_cidr} goto outsiders",
+            f"{_FROM_OUTSIDE} ip saddr {pods} ip daddr {pods} goto outsiders",
         ),
     }
 

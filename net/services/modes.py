@@ -50,7 +50,7 @@ class ServiceProxy:
     """The proxy of one host. `start` it with a thread in the host's network namespace."""
 
     def __init__(self, host: HostNetwork) -> None:
-        self._host = host
+        self.host = host
         self._service_range = IPv4Network(host.service_cidr)
         self._iptables = Iptables() if host.proxy_mode == "iptables" else None
         self._ipvs = Ipvs(host.service_cidr) if host.proxy_mode == "ipvs" else None
@@ -63,14 +63,14 @@ class ServiceProxy:
     async def start(self, thread: NamespaceThread, pod_cidr: str) -> None:
         """Start, and remove what another mode left behind."""
         self._pod_cidr = pod_cidr
-        if self._host.proxy_mode == "userspace":
+        if self.host.proxy_mode == "userspace":
             self._userspace = Userspace(thread, gateway(pod_cidr))
         if self._iptables is None:
             await thread.run(iptables.remove)
         else:
             self._iptables.invalidate()
         if self._ipvs is None:
-            await thread.run(ipvs.remove, self._host.service_cidr)
+            await thread.run(ipvs.remove, self.host.service_cidr)
 
     def stop(self) -> None:
         """What the kernel does goes on; what the agent does itself ends."""
@@ -86,10 +86,10 @@ class ServiceProxy:
                 rules_of,
                 service,
                 slices,
-                node_name=self._host.node_name,
+                node_name=self.host.node_name,
                 pod_cidr=self._pod_cidr,
-                cluster_cidr=self._host.cluster_cidr,
-                dns_ip=self._host.dns_ip,
+                cluster_cidrs=self.host.cluster_cidrs,
+                dns_ip=self.host.dns_ip,
                 zone=zone,
                 syntax=NFTABLES if self._iptables is None else IPTABLES,
                 meshed=self.mesh.get(key, ""),
@@ -106,7 +106,7 @@ class ServiceProxy:
                 elements = {**found[key].elements, **{("clusterips", address): "" for address in further}}
                 found[key] = replace(found[key], elements=elements)
             if self._ipvs is not None:
-                there = {"node_name": self._host.node_name, "zone": zone, "dns_ip": self._host.dns_ip}
+                there = {"node_name": self.host.node_name, "zone": zone, "dns_ip": self.host.dns_ip}
                 servers = ipvs.servers_of(service, slices, **there) if key not in self.mesh and not further else {}
                 self._ipvs.apply(key, servers)
                 found[key] = ipvs.split_rules(found[key], servers.keys())
@@ -118,7 +118,7 @@ class ServiceProxy:
 
     def _further_addresses(self, service: Service | None) -> list[str]:
         """A Service's cluster IPs that come from a ServiceCIDR other than the main range."""
-        addresses = cluster_addresses(service, self._host.dns_ip) if service is not None else ()
+        addresses = cluster_addresses(service, self.host.dns_ip) if service is not None else ()
         return [address for address in addresses if IPv4Address(address) not in self._service_range]
 
     async def commit(self, thread: NamespaceThread) -> None:

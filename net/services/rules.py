@@ -28,7 +28,7 @@ Protocols are written as numbers: a host may have no /etc/protocols.
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from net.ipam import gateway
 from net.kernel.mesh import OUTBOUND
@@ -60,7 +60,7 @@ def rules_of(
     *,
     node_name: str,
     pod_cidr: str,
-    cluster_cidr: str,
+    cluster_cidrs: Sequence[str],
     dns_ip: str,
     zone: str = "",
     syntax: Syntax = NFTABLES,
@@ -75,7 +75,7 @@ def rules_of(
         slices: those labelled with its name.
         node_name: this node, for traffic policies that prefer or require local endpoints.
         pod_cidr: this node's range: its pods may be their own Service's client (hairpin).
-        cluster_cidr: all pods'; for them, and for this host's own clients, externalTrafficPolicy means nothing.
+        cluster_cidrs: the ranges of all pods; for those, and for this host's own clients, externalTrafficPolicy means nothing.
         dns_ip: answered by the agent itself; a Service with this address is left to it.
         zone: this node's, for endpoints that are meant for some zones' clients.
         syntax: the proxy mode whose rules to write.
@@ -109,7 +109,7 @@ def rules_of(
             local = None
             if spec.external_traffic_policy == "Local":
                 local = through(port, targets_of(port, pieces, node_name, here=True))
-            builder.external_port(port, protocol, external_ips, balancers, everywhere, local, cluster_cidr, own)
+            builder.external_port(port, protocol, external_ips, balancers, everywhere, local, cluster_cidrs, own)
     return builder.rules()
 
 

@@ -33,5 +33,9 @@ def check_addresses(network: NetworkRecord) -> list[Finding]:
     ranges = [
         addresses.Range("the pod range", IPv4Network(network.cluster_cidr), fix.format("--cluster-cidr")),
         addresses.Range("the Service range", IPv4Network(network.service_cidr), fix.format("--service-cidr")),
+        *(
+            addresses.Range("the pod range", IPv4Network(cidr), f"run `steer cluster pod-range remove {cidr}`")
+            for cidr in network.added_cidrs
+        ),
     ]
     return addresses.judge(addresses.read(), ranges)

@@ -206,7 +206,7 @@ class ControlPlane:
         call = node_pb2_grpc.NodeGatewayStub(channel).Session()
         outbox = self._outbox = Outbox()
         hello = handler.hello()
-        hello.takes_packed_changes = hello.takes_longer_lease = True
+        hello.takes_packed_changes = hello.takes_longer_lease = hello.takes_cluster_cidrs = True
         outbox.put(node_pb2.AgentMessage(hello=hello))
         tasks: list[asyncio.Task[Any]] = []
         welcomed = False

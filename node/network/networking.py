@@ -37,6 +37,7 @@ class PodNetworking(Protocol):
     """`net.network.PodNetwork`, as it is used here."""
 
     async def start(self, pod_cidr: str) -> None: ...
+    async def set_added_cidrs(self, cidrs: tuple[str, ...]) -> None: ...
     async def attach(self, pod_uid: str, netns_path: str, ip: str, ports: Iterable[ContainerPort]) -> None: ...
     async def detach(self, pod_uid: str) -> None: ...
     async def retain(self, pod_uids: list[str]) -> tuple[str, ...]: ...
@@ -51,7 +52,7 @@ MakeNetwork = Callable[[NetworkRecord], PodNetworking]
 
 
 def network_record(welcome: node_pb2.Welcome, previous: NetworkRecord | None) -> NetworkRecord:
-    """The network settings in a Welcome. A leader of an earlier release does not change the network's protection."""
+    """The network settings in a Welcome. A leader of an earlier release changes neither the protection nor the ranges."""
     record = NetworkRecord(
         welcome.pod_cidr, welcome.cluster_cidr, welcome.service_cidr, welcome.dns_ip, welcome.cluster_domain
     )
@@ -59,7 +60,8 @@ def network_record(welcome: node_pb2.Welcome, previous: NetworkRecord | None) ->
     if welcome.HasField("protection"):
         sent = welcome.protection
         protection = Protection(tuple(sent.allowed_sources), sent.encrypt, sent.key_rotation_seconds)
-    return msgspec.structs.replace(record, protection=protection)
+    added_cidrs = tuple(welcome.cluster_cidrs[1:]) if welcome.cluster_cidrs else (previous or record).added_cidrs
+    return msgspec.structs.replace(record, protection=protection, added_cidrs=added_cidrs)
 
 
 class Networking:
@@ -127,6 +129,7 @@ class Networking:
             if self._network is None:
                 self._network = self._make(facts)
             await self._network.protect(facts.protection)  # first, so that no packet is sent unprotected
+            await self._network.set_added_cidrs(facts.added_cidrs)
             await self._network.start(facts.pod_cidr)
             self.encryption = await self._network.protect(facts.protection)
             if facts.protection.encrypt:

@@ -53,6 +53,7 @@ class NetworkRecord(Struct, frozen=True):
     cluster_domain: str
     # Until a leader of this release says otherwise: an administrator could not allow any source in earlier releases.
     protection: Protection = Protection(allowed_sources=("0.0.0.0/0",))
+    added_cidrs: tuple[str, ...] = ()  # the ranges of pods besides `cluster_cidr`
 
 
 class Checkpoint:

@@ -246,6 +246,18 @@ steer cluster list -o: {takes: choice, choices: [text, json], default: text}
 steer cluster members: {does: command}
 steer cluster members --output: {takes: choice, choices: [text, json], default: text}
 steer cluster members -o: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range: {does: group}
+steer cluster pod-range add: {does: command}
+steer cluster pod-range add --output: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range add -o: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range add <1>: {takes: text, required: true}
+steer cluster pod-range list: {does: command}
+steer cluster pod-range list --output: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range list -o: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range remove: {does: command}
+steer cluster pod-range remove --output: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range remove -o: {takes: choice, choices: [text, json], default: text}
+steer cluster pod-range remove <1>: {takes: text, required: true}
 steer cluster promote: {does: command}
 steer cluster promote --no-wait: {takes: nothing, default: true}
 steer cluster promote --output: {takes: choice, choices: [text, json], default: text}

@@ -155,16 +155,19 @@ steersman.v1.ClaimSample.used_bytes: 4 uint64
 steersman.v1.ClaimSample.watched_only: 6 bool
 steersman.v1.CloseStream.stream_id: 1 string
 steersman.v1.Cluster/AddMember: steersman.v1.AddMemberRequest -> steersman.v1.MembersResponse
+steersman.v1.Cluster/AddPodRange: steersman.v1.PodRangeRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/AddUser: steersman.v1.AddUserRequest -> steersman.v1.AddUserResponse
 steersman.v1.Cluster/Announce: steersman.v1.AnnounceRequest -> steersman.v1.AnnounceResponse
 steersman.v1.Cluster/CaStatus: steersman.v1.CaStatusRequest -> steersman.v1.CaStatusResponse
 steersman.v1.Cluster/CreateJoinToken: steersman.v1.CreateJoinTokenRequest -> steersman.v1.JoinToken
 steersman.v1.Cluster/ExportKeys: steersman.v1.ExportKeysRequest -> steersman.v1.ExportKeysResponse
 steersman.v1.Cluster/ListJoinTokens: steersman.v1.ListJoinTokensRequest -> steersman.v1.ListJoinTokensResponse
+steersman.v1.Cluster/ListPodRanges: steersman.v1.ListPodRangesRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/ListUsers: steersman.v1.ListUsersRequest -> steersman.v1.ListUsersResponse
 steersman.v1.Cluster/Members: steersman.v1.MembersRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/PromoteMember: steersman.v1.PromoteMemberRequest -> steersman.v1.MembersResponse
 steersman.v1.Cluster/RemoveMember: steersman.v1.RemoveMemberRequest -> steersman.v1.MembersResponse
+steersman.v1.Cluster/RemovePodRange: steersman.v1.PodRangeRequest -> steersman.v1.PodRanges
 steersman.v1.Cluster/RevokeJoinToken: steersman.v1.RevokeJoinTokenRequest -> steersman.v1.RevokeJoinTokenResponse
 steersman.v1.Cluster/RevokeUser: steersman.v1.RevokeUserRequest -> steersman.v1.RevokeUserResponse
 steersman.v1.Cluster/SaveSnapshot: steersman.v1.SaveSnapshotRequest -> stream steersman.v1.SnapshotPart
@@ -289,6 +292,7 @@ steersman.v1.HeartbeatAck.sequence: 1 uint64
 steersman.v1.Hello.agent_version: 3 string
 steersman.v1.Hello.node_json: 2 bytes
 steersman.v1.Hello.node_name: 1 string
+steersman.v1.Hello.takes_cluster_cidrs: 11 bool
 steersman.v1.Hello.takes_longer_lease: 10 bool
 steersman.v1.Hello.takes_packed_changes: 4 bool
 steersman.v1.HistoryEntry.before_forgotten: 7 bool
@@ -491,6 +495,11 @@ steersman.v1.PendingPod.refused: 3 string
 steersman.v1.PodNetworkProtection.allowed_sources: 1 repeated string
 steersman.v1.PodNetworkProtection.encrypt: 2 bool
 steersman.v1.PodNetworkProtection.key_rotation_seconds: 3 double
+steersman.v1.PodRange.capacity: 3 uint32
+steersman.v1.PodRange.cidr: 1 string
+steersman.v1.PodRange.nodes: 2 uint32
+steersman.v1.PodRangeRequest.cidr: 1 string
+steersman.v1.PodRanges.ranges: 1 repeated steersman.v1.PodRange
 steersman.v1.PodSample.containers: 4 repeated steersman.v1.ContainerSample
 steersman.v1.PodSample.name: 2 string
 steersman.v1.PodSample.namespace: 1 string
@@ -681,6 +690,7 @@ steersman.v1.WatchResponse.revision: 2 int64
 steersman.v1.WatchResponse.synced: 3 bool
 steersman.v1.Welcome.ca_pem: 11 bytes
 steersman.v1.Welcome.cluster_cidr: 4 string
+steersman.v1.Welcome.cluster_cidrs: 20 repeated string
 steersman.v1.Welcome.cluster_domain: 7 string
 steersman.v1.Welcome.confine_by_default: 14 bool
 steersman.v1.Welcome.dns_ip: 6 string

@@ -67,6 +67,8 @@ _REPEATABLE: Final = frozenset(
         "RevokeJoinToken",
         "ListUsers",
         "CaStatus",
+        "ListPodRanges",
+        "AddPodRange",
         "RevokeUser",
         "Members",
         "AddMember",

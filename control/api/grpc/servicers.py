@@ -19,6 +19,7 @@ from control.api.audit.calls import CallLog
 from control.api.cluster.authority import AuthorityHandlers
 from control.api.cluster.encryption import EncryptionHandlers
 from control.api.cluster.membership import MembershipHandlers
+from control.api.cluster.pod_ranges import PodRangeHandlers
 from control.api.cluster.service import ClusterHandlers
 from control.api.cluster.snapshots import SnapshotHandlers
 from control.api.cluster.users import UserHandlers
@@ -189,6 +190,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         snapshots: SnapshotHandlers,
         users: UserHandlers,
         authority: AuthorityHandlers,
+        pod_ranges: PodRangeHandlers,
         link: LeaderClient,
         callers: CallerResolver,
         clock: Clock,
@@ -199,6 +201,7 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
         self._snapshots = snapshots
         self._users = users
         self._authority = authority
+        self._pod_ranges = pod_ranges
         self._link = link
 
     async def Status(self, request: Any, context: Any) -> Any:  # noqa: N802
@@ -224,6 +227,15 @@ class ClusterServicer(_Servicer, cluster_pb2_grpc.ClusterServicer):
 
     async def CaStatus(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("CaStatus", context, self._authority.status, request)
+
+    async def ListPodRanges(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("ListPodRanges", context, self._pod_ranges.list, request)
+
+    async def AddPodRange(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("AddPodRange", context, self._pod_ranges.add, request)
+
+    async def RemovePodRange(self, request: Any, context: Any) -> Any:  # noqa: N802
+        return await self._by_leader("RemovePodRange", context, self._pod_ranges.remove, request)
 
     async def TransferLeader(self, request: Any, context: Any) -> Any:  # noqa: N802
         return await self._by_leader("TransferLeader", context, self._cluster.transfer_leader, request)

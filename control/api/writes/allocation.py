@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import msgspec
 
+from control import podranges
 from control.api.context import ApiContext
 from control.api.writes import ipfamilies, namespace_defaults
 from control.ca.users import node_revocation
@@ -62,11 +63,9 @@ class Allocator:
         self._services = ipaddress.IPv4Network(context.network.service_cidr)
         self._cluster = ipaddress.IPv4Network(context.network.cluster_cidr)
         self._under_way: set[str] = set()
-        self._next_cidr = (
-            # the pod range to try first: after the newest, so that a search is short and a freed one is not reused at
-            # once
-            0
-        )
+        # For each pod range, the node CIDR to try first. It follows the newest, so that a search is short and a freed
+        # CIDR is not reused at once.
+        self._next_cidr: dict[ipaddress.IPv4Network, int] = {}
 
     def check_requested(self, resource: Resource, document: Document) -> None:
         """Refuse an address that this cluster cannot give. Raises ApiError Invalid.
@@ -80,11 +79,15 @@ class Allocator:
             for key in _cluster_ips(document):
                 self._check_range(key, document)
 
-    def _check_service_cidr(self, document: Document) -> None:
+    async def _check_service_cidr(self, document: Document) -> None:
         network = ipv4_range(document)
-        if network is not None and network.overlaps(self._cluster):
-            why = f"overlaps the pod range {self._cluster}: choose a range that neither pods nor hosts use"
-            raise _refused(document, "spec.cidrs", f'Invalid value: "{network}": {why}')
+        for pods in await self._pod_ranges():
+            if network is not None and network.overlaps(pods):
+                why = f"overlaps the pod range {pods}: choose a range that neither pods nor hosts use"
+                raise _refused(document, "spec.cidrs", f'Invalid value: "{network}": {why}')
+
+    async def _pod_ranges(self) -> tuple[ipaddress.IPv4Network, ...]:
+        return self._cluster, *(await podranges.added(self._context.store)).networks
 
     def _service_ranges(self) -> list[ipaddress.IPv4Network]:
         """--service-cidr, and then the ranges of the other ServiceCIDRs that are not being deleted."""
@@ -117,7 +120,7 @@ class Allocator:
             elif resource.qualified == "nodes":
                 await self._node(old, document, allocation)
             elif resource is SERVICE_RANGES and old.get("spec") != document["spec"]:
-                self._check_service_cidr(document)
+                await self._check_service_cidr(document)
             elif resource.qualified == "namespaces" and not old:
                 allocation.ops += namespace_defaults.operations(self._context, document["metadata"]["name"])
         except ApiError:
@@ -270,18 +273,20 @@ class Allocator:
 
     async def _free_pod_cidr(self, document: Document) -> str:
         prefix = self._context.network.node_cidr_mask
-        first, number_of_ranges = int(self._cluster.network_address), 1 << (prefix - self._cluster.prefixlen)
-        for step in range(number_of_ranges):
-            number = (self._next_cidr + step) % number_of_ranges
-            cidr = f"{ipaddress.IPv4Address(first + (number << (32 - prefix)))}/{prefix}"
-            if not await self._is_held(_cidr_key(cidr)):
-                self._next_cidr = number + 1
-                return cidr
+        networks = await self._pod_ranges()
+        for network in networks:
+            first, capacity = int(network.network_address), 1 << (prefix - network.prefixlen)
+            for step in range(capacity):
+                number = (self._next_cidr.get(network, 0) + step) % capacity
+                cidr = f"{ipaddress.IPv4Address(first + (number << (32 - prefix)))}/{prefix}"
+                if not await self._is_held(_cidr_key(cidr)):
+                    self._next_cidr[network] = number + 1
+                    return cidr
         raise _refused(
             document,
             "spec.podCIDR",
-            f"all /{self._context.network.node_cidr_mask} ranges of {self._cluster} are allocated: remove a node, or "
-            "start the control plane with a larger --cluster-cidr",
+            f"all /{prefix} ranges of {', '.join(map(str, networks))} are allocated: add an unused range with "
+            "`steer cluster pod-range add CIDR`, or remove a node",
         )
 
     # Both

@@ -83,6 +83,9 @@ class FakePodNetwork:
     async def sync(self, view: Any) -> None:
         self.view = view
 
+    async def set_added_cidrs(self, _cidrs: Any) -> None:
+        pass
+
     async def protect(self, _protection: Any) -> None:
         pass
 

@@ -78,6 +78,9 @@ class Network:
     async def sync(self, _view: Any) -> None:
         return
 
+    async def set_added_cidrs(self, _cidrs: Any) -> None:
+        pass
+
     async def protect(self, _protection: Any) -> None:
         pass
 

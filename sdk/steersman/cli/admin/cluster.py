@@ -14,6 +14,7 @@ from steersman._shared.jointokens import JoinToken
 from steersman.cli.admin import members, snapshots
 from steersman.cli.admin.ca import ca
 from steersman.cli.admin.encryption import encryption, rotate_encryption
+from steersman.cli.admin.podranges import pod_range
 from steersman.cli.common.durations import seconds_of
 from steersman.cli.common.groups import ExtensibleGroup
 from steersman.cli.common.output import format_option, print_json, print_line, print_rows
@@ -27,6 +28,7 @@ SECTIONS = {
     "Installation commands": ("init", "join", "upgrade", "uninstall"),
     "Cluster lifecycle commands": ("create", "list", "describe", "resize", "stop", "start", "delete"),
     "Control plane commands": ("status", "members", "add", "promote", "remove", "transfer-leader"),
+    "Network commands": ("pod-range",),
     "Backup and recovery commands": ("snapshot", "recover"),
     "Encryption commands": ("encryption", "rotate-encryption", "ca"),
 }
@@ -105,6 +107,7 @@ for _command in (
 
 
 cluster.add_command(ca)
+cluster.add_command(pod_range)
 cluster.add_command(encryption)
 cluster.add_command(rotate_encryption)
 

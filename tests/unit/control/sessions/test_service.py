@@ -16,6 +16,7 @@ from steersman.clock import SeededEntropy
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import streams_pb2
+from steersman.v1.node_pb2 import Hello
 from tests.unit.control.sessions.plane import Plane, running_plane, sessions
 
 
@@ -67,7 +68,7 @@ async def test_a_stream_waits_for_the_session_of_a_node_unless_that_is_lost(plan
     held, log = sessions(plane), Frame(logs=streams_pb2.LogsRequest(pod="web"))
 
     async def comes_back(_seconds: float) -> None:
-        held._sessions["node-1"] = Session("node-1", plane.feeds.open("node-1"), 0, 8.0, takes_longer_lease=True)
+        held._sessions["node-1"] = Session("node-1", plane.feeds.open("node-1"), 0, 8.0, Hello())
 
     bridges = Bridges(plane.feeds, held, SeededEntropy(2), comes_back)
     connecting = asyncio.ensure_future(bridges.connect(log))

@@ -8,7 +8,7 @@ from steersman.types import EndpointSlice, Service
 
 @pytest.fixture
 def zone():
-    zone = Zone("cluster.local", "10.96.0.0/16", "10.244.0.0/16", "10.96.0.10")
+    zone = Zone("cluster.local", "10.96.0.0/16", ["10.244.0.0/16"], "10.96.0.10")
     zone.namespaces = {"default", "quiet"}
     ports = [{"name": "http", "port": 80}, {"name": "", "port": 81}]
     add(zone, "web", {"clusterIP": "10.96.0.7", "ports": ports})

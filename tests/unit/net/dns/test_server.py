@@ -13,7 +13,7 @@ from steersman.types import EndpointSlice, Service
 
 
 def make_server(upstream=()):
-    zone = Zone("cluster.local", "10.96.0.0/16", "10.244.0.0/16")
+    zone = Zone("cluster.local", "10.96.0.0/16", ["10.244.0.0/16"])
     add(zone, "web", {"clusterIP": "10.96.0.7", "ports": [{"name": "http", "port": 80}]})
     many = [{"addresses": [f"10.244.{n // 250}.{n % 250 + 1}"]} for n in range(120)]
     add(zone, "crowd", {"clusterIP": "None"}, many)

@@ -27,7 +27,7 @@ def rules(endpoints, **spec):
         [piece],
         node_name="node-1",
         pod_cidr="10.244.1.0/24",
-        cluster_cidr="10.244.0.0/16",
+        cluster_cidrs=["10.244.0.0/16"],
         dns_ip="10.96.0.10",
         syntax=IPTABLES,
     )

@@ -34,7 +34,7 @@ def make_slice(endpoints, port=8080, name="http", protocol="TCP"):
 
 def rules(service, *slices):
     return rules_of(
-        service, slices, node_name="node-1", pod_cidr="10.244.1.0/24", cluster_cidr="10.244.0.0/16", dns_ip=DNS_IP
+        service, slices, node_name="node-1", pod_cidr="10.244.1.0/24", cluster_cidrs=["10.244.0.0/16"], dns_ip=DNS_IP
     )
 
 
@@ -346,7 +346,12 @@ def test_clients_go_to_endpoints_that_are_meant_for_their_node_or_zone():
 def test_clients_of_the_mesh_come_to_the_proxy_and_endpoints_to_themselves():
     def meshed(mode):
         pieces = [make_slice(["10.244.2.9", "10.244.1.5"])]
-        where = {"node_name": "node-1", "pod_cidr": "10.244.1.0/24", "cluster_cidr": "10.244.0.0/16", "dns_ip": DNS_IP}
+        where = {
+            "node_name": "node-1",
+            "pod_cidr": "10.244.1.0/24",
+            "cluster_cidrs": ["10.244.0.0/16"],
+            "dns_ip": DNS_IP,
+        }
         return rules_of(make_service(), pieces, **where, meshed=mode)
 
     assert only_chain(meshed("enabled")) == (

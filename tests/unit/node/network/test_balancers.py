@@ -54,7 +54,7 @@ def test_the_rules_keep_source_ranges_and_leave_the_other_ports_to_the_host():
         [EndpointSlice.from_dict(endpoints)],
         node_name="a",
         pod_cidr="10.244.1.0/24",
-        cluster_cidr="10.244.0.0/16",
+        cluster_cidrs=["10.244.0.0/16"],
         dns_ip="",
         node_endpoints=[NodeEndpoint(OWN, "TCP", 80)],
     )

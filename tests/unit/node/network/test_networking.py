@@ -83,11 +83,17 @@ def test_a_leader_of_an_earlier_release_changes_no_protection() -> None:
     assert network_record(earlier, record) == record
 
 
+def test_added_pod_ranges_follow_the_leader_unless_it_is_of_an_earlier_release() -> None:
+    record = network_record(node_pb2.Welcome(cluster_cidrs=["10.244.0.0/16", "10.245.0.0/16"]), None)
+    assert record.added_cidrs == network_record(node_pb2.Welcome(), record).added_cidrs == ("10.245.0.0/16",)
+    assert network_record(node_pb2.Welcome(cluster_cidrs=["10.244.0.0/16"]), record).added_cidrs == ()
+
+
 async def test_the_saved_protection_is_set_before_the_network_starts(tmp_path: Path) -> None:
     time, network, protection = ManualTime(), AsyncMock(), Protection(("192.0.2.0/24",), encrypt=True)
     await networking(tmp_path, AsyncMock(), time).set_ranges(msgspec.structs.replace(FACTS, protection=protection))
     await networking(tmp_path, network, time).restore()
-    assert network.mock_calls[:2] == [call.protect(protection), call.start(FACTS.pod_cidr)]
+    assert network.mock_calls[:3] == [call.protect(protection), call.set_added_cidrs(()), call.start(FACTS.pod_cidr)]
 
 
 async def test_rotated_keys_are_picked_up_for_the_nodes_status(tmp_path: Path) -> None:

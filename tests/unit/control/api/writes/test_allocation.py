@@ -176,7 +176,7 @@ async def test_without_a_free_range_the_error_gives_the_remedy(api):
     await client.create(node("b"))
     with pytest.raises(ApiError) as refused:
         await client.create(node("c"))
-    assert "larger --cluster-cidr" in refused.value.message
+    assert "steer cluster pod-range add" in refused.value.message
 
 
 async def test_a_service_gets_families_that_the_cluster_has(api):
