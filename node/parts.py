@@ -139,6 +139,7 @@ class Parts:
             config.data_dir,
             self.facts.boot_id,
             self.reporter,
+            self.events,
             assignments.objects["CSIDriver"],
             self.tokens,
             self.status_changed,

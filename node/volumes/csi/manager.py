@@ -17,6 +17,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
 
+from node.events import EventRecorder
 from node.host import mounts
 from node.host.isolation import InThread, Sleep
 from node.podspec.environment import ConfigError
@@ -67,13 +68,16 @@ class CSIManager:
         data_dir: Path,
         boot: str,
         reporter: Reporter,
+        events: EventRecorder,
         csi_drivers: Mapping[str, CSIDriver],
         account_tokens: tokens.ServiceAccountTokens,
         status_changed: Callable[[], None],
         in_thread: InThread,
         sleep: Sleep,
     ) -> None:
+        self._node = node
         self._reporter = reporter
+        self._events = events
         self._csi_drivers = csi_drivers
         self._tokens = account_tokens
         self._report_status = status_changed
@@ -164,7 +168,14 @@ class CSIManager:
 
     def _grown(self, claim: PersistentVolumeClaim, size: str) -> None:
         grown = node_pb2.GrownClaim(namespace=claim.namespace, name=claim.name, uid=claim.uid, capacity=size)
-        self._soon(lambda: self._reporter.claim_grown(grown))
+        self._soon(lambda: self._report_grown(grown))
+
+    def _report_grown(self, claim: node_pb2.GrownClaim) -> None:
+        self._reporter.claim_grown(claim)
+        reference = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
+        reference |= {"namespace": claim.namespace, "name": claim.name, "uid": claim.uid}
+        message = f"MountVolume.NodeExpandVolume succeeded on node {self._node}: the volume has {claim.capacity}"
+        self._events.about(reference, "FileSystemResizeSuccessful", message)
 
     def _soon(self, work: Callable[[], None]) -> None:
         if self._loop is not None:
