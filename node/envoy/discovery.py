@@ -161,6 +161,9 @@ class DeltaStream:
             if resource is not None:
                 response.resources.add(name=name, version=resource.version, resource=resource.body)
                 one.held[name] = one.sent[name] = resource.version
+                if resource.endpoints and (endpoints := self._subscriptions.get(ENDPOINTS)) is not None:
+                    # A new or changed cluster waits for its endpoints, but does not ask for a name that Envoy has.
+                    endpoints.held.pop(resource.endpoints, None)
             else:
                 response.removed_resources.append(name)
                 if not one.everything:

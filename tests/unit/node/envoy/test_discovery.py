@@ -134,3 +134,15 @@ def test_routes_do_not_wait_for_the_endpoints_of_a_rejected_cluster():
     rejection.error_detail.message = "no"
     stream.receive(rejection)
     assert stream.next_response().type_url == LISTENERS
+
+
+def test_a_changed_cluster_is_sent_its_endpoints_again_before_it_is_acknowledged():
+    """Envoy does not use the cluster until then, and holds back its acknowledgement."""
+    envoy = Envoy(DeltaStream(snapshot(a="1")))
+    envoy.listen()
+    envoy.stream.snapshot = {**snapshot(a="1"), CLUSTERS: {"a": Resource("2", BODY, endpoints="a")}}
+    responses = [envoy.stream.next_response() for _ in range(2)]
+    assert [(response.type_url, response.resources[0].name) for response in responses] == [
+        (CLUSTERS, "a"),
+        (ENDPOINTS, "a"),
+    ]
