@@ -70,10 +70,6 @@ class Syntax(Protocol):
         """To the endpoint that a client had before, else to any."""
         ...
 
-    def stay(self, protocol: int, target: Target) -> Rule:
-        """To this endpoint, if it is the client itself."""
-        ...
-
     def memory(self, name: str, seconds: int) -> dict[str, str]:
         """The definition of a set of clients, where one is needed."""
         ...
@@ -107,9 +103,6 @@ class _Nftables:
         again = (f"ip saddr @{memory} goto {endpoint}" for memory, endpoint in known)
         return *again, f"numgen random mod {len(known)} vmap {{ {choices} }}"
 
-    def stay(self, protocol: int, target: Target) -> Rule:
-        return f"ip saddr {target.address} meta l4proto {protocol} dnat ip to {target.address}:{target.port}"
-
     def memory(self, name: str, seconds: int) -> dict[str, str]:
         return {name: f"type ipv4_addr; flags dynamic,timeout; timeout {seconds}s;"}
 
@@ -138,9 +131,6 @@ class _Iptables:
     def route_by_affinity(self, known: AffinityEndpoints, seconds: int) -> tuple[Rule, ...]:
         again = (f"-m recent --name {memory} --rcheck --seconds {seconds} --reap -g {chain}" for memory, chain in known)
         return *again, *(f"{chance}-g {chain}" for chance, (_, chain) in zip(_chances(len(known)), known, strict=True))
-
-    def stay(self, protocol: int, target: Target) -> Rule:
-        return f"-s {target.address}/32 {self.route(protocol, [target])[0]}"
 
     def memory(self, name: str, seconds: int) -> dict[str, str]:  # noqa: ARG002 - the rules make it
         return {}
@@ -206,18 +196,15 @@ class Builder:
         *,
         strict: bool,
     ) -> None:
-        """A port whose clients go to this node's proxy. An endpoint pod reaches itself: the proxy cannot do that."""
-        if not targets:
+        """A port whose clients go to this node's proxy. A Service without a selector may exist only for its routes."""
+        if not targets and self._service.spec.selector:
             return
         here = [target for target in targets if self._is_here(target)]
         chain = self._syntax.name("service", self._service.namespace, self._service.name, protocol, port.port)
-        own = (self._syntax.stay(protocol, target) for target in here)
-        self._chains[chain] = (*own, *self._syntax.route(protocol, [proxy]))
+        self._chains[chain] = self._syntax.route(protocol, [proxy])
         self._targets.update((protocol, target.address, target.port) for target in (proxy, *here))
-        for target in here:
-            self._elements["hairpin", f"{target.address} . {target.address}"] = ""
-            if strict:
-                self._elements["strict", f"{target.address} . {protocol} . {target.port}"] = ""
+        for target in here if strict else ():
+            self._elements["strict", f"{target.address} . {protocol} . {target.port}"] = ""
         for address in addresses:
             self._elements["services", f"{address} . {protocol} . {port.port}"] = f"goto {chain}"
 

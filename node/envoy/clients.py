@@ -16,13 +16,14 @@ from google.protobuf.wrappers_pb2 import BoolValue
 
 from node.envoy.api import core_pb2, http_connection_manager_pb2, listener_pb2
 from node.envoy.resources import extension
-from steersman.types.proxy import ClientSettings
+from steersman.types.proxy import LISTENER_HEADER, ClientSettings
 
 ADDRESS: Final = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
 LOOPBACK: Final = ("127.0.0.0/8", "::1/128")  # for an `auth-url` with $host, the proxy connects to itself
 # Envoy upgrades only to protocols that it was told of. So every upgrade has this name until Envoy has admitted it.
 ANY_UPGRADE: Final = "websocket"
 REAL_UPGRADE: Final = "x-steersman-upgrade"
+EARLY_MUTATION: Final = "envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation"
 
 Mutation = dict[str, object]
 
@@ -50,10 +51,7 @@ def network_filters(settings: ClientSettings) -> tuple[listener_pb2.Filter, ...]
 @lru_cache(4)
 def detection(settings: ClientSettings) -> http_connection_manager_pb2.HttpConnectionManager:
     """The fields of a connection manager that determine the client."""
-    early = extension(
-        "envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation",
-        {"mutations": list(_early_mutations(settings))},
-    )
+    early = extension(EARLY_MUTATION, {"mutations": list(_early_mutations(settings))})
     manager = http_connection_manager_pb2.HttpConnectionManager(
         use_remote_address=BoolValue(value=not settings.address_header),
         early_header_mutation_extensions=[core_pb2.TypedExtensionConfig(name="received", typed_config=early)],
@@ -71,17 +69,23 @@ def detection(settings: ClientSettings) -> http_connection_manager_pb2.HttpConne
     return manager
 
 
-@lru_cache(4)
-def header_filter(settings: ClientSettings) -> http_connection_manager_pb2.HttpFilter:
+def listener_header(listener: str) -> core_pb2.TypedExtensionConfig:
+    """The early mutation that tells the routes which of a Gateway's listeners accepted the connection."""
+    early = extension(EARLY_MUTATION, {"mutations": [_set(LISTENER_HEADER, listener)]})
+    return core_pb2.TypedExtensionConfig(name="listener", typed_config=early)
+
+
+@lru_cache(64)
+def header_filter(settings: ClientSettings, gateway_port: int = 0) -> http_connection_manager_pb2.HttpFilter:
     """The filter that sets the headers. It comes first, so the other filters can rely on them."""
     forwarded = "ADD_IF_ABSENT" if settings.forwarded_headers else "OVERWRITE_IF_EXISTS_OR_ADD"
-    mutations = [
+    mutations: list[Mutation] = [
         _set("x-real-ip", ADDRESS),
         _set(
             "x-forwarded-for", ADDRESS, "ADD_IF_ABSENT" if settings.full_forwarded_for else "OVERWRITE_IF_EXISTS_OR_ADD"
         ),
         _set("x-forwarded-host", "%REQ(:AUTHORITY)%", forwarded),
-        _set("x-forwarded-port", "%DOWNSTREAM_LOCAL_PORT%", forwarded),
+        _set("x-forwarded-port", str(gateway_port or "%DOWNSTREAM_LOCAL_PORT%"), forwarded),
         _set("x-forwarded-scheme", "%REQ(X-FORWARDED-PROTO)%"),
         _set("x-scheme", "%REQ(X-FORWARDED-PROTO)%"),
         _set("upgrade", f"%REQ({REAL_UPGRADE})%", "OVERWRITE_IF_EXISTS"),
@@ -89,6 +93,8 @@ def header_filter(settings: ClientSettings) -> http_connection_manager_pb2.HttpF
         {"remove": "x-envoy-external-address"},
         {"remove": "proxy"},  # CGI programs would take it for HTTP_PROXY
     ]
+    if gateway_port:
+        mutations.append({"remove": LISTENER_HEADER})
     config = extension(
         "envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",
         {"mutations": {"request_mutations": mutations}},

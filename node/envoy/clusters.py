@@ -135,7 +135,9 @@ def assignment(
     for one, (host, _) in zip(endpoints, addresses, strict=True):
         if host in secured:
             one.endpoint.hostname = host
-            one.metadata.filter_metadata["envoy.transport_socket_match"].update({"mesh": True})
+            one.metadata.filter_metadata["envoy.transport_socket_match"].update(
+                {"mesh": True, "socket": "mesh", "address": host}
+            )
     localities = [endpoint_pb2.LocalityLbEndpoints(lb_endpoints=endpoints)] if endpoints else []
     return endpoint_pb2.ClusterLoadAssignment(cluster_name=name, endpoints=localities)
 

@@ -20,7 +20,7 @@ from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from node.envoy.tracing import Collectors, Tracing
 from node.envoy.trials import Trials
 from steersman.types import ConfigMap, EndpointSlice, Secret, Service
-from steersman.types.proxy import Backend, BackendTLS, Port, ProxyHost, ProxyPorts, Route
+from steersman.types.proxy import Backend, BackendTLS, ClientValidation, Port, ProxyHost, ProxyPorts, Route
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -226,16 +226,25 @@ class Configuration:
             if member is not None and (backend.tls is not None or backend.service not in member.modes):
                 member = None
             authority = member.authority if member is not None else b""
+            local = self._local_endpoints(backend, member, inputs) if member is not None and backend.near else ()
 
             def make(
-                backend: Backend = backend, service: Service | None = service, member: Member | None = member
+                backend: Backend = backend,
+                service: Service | None = service,
+                member: Member | None = member,
+                local: tuple[str, ...] = local,
             ) -> Resource:
                 made = clusters.cluster(clusters.plain_of(backend), service)
                 return resource(
-                    mesh.join(made, service, member) if member is not None and service is not None else made
+                    mesh.join(made, service, member, local) if member is not None and service is not None else made
                 )
 
-            yield name, self._memo.get(("cluster", name), (service, authority), make)
+            yield name, self._memo.get(("cluster", name, local), (service, authority), make)
+
+    def _local_endpoints(self, backend: Backend, member: Member, inputs: Inputs) -> tuple[str, ...]:
+        pieces = tuple(inputs.slices(backend.service))
+        key = "local endpoints", backend.service, member.pod_cidr
+        return self._memo.get(key, pieces, partial(mesh.local_endpoints, pieces, member)) or ()
 
     def _endpoints(self, backends: Iterable[Backend], inputs: Inputs) -> Iterator[tuple[str, Resource | None]]:
         member = inputs.member
@@ -276,7 +285,7 @@ class Configuration:
     # --- certificates ---
 
     def _secrets(
-        self, ports: Iterable[Port], backends: Iterable[Backend], inputs: Inputs
+        self, ports: Sequence[Port], backends: Iterable[Backend], inputs: Inputs
     ) -> Iterator[tuple[str, Resource | None]]:
         yield (
             listeners.OWN_CERTIFICATE,
@@ -289,6 +298,9 @@ class Configuration:
         for tls in contexts:
             if tls.verified:
                 yield clusters.authorities_name(tls), self._authorities(tls, inputs)
+        for validation in {chain.client_validation for port in ports for chain in port.chains}:
+            if validation is not None:
+                yield secrets.client_authorities_name(validation), self._client_authorities(validation, inputs)
 
     def _certificate(self, key: str, secret: Secret | None) -> Resource | None:
         def make() -> Resource:
@@ -298,16 +310,22 @@ class Configuration:
 
     def _authorities(self, tls: BackendTLS, inputs: Inputs) -> Resource | None:
         name = clusters.authorities_name(tls)
-        kinds: Mapping[str, Mapping[str, Any]] = {"Secret": inputs.secrets, "ConfigMap": inputs.config_maps}
-        holders: list[Secret | ConfigMap | None] = []
-        for authority in tls.authorities:
-            kind, _, key = authority.partition("/")
-            holders.append(kinds[kind].get(key))
+        holders = _holders(tls.authorities, inputs)
+        return self._memo.get(
+            ("authorities", name), holders, lambda: resource(secrets.authorities(name, tls, holders, self._own))
+        )
 
-        def make() -> Resource:
-            return resource(secrets.authorities(name, tls, holders, self._own))
+    def _client_authorities(self, validation: ClientValidation, inputs: Inputs) -> Resource | None:
+        holders = _holders(validation.authorities, inputs)
+        return self._memo.get(
+            validation, holders, lambda: resource(secrets.client_authorities(validation, holders, self._own))
+        )
 
-        return self._memo.get(("authorities", name), tuple(holders), make)
+
+def _holders(authorities: Iterable[str], inputs: Inputs) -> tuple[Secret | ConfigMap | None, ...]:
+    """The objects with CA certificates, from their names "Kind/namespace/name"."""
+    kinds: Mapping[str, Mapping[str, Any]] = {"Secret": inputs.secrets, "ConfigMap": inputs.config_maps}
+    return tuple(kinds[kind].get(key) for kind, _, key in (authority.partition("/") for authority in authorities))
 
 
 def _made(found: Iterable[tuple[str, Resource | None]]) -> dict[str, Resource]:

@@ -76,6 +76,7 @@ def cors(policy: CrossOrigin) -> Packed:
             expose_headers=",".join(policy.exposed),
             max_age=str(policy.max_age) if policy.max_age else "",
             allow_credentials=BoolValue(value=policy.credentials),
+            forward_not_matching_preflights=BoolValue(value=False),
         )
     )
 

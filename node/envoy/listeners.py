@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
 from google.protobuf.struct_pb2 import Struct
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
-from node.envoy import clients, filters, tracing
+from node.envoy import clients, filters, matchers, secrets, tracing
 from node.envoy.api import (
     access_loggers_pb2,
     accesslog_pb2,
@@ -20,10 +21,11 @@ from node.envoy.api import (
     tls_pb2,
     udp_proxy_pb2,
 )
+from node.envoy.api.matching_pb2 import Matcher
 from node.envoy.clusters import MAX_HEADERS, cluster_name
 from node.envoy.resources import address, duration, from_agent, packed
 from node.envoy.tracing import Tracing
-from steersman.types.proxy import Chain, ClientSettings, Port
+from steersman.types.proxy import Backend, Chain, Port
 
 OWN_CERTIFICATE: Final = "own"  # the name of the proxy's self-signed certificate
 LOGGED: Final = {  # field of the access log -> Envoy's command
@@ -56,16 +58,14 @@ def listener(port: Port, access_log: Path, host: str, traces: Tracing | None = N
     )
     made.address.socket_address.ipv4_compat = host == "::"
     if udp:
-        proxy = udp_proxy_pb2.UdpProxyConfig(
-            stat_prefix=made.name, cluster=cluster_name(port.chains[0].backends[0]), idle_timeout=duration(60)
-        )
+        proxy = _udp(port.chains[0].backends, made.name)
         made.udp_listener_config.SetInParent()
         made.listener_filters.add(name="envoy.filters.udp_listener.udp_proxy", typed_config=packed(proxy))
         return made
     log = _access_log(access_log)
     for chain in port.chains:
         chosen = made.filter_chains.add() if chain.server_names else made.default_filter_chain
-        chosen.CopyFrom(_chain(chain, made.name, log, traces, port.clients))
+        chosen.CopyFrom(_chain(chain, made.name, log, traces, port))
     made.listener_filters.extend(clients.listener_filters(port.clients))
     if any(chain.tls or chain.server_names for chain in port.chains):
         made.listener_filters.add(
@@ -85,15 +85,15 @@ def _access_log(path: Path) -> accesslog_pb2.AccessLog:
 
 
 def _chain(
-    chain: Chain, listener_name: str, log: accesslog_pb2.AccessLog, traces: Tracing | None, settings: ClientSettings
+    chain: Chain, listener_name: str, log: accesslog_pb2.AccessLog, traces: Tracing | None, port: Port
 ) -> listener_pb2.FilterChain:
-    made = listener_pb2.FilterChain(name=chain.name, filters=clients.network_filters(settings))
+    made = listener_pb2.FilterChain(name=chain.name, filters=clients.network_filters(port.clients))
     if chain.server_names:
         made.filter_chain_match.server_names.extend(chain.server_names)
     if chain.tls:
         made.transport_socket.CopyFrom(_tls(chain))
     if chain.table:
-        http = packed(_http(chain.table, listener_name, log, traces, settings))
+        http = packed(_http(chain, listener_name, log, traces, port))
         made.filters.add(name="envoy.filters.network.http_connection_manager", typed_config=http)
     else:
         made.filters.add(name="envoy.filters.network.tcp_proxy", typed_config=packed(_tcp(chain, listener_name, log)))
@@ -110,18 +110,25 @@ def _tls(chain: Chain) -> core_pb2.TransportSocket:
         alpn_protocols=["h2", "http/1.1"] if chain.table else [],
     )
     context = tls_pb2.DownstreamTlsContext(common_tls_context=common)
+    if (validation := chain.client_validation) is not None:
+        trusted = context.common_tls_context.validation_context_sds_secret_config
+        trusted.name = secrets.client_authorities_name(validation)
+        trusted.sds_config.CopyFrom(from_agent())
+        context.require_client_certificate.value = not validation.optional
+        # A resumed session would outlive the removal of its CA.
+        context.disable_stateless_session_resumption = context.disable_stateful_session_resumption = True
     return core_pb2.TransportSocket(name="envoy.transport_sockets.tls", typed_config=packed(context))
 
 
 def _http(
-    table: str, listener_name: str, log: accesslog_pb2.AccessLog, traces: Tracing | None, settings: ClientSettings
+    chain: Chain, listener_name: str, log: accesslog_pb2.AccessLog, traces: Tracing | None, port: Port
 ) -> http_connection_manager_pb2.HttpConnectionManager:
     """Accepts the requests that nginx accepts."""
     manager = http_connection_manager_pb2.HttpConnectionManager
     made = manager(
         stat_prefix=listener_name,
-        rds=http_connection_manager_pb2.Rds(config_source=from_agent(), route_config_name=table),
-        http_filters=[clients.header_filter(settings), *filters.all_filters()],
+        rds=http_connection_manager_pb2.Rds(config_source=from_agent(), route_config_name=chain.table),
+        http_filters=[clients.header_filter(port.clients, port.gateway_port), *filters.all_filters()],
         access_log=[log],
         tracing=tracing.of_requests(traces),
         normalize_path=BoolValue(value=True),
@@ -139,7 +146,9 @@ def _http(
     )
     bad_gateway = made.local_reply_config.mappers.add(status_code=UInt32Value(value=502))
     bad_gateway.filter.response_flag_filter.flags.extend(BAD_GATEWAY_FLAGS)
-    made.MergeFrom(clients.detection(settings))
+    made.MergeFrom(clients.detection(port.clients))
+    if chain.listener:
+        made.early_header_mutation_extensions.append(clients.listener_header(chain.listener))
     return made
 
 
@@ -154,3 +163,19 @@ def _tcp(chain: Chain, listener_name: str, log: accesslog_pb2.AccessLog) -> tcp_
             if backend.weight
         )
     return made
+
+
+def _udp(backends: Sequence[Backend], listener_name: str) -> udp_proxy_pb2.UdpProxyConfig:
+    """The UDP proxy has no weighted clusters. The client's port selects the backend, so a flow stays with it."""
+    proxy = udp_proxy_pb2.UdpProxyConfig(stat_prefix=listener_name, idle_timeout=duration(60))
+    if len(backends) == 1:
+        proxy.cluster = cluster_name(backends[0])
+        return proxy
+
+    def to(backend: Backend) -> Matcher.OnMatch:
+        action = matchers.typed("filters.udp.udp_proxy.v3.Route", {"cluster": cluster_name(backend)})
+        return Matcher.OnMatch(action=action)
+
+    client_port = matchers.typed("matching.common_inputs.network.v3.SourcePortInput")
+    proxy.matcher.CopyFrom(matchers.weighted(client_port, [(to(backend), backend.weight) for backend in backends]))
+    return proxy

@@ -6,34 +6,39 @@ Connections to endpoints are made in the client's own network namespace. So they
 NetworkPolicies apply to them as to its other connections. Their TLS presents the certificate of the client's service
 account, which Envoy asks for when a client of that address comes for the first time; the other end presents that of the
 endpoint, whose address is the name that it is asked for.
+
+A connection from a pod to its own address never leaves its namespace, so no `mesh-in` could end its TLS. It has none.
 """
 
 from __future__ import annotations
 
 import ipaddress
 import socket
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
 from google.protobuf.wrappers_pb2 import BoolValue, UInt32Value
 
 from net.kernel.mesh import DSCP, INBOUND, OUTBOUND
-from node.envoy import filters, tracing
+from node.envoy import filters, matchers, tracing
 from node.envoy.api import cluster_pb2, core_pb2, http_connection_manager_pb2, listener_pb2, tcp_proxy_pb2, tls_pb2
+from node.envoy.api.matching_pb2 import Matcher
 from node.envoy.clusters import cluster_name
 from node.envoy.resources import address, duration, extension, from_agent, packed, struct
 from node.envoy.secrets import Pair
 from node.envoy.tracing import Collectors, Tracing
 from steersman._shared import mesh
-from steersman.types import ObjectMeta, Service
+from steersman.types import EndpointSlice, ObjectMeta, Service
 from steersman.types.core import ServicePort
 from steersman.types.proxy import Backend, HashBy, ProxyHost, Route
 
 IN, OUT = "mesh-in", "mesh-out"  # listeners; the first is a cluster's name, too
 NODE: Final = "node"  # the secret with the node's own identity
 SECURED: Final = "mesh"  # in the metadata of endpoints that are reached by TLS
+PLAIN: Final = "plain"  # the transport socket from a pod to itself
+CLIENT: Final = "envoy.tls.certificate_mappers.on_demand_secret"  # the filter state that has the client's address
 TOS: Final = DSCP << 2
 EJECTED_S: Final = 30  # for the first time; longer every time
 EJECTED_MOST: Final = 50  # per cent of a Service's endpoints
@@ -71,6 +76,8 @@ class Member:
         modes: the Services in the mesh and how (`steersman._shared.mesh`), by key.
         secured: the pods whose nodes' proxies take part.
         identities: certificates by address: of pods here, and of this host.
+        pod_cidr: the range of the pods here.
+        clients: the addresses of the pods here, by namespace.
     """
 
     node: str
@@ -83,16 +90,22 @@ class Member:
     modes: Mapping[str, str] = field(default_factory=dict)
     secured: Ranges = field(default_factory=Ranges)
     identities: Mapping[str, Pair] = field(default_factory=dict)
+    pod_cidr: str = ""
+    clients: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
 class MeshPort:
-    """A port of a Service, and the table of its routes; "": connections are passed on as they are."""
+    """A port of a Service, and the table of its routes; "": connections are passed on as they are.
+
+    With `client`, the table is only for the pod with that address, whose namespace has consumer routes.
+    """
 
     service: str
     addresses: tuple[str, ...]
     number: int
     table: str
+    client: str = ""
 
     @property
     def backend(self) -> Backend:
@@ -101,13 +114,22 @@ class MeshPort:
 
 def ports(member: Member, services: Mapping[str, Service], routed: Mapping[str, Any]) -> tuple[MeshPort, ...]:
     """All of them; `routed` has the tables that somebody attached routes to."""
-    return tuple(
+    for_all = [
         MeshPort(key, service.spec.cluster_ips or (service.spec.cluster_ip,), port.port, _table(key, port, routed))
         for key in sorted(member.modes)
         if (service := services.get(key)) is not None
         for port in service.spec.ports
         if port.protocol == "TCP"
-    )
+    ]
+    consumers = sorted(member.clients.keys() & set(map(mesh.consumer_of, routed)))
+    for_consumers = [
+        replace(port, table=table, client=client)
+        for namespace in consumers
+        for port in for_all
+        if (table := mesh.table(port.service, port.number, namespace)) in routed
+        for client in member.clients[namespace]
+    ]
+    return (*for_all, *for_consumers)
 
 
 def _table(service: str, port: ServicePort, routed: Mapping[str, Any]) -> str:
@@ -143,7 +165,11 @@ def _chain(port: MeshPort, member: Member, traces: Tracing | None) -> listener_p
     where = listener_pb2.FilterChainMatch(destination_port=UInt32Value(value=port.number))
     for one in port.addresses:
         where.prefix_ranges.add(address_prefix=one, prefix_len=UInt32Value(value=32))
-    made = listener_pb2.FilterChain(name=f"{port.service}:{port.number}", filter_chain_match=where)
+    name = f"{port.service}:{port.number}"
+    if port.client:  # a chain for each pod, because a changed chain loses its connections
+        name += f"/{port.client}"
+        where.source_prefix_ranges.add(address_prefix=port.client, prefix_len=UInt32Value(value=32))
+    made = listener_pb2.FilterChain(name=name, filter_chain_match=where)
     made.filters.add(name="envoy.filters.network.set_filter_state", typed_config=_client(member.namespaces))
     if port.table:
         http = packed(_http(port.table, traces))
@@ -159,7 +185,7 @@ def _client(namespaces: Path) -> Any:
     where = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"
     metadata = {
         "envoy.network.upstream_bind_override.network_namespace": f"{namespaces}/{where}",
-        "envoy.tls.certificate_mappers.on_demand_secret": where,
+        CLIENT: where,
     }
     values = [
         {
@@ -259,8 +285,20 @@ def passing_on() -> cluster_pb2.Cluster:
     )
 
 
-def join(cluster: cluster_pb2.Cluster, service: Service, member: Member) -> cluster_pb2.Cluster:
-    """Have the mesh carry what is sent to a Service's endpoints, and leave out those that fail."""
+def local_endpoints(slices: Iterable[EndpointSlice], member: Member) -> tuple[str, ...]:
+    """The addresses of a Service's pods on this node, ready or not."""
+    pods = Ranges([member.pod_cidr] if member.pod_cidr else [])
+    addresses = {address for piece in slices for endpoint in piece.endpoints for address in endpoint.addresses[:1]}
+    return tuple(sorted(address for address in addresses if address in pods))
+
+
+def join(
+    cluster: cluster_pb2.Cluster, service: Service, member: Member, local: Sequence[str] = ()
+) -> cluster_pb2.Cluster:
+    """Have the mesh carry what is sent to a Service's endpoints, and leave out those that fail.
+
+    `local` are the endpoints that may also be the client.
+    """
     names = f"spiffe://{member.domain}/ns/{service.namespace}/"
     context = tls_pb2.UpstreamTlsContext(
         common_tls_context=_tls(member, names, "client"),
@@ -269,6 +307,11 @@ def join(cluster: cluster_pb2.Cluster, service: Service, member: Member) -> clus
     )
     secure = core_pb2.TransportSocket(name="envoy.transport_sockets.tls", typed_config=packed(context))
     cluster.transport_socket_matches.add(name=SECURED, match=struct({SECURED: True}), transport_socket=secure)
+    if local:
+        raw = extension("envoy.extensions.transport_sockets.raw_buffer.v3.RawBuffer")
+        plain = core_pb2.TransportSocket(name="envoy.transport_sockets.raw_buffer", typed_config=raw)
+        cluster.transport_socket_matches.add(name=PLAIN, transport_socket=plain)
+        cluster.transport_socket_matcher.CopyFrom(_socket_matcher(local))
     cluster.upstream_bind_config.CopyFrom(_bound())
     limit = mesh.count(service, mesh.MAX_REQUESTS, 0)
     for bounds in cluster.circuit_breakers.thresholds if limit else ():
@@ -284,6 +327,22 @@ def join(cluster: cluster_pb2.Cluster, service: Service, member: Member) -> clus
             )
         )
     return cluster
+
+
+def _socket_matcher(local: Sequence[str]) -> Matcher:
+    """TLS to secured endpoints, unless the endpoint is the client. Envoy cannot compare two inputs, so each is listed."""
+
+    def typed(message: str, **config: object) -> core_pb2.TypedExtensionConfig:
+        return matchers.typed(f"matching.common_inputs.transport_socket.v3.{message}", config)
+
+    def of_endpoint(key: str) -> core_pb2.TypedExtensionConfig:
+        return typed("EndpointMetadataInput", filter="envoy.transport_socket_match", path=[{"key": key}])
+
+    plain, secure = (Matcher.OnMatch(action=typed("TransportSocketNameAction", name=name)) for name in (PLAIN, SECURED))
+    client = typed("FilterStateInput", key=CLIENT)
+    by_client = {pod: Matcher.OnMatch(matcher=matchers.switch(client, {pod: plain}, secure)) for pod in local}
+    by_address = Matcher.OnMatch(matcher=matchers.switch(of_endpoint("address"), by_client, secure))
+    return matchers.switch(of_endpoint("socket"), {SECURED: by_address})
 
 
 def _bound() -> core_pb2.BindConfig:

@@ -246,8 +246,10 @@ def _retries(route: Route) -> route_pb2.RetryPolicy:
     if route.try_timeout:
         policy.per_try_timeout.CopyFrom(duration(route.try_timeout))
     if retries is not None and retries.codes:
-        policy.retry_on = f"{SAFE_RETRY_CONDITIONS},retriable-status-codes"
+        policy.retry_on += ",retriable-status-codes"
         policy.retriable_status_codes.extend(retries.codes)
+    if retries is not None and retries.after_reset:
+        policy.retry_on += ",reset"
     if retries is not None and retries.backoff:
         policy.retry_back_off.base_interval.CopyFrom(duration(retries.backoff))
     return policy

@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import binascii
 import datetime as dt
+import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
@@ -23,7 +24,7 @@ from cryptography.x509.oid import NameOID
 from node.envoy.api import core_pb2, tls_pb2
 from node.envoy.clusters import expected_names
 from steersman.types import ConfigMap, Secret
-from steersman.types.proxy import BackendTLS
+from steersman.types.proxy import BackendTLS, ClientValidation
 
 CERTIFICATE, KEY, AUTHORITY = "tls.crt", "tls.key", "ca.crt"
 MIN_RSA_BITS: Final = 2048
@@ -92,11 +93,29 @@ def authorities(name: str, tls: BackendTLS, holders: Iterable[Secret | ConfigMap
     """The CAs that a backend's certificate must come from, and the names that it may have."""
     context = tls_pb2.CertificateValidationContext(match_typed_subject_alt_names=expected_names(tls))
     if tls.authorities:
-        known = b"\n".join(_authority(holder) for holder in holders)
-        context.trusted_ca.inline_bytes = known.strip() or own.chain
+        context.trusted_ca.inline_bytes = _bundle(holders, own)
     else:
         context.system_root_certs.SetInParent()
     return tls_pb2.Secret(name=name, validation_context=context)
+
+
+def client_authorities_name(validation: ClientValidation) -> str:
+    return f"client-authorities/{hashlib.blake2b(validation.encode(), digest_size=8).hexdigest()}"
+
+
+def client_authorities(
+    validation: ClientValidation, holders: Iterable[Secret | ConfigMap | None], own: Pair
+) -> tls_pb2.Secret:
+    """The CAs that a client's certificate must come from."""
+    context = tls_pb2.CertificateValidationContext(trusted_ca=core_pb2.DataSource(inline_bytes=_bundle(holders, own)))
+    if validation.optional:
+        context.trust_chain_verification = context.ACCEPT_UNTRUSTED
+    return tls_pb2.Secret(name=client_authorities_name(validation), validation_context=context)
+
+
+def _bundle(holders: Iterable[Secret | ConfigMap | None], own: Pair) -> bytes:
+    """Without any CA, Envoy would verify nothing. The proxy's own certificate then stands in, which has signed none."""
+    return b"\n".join(_authority(holder) for holder in holders).strip() or own.chain
 
 
 def _authority(holder: Secret | ConfigMap | None) -> bytes:

@@ -124,10 +124,12 @@ class Mesh:
         pairs = {account: Pair(one.chain, one.key) for account, one in kept.certificates.items()}
         bridge, own = gateway(facts.pod_cidr), nodes.get(self._name)
         identities = {bridge: pairs[NODE], self._address: pairs[NODE]}
+        clients: dict[str, list[str]] = {}
         for pod in self._pods():
             address, pair = self._addresses.get(pod.uid), pairs.get(account_of(pod))
             if address and pair is not None:
                 identities[address] = pair
+                clients.setdefault(pod.namespace, []).append(address)
         return Member(
             node=self._name,
             bridge=bridge,
@@ -139,6 +141,8 @@ class Mesh:
             modes=modes,
             secured=self._secured[1],  # type: ignore[arg-type]
             identities=identities,
+            pod_cidr=facts.pod_cidr,
+            clients=clients,
         )
 
     def _pods(self) -> list[Pod]:

@@ -72,6 +72,11 @@ def test_one_label_joins_a_service_to_the_mesh(lab: Lab, namespace: str) -> None
     }
     lab.apply(route, namespace=namespace)
     eventually(lambda: "x-routed: yes" in ask(), "the route is followed")
+    eventually(
+        lambda: "x-routed: yes" in lab.in_pod(namespace, one.name, f"{ASK.format('web')} || true"), "on both nodes"
+    )
+    own_calls = lab.in_pod(namespace, one.name, f"for i in $(seq 16); do {ASK.format('web')}; done; true")
+    assert own_calls.count("x-routed: yes") == own_calls.count("says web") == 16, "an endpoint's own calls are routed"
     page = lab.page(f"/api/v1/nodes/{first}/proxy/metrics/envoy")
     assert f'envoy_route="httproute/{namespace}/web"' in page
     metrics = lab.page(f"/api/v1/nodes/{second}/proxy/metrics/envoy")

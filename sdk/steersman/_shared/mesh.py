@@ -49,10 +49,15 @@ def carries_http(port: ServicePort) -> bool:
     )
 
 
-def table(service: str, port: int) -> str:
-    """The name of the routes for a port of a Service ("namespace/name")."""
+def table(service: str, port: int, consumer: str = "") -> str:
+    """The name of the routes for a port of a Service ("namespace/name"), or of those for one namespace's clients."""
     namespace, _, name = service.partition("/")
-    return f"mesh-{namespace}.{name}-{port}"
+    return f"mesh-{namespace}.{name}-{port}" + (f"@{consumer}" if consumer else "")
+
+
+def consumer_of(name: str) -> str:
+    """The namespace whose clients a table is for; "": all clients."""
+    return name.partition("@")[2]
 
 
 def is_table(name: str) -> bool:

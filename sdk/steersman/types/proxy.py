@@ -19,6 +19,7 @@ from msgspec import field
 from steersman.types.meta import KubeObject, View
 
 PORTS: Final = "ports"  # the name of the one ProxyPorts
+LISTENER_HEADER: Final = "x-steersman-listener"  # has `Chain.listener` while a request's route is chosen
 
 
 class TextMatch(View, frozen=True):
@@ -157,6 +158,7 @@ class Retries(View, frozen=True):
     codes: tuple[int, ...] = ()
     backoff: float = 0.0
     idempotent_only: bool = False  # `codes` do not apply to POST, PATCH and LOCK
+    after_reset: bool = False  # also if the backend has received the request, and then disconnects or times out
 
 
 class Mirror(View, frozen=True):
@@ -263,6 +265,16 @@ class Route(View, frozen=True):
     uid: str = ""  # of the object, for events about it
 
 
+class ClientValidation(View, frozen=True):
+    """The CAs that a client's certificate must come from, as "ConfigMap/namespace/name".
+
+    With `optional`, clients are asked for a certificate, but are also served without a valid one.
+    """
+
+    authorities: tuple[str, ...]
+    optional: bool = False
+
+
 class Chain(View, frozen=True):
     """Connections of one port that are treated alike.
 
@@ -272,6 +284,7 @@ class Chain(View, frozen=True):
         tls: whether TLS ends here. Without `certificates` the proxy presents a self-signed one.
         certificates: Secrets, "namespace/name".
         table: the table of routes for HTTP; "": connections are passed on to `backends` as they are.
+        listener: the domain of the Gateway's listener, which routes can match in the header `LISTENER_HEADER`.
     """
 
     name: str
@@ -280,6 +293,8 @@ class Chain(View, frozen=True):
     certificates: tuple[str, ...] = ()
     table: str = ""
     backends: tuple[Backend, ...] = ()
+    listener: str = ""
+    client_validation: ClientValidation | None = None
 
 
 class ClientSettings(View, frozen=True):
@@ -303,12 +318,24 @@ class ClientSettings(View, frozen=True):
 
 
 class Port(View, frozen=True):
-    """A port on which every proxy answers. `protocol` is TCP or UDP."""
+    """A port on which every proxy answers. `protocol` is TCP or UDP.
+
+    Attributes:
+        gateway: "namespace/name" of the Gateway whose own address leads to this port; "": the port is shared.
+        gateway_port: the port that clients use at that address.
+    """
 
     number: int
     protocol: str = "TCP"
     chains: tuple[Chain, ...] = ()
     clients: ClientSettings = field(default_factory=ClientSettings)
+    gateway: str = ""
+    gateway_port: int = 0
+
+    @property
+    def public_number(self) -> int:
+        """The port that clients connect to."""
+        return self.gateway_port or self.number
 
 
 class ProxyPorts(KubeObject, frozen=True):

@@ -343,7 +343,7 @@ def test_clients_go_to_endpoints_that_are_meant_for_their_node_or_zone():
     assert nearest_of(*both, node="node-9") == ["1", "2"]
 
 
-def test_clients_of_the_mesh_come_to_the_proxy_and_endpoints_to_themselves():
+def test_clients_of_the_mesh_come_to_the_proxy_even_if_they_are_endpoints():
     def meshed(mode):
         pieces = [make_slice(["10.244.2.9", "10.244.1.5"])]
         where = {
@@ -354,10 +354,7 @@ def test_clients_of_the_mesh_come_to_the_proxy_and_endpoints_to_themselves():
         }
         return rules_of(make_service(), pieces, **where, meshed=mode)
 
-    assert only_chain(meshed("enabled")) == (
-        "ip saddr 10.244.1.5 meta l4proto 6 dnat ip to 10.244.1.5:8080",
-        "meta l4proto 6 dnat ip to 10.244.1.1:15001",
-    )
+    assert only_chain(meshed("enabled")) == ("meta l4proto 6 dnat ip to 10.244.1.1:15001",)
     assert {key for container, key in meshed("strict").elements if container == "strict"} == {"10.244.1.5 . 6 . 8080"}
 
 

@@ -12,6 +12,8 @@ from node.envoy import mesh
 from node.envoy.api import cluster_pb2, endpoint_pb2, listener_pb2, route_pb2
 from node.envoy.resources import CLUSTERS, ENDPOINTS, LISTENERS, ROUTES, SECRETS
 from steersman._shared.mesh import EJECT_AFTER, ENABLED, MAX_REQUESTS
+from steersman.types import ObjectMeta
+from steersman.types.proxy import ProxyHost, ProxyPorts, Route
 from tests.unit.node.envoy.test_configuration import OTHER, OWN, configuration, inputs, piece, service, unpacked
 
 __all__ = ["configuration"]
@@ -82,3 +84,16 @@ def test_an_address_is_found_in_its_block():
         False,
         False,
     ]
+
+
+def test_consumer_routes_apply_only_to_the_pods_of_their_namespace(configuration):
+    table = f"{TABLE}@shop"
+    host = ProxyHost(metadata=ObjectMeta(name="*", namespace=table), routes=(Route(name="consumer", status=418),))
+    given = joined()
+    member = replace(given.member, clients={"shop": ["10.244.1.5"], "default": ["10.244.1.6"]})
+    given = replace(given, member=member, hosts={host.key: host}, ports=ProxyPorts(hosts=(host.key,)))
+    snapshot = configuration.snapshot(given)
+    general, consumer = unpacked(snapshot[LISTENERS][mesh.OUT], listener_pb2.Listener).filter_chains
+    assert not general.filter_chain_match.source_prefix_ranges
+    assert [block.address_prefix for block in consumer.filter_chain_match.source_prefix_ranges] == ["10.244.1.5"]
+    assert snapshot[ROUTES].keys() == {TABLE, table}
