@@ -9,6 +9,7 @@ from functools import partial
 from msgspec.structs import replace as changed
 
 from control.ingress import ingresses, rules
+from control.ingress.gateway.isolation import ListenerDomains
 from control.ingress.gateway.translation import Outcome
 from control.ingress.ingresses import TranslatedIngress
 from control.ingress.ownership import Ownership
@@ -31,6 +32,7 @@ def join(
     tables, ingress_ports = ingresses.join(translated, default_certificate)
     for name, members in gateways.tables.items():
         tables.setdefault(name, []).extend(rule for rule in members if ownership.serves(rule.claim))
+    tables |= {name: [] for name in gateways.isolated if name not in tables}
     taken = ports_taken_from_ingresses(gateways)
     ports = [port for port in ingress_ports if port.number not in taken]
     return tables, merged([*ports, *filter(ownership.serves, gateways.ports)])
@@ -39,7 +41,7 @@ def join(
 def with_client_settings(ports: Iterable[Port], clients: ClientSettings) -> tuple[Port, ...]:
     """The global settings apply to the ports 80 and 443, whoever uses them."""
     return tuple(
-        changed(port, clients=clients) if port.number in ingresses.PORTS and port.protocol == "TCP" else port
+        changed(port, clients=clients) if port.public_number in ingresses.PORTS and port.protocol == "TCP" else port
         for port in ports
     )
 
@@ -49,25 +51,31 @@ def ports_taken_from_ingresses(gateways: Outcome) -> list[int]:
     return [
         number
         for number, carries in ingresses.PORTS.items()
-        if gateways.port_users.get(f"TCP/{number}", carries) != carries
+        if gateways.assignment.users.get(f"TCP/{number}", carries) != carries
     ]
 
 
 def hosts(
-    tables: Mapping[str, list[rules.Rule]], ownership: Ownership, reserved: Iterable[str]
+    tables: Mapping[str, list[rules.Rule]],
+    ownership: Ownership,
+    reserved: Iterable[str],
+    isolated: Mapping[str, ListenerDomains],
 ) -> dict[str, tuple[Route, ...]]:
-    """The routes of each host, by "table/domain". A reserved host is there even if it has no rules."""
+    """The routes of each host, by "table/domain". A reserved host or a listener's is there even if it has no rules."""
 
     def inherits(table: str, domain: str, rule: rules.Rule) -> bool:
+        listeners = isolated.get(table)
+        if listeners is not None and listeners.listener_of(domain) != listeners.listener_of(rule.domain):
+            return False
         return rule.claim is None or ownership.inherits(table, domain, rule.claim)
 
-    return {
-        f"{name}/{domain}": routes
-        for name, members in tables.items()
-        for domain, routes in rules.table(
-            members, partial(inherits, name), () if mesh.is_table(name) else reserved
-        ).items()
-    }
+    by_key = {}
+    for name, members in tables.items():
+        listeners = isolated.get(name)
+        always = () if mesh.is_table(name) else (*reserved, *(listeners.domains if listeners is not None else ()))
+        for domain, routes in rules.table(members, partial(inherits, name), always).items():
+            by_key[f"{name}/{domain}"] = routes if listeners is None else (*listeners.guard(domain), *routes)
+    return by_key
 
 
 def _granted(ingress: TranslatedIngress, ownership: Ownership) -> TranslatedIngress:

@@ -21,9 +21,11 @@ from control.ingress import assembly, ingresses, proxyservice, reports, rules
 from control.ingress.acme import requests as certificate_requests
 from control.ingress.acme.issuer import Issuer
 from control.ingress.acme.settings import AcmeSettings
+from control.ingress.gateway.addresses import Addressing
 from control.ingress.gateway.statuses import Status
 from control.ingress.gateway.translation import GatewayInputs, Outcome, Refusal, Translator
 from control.ingress.gatewayobjects import GatewayObjects, Lookup
+from control.ingress.gatewayservices import GatewayServices
 from control.ingress.ingressclass import served
 from control.ingress.ledger import Ledger, LedgerStore
 from control.ingress.nginx import globalsettings
@@ -53,6 +55,7 @@ from steersman.v1 import objects_pb2 as pb
 log = logging.getLogger(__name__)
 
 RESTART_DELAY_S: Final = 1.0
+SERVICE_RETRY_S: Final = 5.0  # until a Gateway's Service that could not be written is tried again
 DEBOUNCE_S: Final = 0.005  # changes that come together are one
 WRITES_MAX: Final = 200  # in one call
 NODE_PAUSE_S = 0.001  # per node: how long node changes are gathered, since each look goes through all nodes
@@ -61,10 +64,16 @@ Tables = Mapping[str, Iterable[rules.Rule]]
 
 
 async def run_ingress_controller(
-    client: AsyncClient, clock: Clock, feeds: Feeds, acme: AcmeSettings | None = None, *, exclusive_hosts: bool = False
+    client: AsyncClient,
+    clock: Clock,
+    feeds: Feeds,
+    acme: AcmeSettings | None = None,
+    *,
+    exclusive_hosts: bool = False,
+    has_pool: bool = False,
 ) -> None:
     """Run the controller until cancelled. It restarts after a failure, so the nodes' sessions are not affected."""
-    controller = IngressController(client, feeds, clock, acme=acme, exclusive_hosts=exclusive_hosts)
+    controller = IngressController(client, feeds, clock, acme=acme, exclusive_hosts=exclusive_hosts, has_pool=has_pool)
     while True:
         try:
             await controller.run()
@@ -76,7 +85,7 @@ async def run_ingress_controller(
 
 
 class IngressController:
-    """Lives as long as this member leads."""
+    """Lives as long as this member leads. `has_pool`: LoadBalancer Services get addresses of their own."""
 
     def __init__(
         self,
@@ -87,8 +96,10 @@ class IngressController:
         acme: AcmeSettings | None = None,
         *,
         exclusive_hosts: bool = False,
+        has_pool: bool = False,
     ) -> None:
         self._exclusive_hosts = exclusive_hosts
+        self._has_pool = has_pool
         self._client = client.acting_as(ACTOR)
         self._feeds = feeds
         self._clock = clock
@@ -107,6 +118,8 @@ class IngressController:
         self._translator = Translator()
         self._outcome = Outcome()
         self._service = proxyservice.ProxyService(client.acting_as(ACTOR))
+        self._gateway_services = GatewayServices(self._client, self._look)
+        self._retry = EarliestTimer(self._changed.set)
         self._translations = Translations(self._events, self._changed.set)
         self._hosts: dict[str, tuple[Route, ...]] = {}
         self._ports: tuple[Port, ...] | None = None
@@ -184,12 +197,13 @@ class IngressController:
             )
             tables, ports = self._issuer.add_routes(tables, ports)
         ports = assembly.with_client_settings(ports, settings.clients)
-        self._publish(tables, ports, assembly.hosts(tables, ownership, reserved))
+        self._publish(tables, ports, assembly.hosts(tables, ownership, reserved, gateways.isolated))
         self._record([*reports.warnings(translated, gateways, ownership, reach), *self._settings_warnings(settings)])
-        self._ledger = Ledger(ownership.seniority, gateways.port_users, frozenset(reach.legacy))
+        assignment = gateways.assignment
+        self._ledger = Ledger(ownership.seniority, assignment.users, frozenset(reach.legacy), assignment.proxy_ports)
         if claims or ports or self._ledger_store.exists:
             await self._ledger_store.save(replace(self._ledger, seniority=ownership.contested_seniority()))
-        await self._keep_service()
+        await self._keep_services(gateways)
         await self._write([*self._address_writes(translated, addresses), *map(self._status_write, statuses)])
 
     def _config_map_data(self, key: str) -> Mapping[str, str] | None:
@@ -215,7 +229,7 @@ class IngressController:
         return Network(self._look, namespaces, policies, pods)
 
     def _addresses(self) -> tuple[str, ...]:
-        """Where all proxies are reached: at their Service's address, or at the nodes'."""
+        """The shared address of the proxies' Service, or else the nodes' addresses."""
         self._look.looked_up.add(("Service", proxyservice.KEY))
         own = proxyservice.addresses(self._feeds.get("Service", proxyservice.KEY))
         nodes = (_address(node, "ExternalIP", "InternalIP") for node in _proxied(self._feeds.nodes.list()))
@@ -224,12 +238,18 @@ class IngressController:
     def _node_addresses(self) -> list[str]:
         return sorted(filter(None, (_address(node, "InternalIP") for node in _proxied(self._feeds.nodes.list()))))
 
-    async def _keep_service(self) -> None:
+    async def _keep_services(self, gateways: Outcome) -> None:
         nodes = {node.name: _address(node, "InternalIP") for node in _proxied(self._feeds.nodes.list())}
         try:
             await self._service.keep(proxyservice.wanted(self._ports or (), nodes))
         except ApiError as error:
             log.warning("cannot update the Service of the Ingress proxies: %s", error)
+        services, problems = self._gateway_services, self._gateway_services.problems
+        await services.keep(gateways.gateways, gateways.own, self._ports or (), nodes)
+        if services.problems != problems:
+            self._changed.set()  # for the Gateways' status
+        elif problems:
+            self._retry.at(asyncio.get_running_loop().time() + SERVICE_RETRY_S)
 
     # --- what proxies do ---
 
@@ -252,7 +272,10 @@ class IngressController:
             if found and port_users.get(f"TCP/{number}", carries) == carries
         }
         labels = {one.key: one.metadata.labels for one in self._feeds.documents("Namespace")}
-        world = GatewayInputs(objects, self._look, labels, addresses, claims, port_users, self._refusals)
+        nodes = {entry.address for node in self._feeds.nodes.list() for entry in node.addresses}
+        proxy_ports = self._ledger.proxy_ports if self._ledger is not None else {}
+        addressing = Addressing(addresses, nodes, self._has_pool, proxy_ports, self._gateway_services.problems)
+        world = GatewayInputs(objects, self._look, labels, addressing, claims, port_users, self._refusals)
         try:
             self._outcome = WATCHDOG.call(None, self._translator.translate, world, rfc3339(self._clock.now()))
         except Exception:
@@ -319,6 +342,8 @@ def _named(ports: Iterable[Port], tables: Tables) -> Iterator[Mark]:
     for port in ports:
         for chain in port.chains:
             yield from (("Secret", name) for name in chain.certificates)
+            if chain.client_validation is not None:
+                yield from rules.named_authorities(chain.client_validation.authorities)
             for backend in chain.backends:
                 yield from rules.named_by(backend)
     for members in tables.values():

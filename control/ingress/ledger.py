@@ -25,13 +25,15 @@ class Ledger(msgspec.Struct, frozen=True):
 
     Attributes:
         seniority: of contested claims (`control.ingress.ownership`).
-        ports: what each port of a Gateway carries, and for whom (`control.ingress.gateway.listeners`).
+        ports: what each port of a Gateway carries, and for whom (`control.ingress.gateway.portassignment`).
         legacy_backends: backends that NetworkPolicies would have cut off at the upgrade (`control.ingress.reach`).
+        proxy_ports: the ports behind the Gateways' own addresses (`control.ingress.gateway.addresses`).
     """
 
     seniority: dict[str, int] = {}
     ports: dict[str, str] = {}
     legacy_backends: frozenset[str] = frozenset()
+    proxy_ports: dict[str, int] = {}
 
 
 class LedgerStore:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from msgspec.structs import replace
+
 from steersman.types.proxy import Chain, Port
 
 
@@ -11,14 +13,13 @@ def merged(ports: Iterable[Port]) -> tuple[Port, ...]:
     """One port of each number. Of two chains for the same names the first wins, except that one with a certificate wins
     over one without.
     """
+    first: dict[tuple[int, str], Port] = {}
     chains: dict[tuple[int, str], dict[tuple[str, ...], Chain]] = {}
     for port in ports:
-        held = chains.setdefault((port.number, port.protocol), {})
+        first.setdefault((port.number, port.protocol), port)
+        by_names = chains.setdefault((port.number, port.protocol), {})
         for chain in port.chains:
-            other = held.get(chain.server_names)
+            other = by_names.get(chain.server_names)
             if other is None or (chain.certificates and not other.certificates and other.tls):
-                held[chain.server_names] = chain
-    return tuple(
-        Port(number=number, protocol=protocol, chains=tuple(held.values()))
-        for (number, protocol), held in sorted(chains.items())
-    )
+                by_names[chain.server_names] = chain
+    return tuple(replace(first[place], chains=tuple(chains[place].values())) for place in sorted(chains))

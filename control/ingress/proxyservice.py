@@ -1,14 +1,14 @@
-"""One address for all proxies: a Service of type LoadBalancer whose endpoints are the nodes.
+"""The shared address of the proxies: a Service of type LoadBalancer whose endpoints are the nodes.
 
-It exists while proxies have ports. Where Services get addresses, Ingresses and Gateways are reached at its own;
+It exists while proxies have shared ports. Where Services get addresses, Ingresses are reached at its own;
 elsewhere at the nodes'. With `externalTrafficPolicy: Local` a client's connection goes to the proxy of the node that it
 arrives at, which sees the client's address.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -22,12 +22,27 @@ NAMESPACE, NAME = KEY.split("/")
 MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"
 
 
+class ServicePort(NamedTuple):
+    """A port of a Service, and the port of the proxies that it leads to."""
+
+    protocol: str
+    number: int
+    target: int
+
+    def document(self, **numbers: int) -> dict[str, Any]:
+        return {"name": f"{self.protocol.lower()}-{self.number}", "protocol": self.protocol, **numbers}
+
+
 def wanted(ports: Iterable[Port], nodes: Mapping[str, str]) -> tuple[dict[str, Any], ...]:
-    """The Service and its endpoints, by the nodes' names and addresses; nothing without ports."""
-    numbers = [(f"{port.protocol.lower()}-{port.number}", port.protocol, port.number) for port in ports]
-    if not numbers:
-        return ()
-    metadata = {"name": NAME, "namespace": NAMESPACE}
+    """The shared Service and its endpoints; nothing without shared ports."""
+    shared = [ServicePort(port.protocol, port.number, port.number) for port in ports if not port.gateway]
+    return documents({"name": NAME, "namespace": NAMESPACE}, shared, nodes) if shared else ()
+
+
+def documents(
+    metadata: Mapping[str, Any], ports: Sequence[ServicePort], nodes: Mapping[str, str]
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """A Service in front of the proxies, and its EndpointSlice. `nodes` has their addresses by name."""
     service = {
         "apiVersion": "v1",
         "kind": "Service",
@@ -36,19 +51,22 @@ def wanted(ports: Iterable[Port], nodes: Mapping[str, str]) -> tuple[dict[str, A
             "type": "LoadBalancer",
             "externalTrafficPolicy": "Local",
             "allocateLoadBalancerNodePorts": False,
-            "ports": [{"name": name, "protocol": protocol, "port": port} for name, protocol, port in numbers],
+            "ports": [port.document(port=port.number, targetPort=port.target) for port in ports],
         },
     }
     ready = {"ready": True, "serving": True, "terminating": False}
     endpoints = {
         "apiVersion": "discovery.k8s.io/v1",
         "kind": "EndpointSlice",
-        "metadata": {**metadata, "labels": {"kubernetes.io/service-name": NAME, MANAGED_BY: "steersman.io"}},
+        "metadata": {
+            **metadata,
+            "labels": {"kubernetes.io/service-name": metadata["name"], MANAGED_BY: "steersman.io"},
+        },
         "addressType": "IPv4",
         "endpoints": [
             {"addresses": [address], "nodeName": node, "conditions": ready} for node, address in sorted(nodes.items())
         ],
-        "ports": [{"name": name, "protocol": protocol, "port": port} for name, protocol, port in numbers],
+        "ports": [port.document(port=port.target) for port in ports],
     }
     return service, endpoints
 
@@ -57,6 +75,16 @@ def addresses(service: Document | None) -> tuple[str, ...]:
     """What the Service was given."""
     status = msgspec.json.decode(service.raw).get("status", {}) if service is not None else {}
     return tuple(one["ip"] for one in status.get("loadBalancer", {}).get("ingress", ()) if one.get("ip"))
+
+
+async def delete(client: AsyncClient, namespace: str, name: str) -> None:
+    """Delete a Service and its EndpointSlice, if they exist. Raises ApiError."""
+    for kind in ("endpointslices", "services"):
+        try:
+            await client.delete(kind, name, namespace)
+        except ApiError as error:
+            if error.reason != "NotFound":
+                raise
 
 
 class ProxyService:
@@ -75,10 +103,5 @@ class ProxyService:
                 if result.error is not None:
                     raise result.error
         else:
-            for kind in ("services", "endpointslices"):
-                try:
-                    await self._client.delete(kind, NAME, NAMESPACE)
-                except ApiError as error:
-                    if error.reason != "NotFound":
-                        raise
+            await delete(self._client, NAMESPACE, NAME)
         self._held = documents

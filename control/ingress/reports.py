@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from control.ingress.assembly import ports_taken_from_ingresses
 from control.ingress.claims import ROUTE, Claim
+from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
 from control.ingress.gateway.translation import Outcome, Refusal
 from control.ingress.ingresses import TranslatedIngress
 from control.ingress.ownership import Ownership
@@ -40,6 +41,7 @@ def warnings(translated: Translated, gateways: Outcome, ownership: Ownership, re
         *_host_conflicts(ownership),
         *_duplicates(translated),
         *_port_conflicts(translated, gateways),
+        *(Report(gateway, ROUTES_SHARED, message) for gateway, message in gateways.sharing),
         *(Report(obj, BACKEND_REFUSED, problem) for obj, problem in reach.problems),
     ]
     return list({(report.obj.uid, report.message): report for report in reports}.values())
@@ -83,10 +85,12 @@ def _duplicates(translated: Translated) -> Iterator[Report]:
 
 
 def _port_conflicts(translated: Translated, gateways: Outcome) -> Iterator[Report]:
-    conflicts: list[tuple[KubeObject, str]] = [(entry.owner, entry.port_name) for entry, _ in gateways.port_conflicts]
+    conflicts: list[tuple[KubeObject, str]] = [
+        (entry.owner, entry.port_name) for entry, _ in gateways.assignment.conflicts
+    ]
     conflicts += [(obj, f"TCP/{number}") for number in ports_taken_from_ingresses(gateways) for obj, _ in translated]
     for obj, port in conflicts:
-        holder = gateways.port_holders[port]
+        holder = gateways.assignment.holders[port]
         owner = holder.owner
         yield Report(
             obj,

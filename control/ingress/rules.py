@@ -141,6 +141,11 @@ def named_by(backend: Backend) -> Iterator[tuple[str, str]]:
         return
     if backend.tls.certificate:
         yield "Secret", backend.tls.certificate
-    for authority in backend.tls.authorities:
+    yield from named_authorities(backend.tls.authorities)
+
+
+def named_authorities(authorities: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """The kinds and keys of the objects that hold CA certificates."""
+    for authority in authorities:
         kind, _, key = authority.partition("/")
         yield kind, key

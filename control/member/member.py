@@ -431,6 +431,7 @@ class Member:
                     self.clock,
                     acme=config.acme,
                     exclusive_hosts=config.profile.exclusive_hosts,
+                    has_pool=bool(config.load_balancer_addresses),
                 ),
             ),
             "controllers": self._run_controllers,

@@ -23,21 +23,28 @@ from steersman.types.proxy import Chain, Port, ProxyHost, Route
 
 
 async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyManager) -> Routing:
-    url = question.url
-    port = _port(url, envoy)
-    if port is None:
+    """If several addresses serve the URL's port, the answer is about the one with the most fitting route."""
+    url, hosts = question.url, assignments.objects[ProxyHost.KIND]
+    gateway = question.gateway if question.gateway is not None else _gateway_at(url, assignments, envoy)
+    candidates = [(port, *await _route(port, url, hosts)) for port in ports_for(url, gateway, envoy)]
+    if not candidates:
         return Routing()
+
+    def fit(candidate: tuple[Port, Route | None, str]) -> tuple[bool, bool, int, bool]:
+        port, route, domain = candidate
+        is_preferred = route is not None and route.name.split("/")[1:2] == [question.namespace]
+        return (
+            route is not None,
+            is_preferred and domain != "*",
+            len(domain.lstrip("*")),
+            is_preferred or not port.gateway,
+        )
+
+    port, route, _ = max(candidates, key=fit)
     problem, taken = await _port_problem(port.number, envoy, name_programs=question.name_programs)
     chain = _chain(port, url.host)
     if chain is None:
         return Routing(has_port=True, port_problem=problem, port_taken=taken, tls=True)
-    route = None
-    if chain.table:
-        hosts = assignments.objects[ProxyHost.KIND]
-        host = next((hosts[key] for domain in _domains(url.host) if (key := f"{chain.table}/{domain}") in hosts), None)
-        route = await asyncio.to_thread(first_match, host, url) if host is not None else None
-    elif chain.backends:
-        route = Route(name=f"service/{chain.backends[0].service}", backends=chain.backends)
     return Routing(
         has_port=True,
         port_problem=problem,
@@ -46,18 +53,52 @@ async def routing(question: FindRoute, assignments: Assignments, envoy: EnvoyMan
         certificate=certificate(chain, url.host, assignments.objects["Secret"]) if chain.tls else None,
         route=route,
         rejection=envoy.rejection(route) if route is not None else "",
+        gateway=port.gateway,
     )
 
 
-def expects_load_balancer(url: Url, envoy: EnvoyManager) -> bool:
-    port = _port(url, envoy)
-    return port is not None and port.clients.proxy_protocol
+async def _route(port: Port, url: Url, hosts: Mapping[str, ProxyHost]) -> tuple[Route | None, str]:
+    """The route of a request that arrives at a port, and the domain that has it."""
+    chain = _chain(port, url.host)
+    if chain is not None and chain.table:
+        host = next((hosts[key] for domain in _domains(url.host) if (key := f"{chain.table}/{domain}") in hosts), None)
+        return (await asyncio.to_thread(first_match, host, url), host.name) if host is not None else (None, "")
+    if chain is not None and chain.backends and chain.backends[0].service:
+        route = Route(name=f"service/{chain.backends[0].service}", backends=chain.backends)
+        return route, next(iter(chain.server_names), "*")
+    return None, ""
 
 
-def _port(url: Url, envoy: EnvoyManager) -> Port | None:
+def ports_for(url: Url, gateway: str | None, envoy: EnvoyManager) -> list[Port]:
+    """The proxy's ports behind a URL's port. A Gateway without ports of its own is at the shared address."""
     configured = envoy.ports()
-    candidates = configured.ports if configured is not None else ()
-    return next((port for port in candidates if (port.protocol, port.number) == ("TCP", url.port)), None)
+    every = configured.ports if configured is not None else ()
+    if gateway and not any(port.gateway == gateway for port in every):
+        gateway = ""
+    return [
+        port
+        for port in every
+        if (port.protocol, port.public_number) == ("TCP", url.port) and gateway in (None, port.gateway)
+    ]
+
+
+def _gateway_at(url: Url, assignments: Assignments, envoy: EnvoyManager) -> str | None:
+    """Whose address the URL's host is, as in `FindRoute.gateway`."""
+    gateways = {port.number: port.gateway for port in ports_for(url, None, envoy)}
+    for service in assignments.objects["Service"].values():
+        if any(balancer.ip == url.host for balancer in service.status.load_balancer.ingress):
+            for port in service.spec.ports:
+                if port.port == url.port and port.target_port in gateways:
+                    return gateways[port.target_port]
+    return None
+
+
+def obstacle(port: Port, url: Url) -> str:
+    """Why the agent cannot send a request to a port; "": it can."""
+    chain = _chain(port, url.host)
+    if chain is not None and chain.client_validation is not None and not chain.client_validation.optional:
+        return "the listener requires a client certificate"
+    return "the proxy accepts only load balancers that use the PROXY protocol" if port.clients.proxy_protocol else ""
 
 
 async def _port_problem(number: int, envoy: EnvoyManager, *, name_programs: bool) -> tuple[str, bool]:

@@ -17,8 +17,9 @@ MAX_TEXT: Final = 400  # characters of a Location header or an error
 PROXY_ERRORS: Final = (b"upstream connect error", b"no healthy upstream", b"upstream request timeout", b"RBAC: access")
 
 
-async def send(url: Url) -> Response:
-    address = URL(f"{url.scheme}://{PROXY_ADDRESS}:{url.port}{url.target}", encoded=True)
+async def send(url: Url, port: int) -> Response:
+    """`port` is the proxy's, which is not the URL's if a Gateway has its own address."""
+    address = URL(f"{url.scheme}://{PROXY_ADDRESS}:{port}{url.target}", encoded=True)
     try:
         async with (
             asyncio.timeout(RESPONSE_TIMEOUT_S),

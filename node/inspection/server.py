@@ -21,6 +21,7 @@ from steersman.types import Pod
 
 T = TypeVar("T")
 MAX_CONCURRENT: Final = 16  # questions, each with a thread
+CHANGED: Final = "the proxy's configuration has just changed"
 
 
 class InspectionError(Exception):
@@ -82,12 +83,14 @@ class InspectionServer:
 
         if isinstance(question, FindRoute):
             return await proxy.routing(question, self._assignments, self._envoy)
-        routing = await proxy.routing(FindRoute(question.url), self._assignments, self._envoy)
+        routing = await proxy.routing(FindRoute(question.url, gateway=question.gateway), self._assignments, self._envoy)
         if routing.route != question.route or routing.port_problem or routing.rejection:
-            raise InspectionError("the proxy's configuration has just changed")
-        if proxy.expects_load_balancer(question.url, self._envoy):
-            raise InspectionError("the proxy accepts only load balancers that use the PROXY protocol")
-        return await requests.send(question.url)
+            raise InspectionError(CHANGED)
+        for port in proxy.ports_for(question.url, question.gateway, self._envoy):
+            if why := proxy.obstacle(port, question.url):
+                raise InspectionError(why)
+            return await requests.send(question.url, port.number)
+        raise InspectionError(CHANGED)
 
 
 async def _in_network(path: str, job: Callable[[], T]) -> T:

@@ -52,20 +52,24 @@ def test_the_guestbook_opens_at_every_node(lab: Lab, namespace: str) -> None:
     def address() -> str:
         return lab.client.get("ingresses", "guestbook", namespace)["status"]["loadBalancer"]["ingress"][0]["ip"]
 
+    def gateway_address() -> str:
+        return lab.client.get("gateways", "edge", namespace)["status"]["addresses"][0]["value"]
+
     plain = f"curl -s -m 5 -H 'Host: {namespace}.example' http://%s/"
     secure = f"curl -s -m 5 --cacert /dev/stdin --resolve {HOST}:8443:%s https://{HOST}:8443/ <<'END'\n{pair.chain.decode()}END\n"
 
     def opens_here() -> bool:
         """On this machine, where its browser is."""
-        for ask in (plain, secure):
-            done = subprocess.run(["sh", "-c", ask % address()], capture_output=True, text=True, check=False)
+        for ask in (plain % address(), secure % gateway_address()):
+            done = subprocess.run(["sh", "-c", ask], capture_output=True, text=True, check=False)
             assert "says frontend" in done.stdout, done
         return True
 
-    eventually(opens_here, "the guestbook opens at the Ingress's address")
+    eventually(opens_here, "the guestbook opens at the Ingress's address and at the Gateway's")
+    assert gateway_address() != address()
     for node in lab.topology.workers:
-        for ask in (plain, secure):
-            assert "says frontend" in lab.on(lab.members[0], ask % node.address, check=False)
+        assert "says frontend" in lab.on(lab.members[0], plain % node.address, check=False)
+    assert "returns 200" in lab.run("why", f"https://{HOST}:8443/", "-n", namespace).stdout
 
     def admit(peer: dict) -> None:
         spec = {"podSelector": {}, "ingress": [{"from": [peer]}]}

@@ -22,12 +22,12 @@ from control.ingress.acme.requests import Request
 from control.ingress.acme.secrets import RENEW_AT, URGENT_AT, Certificate
 from control.ingress.acme.settings import FAILED, ISSUED, ORDERED, AcmeSettings
 from control.ingress.acme.storage import Storage
-from control.ingress.ingresses import HTTP, HTTP_PORT, PLAIN
+from control.ingress.ingresses import HTTP_PORT
 from control.ingress.rules import Rule
 from steersman import ApiError, AsyncClient
 from steersman.clock import Clock, rfc3339
 from steersman.types import Secret
-from steersman.types.proxy import Chain, Port
+from steersman.types.proxy import Port
 
 if TYPE_CHECKING:
     from control.ingress.acme.client import Account
@@ -108,13 +108,20 @@ class Issuer:
         self, tables: Mapping[str, list[Rule]], ports: tuple[Port, ...]
     ) -> tuple[dict[str, list[Rule]], tuple[Port, ...]]:
         """Add the challenges. Port 80 stays open for them even if no Gateway has an HTTP listener."""
-        hosts = {host for request in self._requests.values() for host in request.hosts}
-        if not hosts:
-            return dict(tables), ports
-        if not any((port.number, port.protocol) == (HTTP_PORT, "TCP") for port in ports):
-            ports = (Port(number=HTTP_PORT, chains=(Chain(name=PLAIN, table=HTTP),)), *ports)
-        rules = [challenge.rule() for challenge in self._challenges if challenge.host in hosts]
-        return {**tables, HTTP: [*tables.get(HTTP, ()), *rules]}, ports
+        open_ports = {port.number for port in ports if port.protocol == "TCP"}
+        challenges = {challenge.host: challenge for challenge in self._challenges}
+        tables = dict(tables)
+        for host, port in self._challenge_ports():
+            if port.number not in open_ports:
+                open_ports.add(port.number)
+                ports = (port, *ports)
+            if host in challenges:
+                table = port.chains[0].table
+                tables[table] = [*tables.get(table, ()), challenges[host].rule()]
+        return tables, ports
+
+    def _challenge_ports(self) -> Iterable[tuple[str, Port]]:
+        return dict.fromkeys(place for request in self._requests.values() for place in request.ports)
 
     async def run(self) -> None:
         """Keep the certificates current, until cancelled. A failure here does not stop the Ingress controller."""
@@ -196,7 +203,7 @@ class Issuer:
             message = str(error)
             if isinstance(error, HostsFailedError):
                 if self._silent_nodes:
-                    message += f". The leader got no answer to the challenge from port 80 of {self._silent_nodes[0]}"
+                    message += f". The leader got no answer to the challenge from the proxy of {self._silent_nodes[0]}"
                 await self._issue_without(request, error.hosts, ledger)
             log.warning("cannot get a certificate for Secret %s: %s", request.secret, message)
             ledger.fail(key, message, self._clock.now().timestamp(), error.retry_after_s)
@@ -266,7 +273,9 @@ class Issuer:
         """The order continues even if nodes do not answer: a firewall may be between them and the leader."""
         self._challenges = challenges
         self._routes_changed()
-        self._silent_nodes = await wait_for_proxies(next(iter(challenges)), self._nodes()[:PROBED_NODES])
+        probed = next(iter(challenges))
+        port = next((port.number for host, port in self._challenge_ports() if host == probed.host), HTTP_PORT)
+        self._silent_nodes = await wait_for_proxies(probed, port, self._nodes()[:PROBED_NODES])
         await asyncio.sleep(MIN_PAUSE_S)  # for the nodes that were not asked
 
     # --- reporting ---

@@ -11,7 +11,6 @@ import aiohttp
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from control.ingress.ingresses import HTTP_PORT
 from control.ingress.rules import FIRST, Rule
 from steersman.types.proxy import PathMatch, RequestMatch, Route
 
@@ -59,7 +58,7 @@ def new_key() -> bytes:
     )
 
 
-async def wait_for_proxies(challenge: Challenge, addresses: Collection[str]) -> list[str]:
+async def wait_for_proxies(challenge: Challenge, port: int, addresses: Collection[str]) -> list[str]:
     """Wait until the nodes at `addresses` answer a challenge, and return those that did not in time.
 
     The host name is not resolved, because many routers do not let a network reach its own public address.
@@ -67,7 +66,7 @@ async def wait_for_proxies(challenge: Challenge, addresses: Collection[str]) -> 
     waiting = set(addresses)
 
     async def probe(session: aiohttp.ClientSession, address: str) -> None:
-        url, expected = f"http://{address}:{HTTP_PORT}{challenge.path}", challenge.body.encode()
+        url, expected = f"http://{address}:{port}{challenge.path}", challenge.body.encode()
         while True:
             with suppress(aiohttp.ClientError):
                 async with session.get(url, headers={"Host": challenge.host}, allow_redirects=False) as response:

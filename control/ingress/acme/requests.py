@@ -9,17 +9,21 @@ from typing import Final, NamedTuple
 
 from control.ingress.acme.secrets import is_foreign
 from control.ingress.claims import CERTIFICATE, Claim, Source
+from control.ingress.gateway.addresses import private_table
 from control.ingress.gateway.listeners import ListenerState
-from control.ingress.ingresses import HTTPS
+from control.ingress.gateway.portassignment import CHALLENGE_PORT
+from control.ingress.ingresses import HTTP, HTTP_PORT, HTTPS, PLAIN
 from control.ingress.ownership import Ownership
 from control.ingress.reports import Translated
 from control.ingress.rules import ALL
 from steersman.types import KubeObject, Secret
+from steersman.types.proxy import Chain, Port
 
 ENABLED: Final = "steersman.io/acme"  # an annotation; "false" leaves the object's Secrets alone
 RETRY: Final = "steersman.io/acme-retry"  # an annotation; a new value ends the back-off
 CERT_MANAGER: Final = ("cert-manager.io/issuer", "cert-manager.io/cluster-issuer")  # annotations
 MAX_HOSTS: Final = 100  # of one certificate, at Let's Encrypt
+SHARED_PORT: Final = Port(number=HTTP_PORT, chains=(Chain(name=PLAIN, table=HTTP),))
 
 
 @dataclass(slots=True)
@@ -29,12 +33,14 @@ class Request:
     Attributes:
         secret: "namespace/name".
         problems: why some hosts that are asked for are not in `hosts`.
+        ports: each host with a port on which its challenges are answered: port 80 of the address that serves the host.
     """
 
     secret: str
     objects: dict[str, KubeObject] = field(default_factory=dict)  # by UID
     hosts: frozenset[str] = frozenset()
     problems: list[str] = field(default_factory=list)
+    ports: list[tuple[str, Port]] = field(default_factory=list)
 
     @property
     def namespace(self) -> str:
@@ -57,6 +63,7 @@ class _Use(NamedTuple):
     secret: str
     host: str
     opted_out: bool
+    port: Port = SHARED_PORT
 
 
 def collect(
@@ -85,6 +92,7 @@ def collect(
             problem = conflict.for_claimant()
         if not problem:
             request.hosts |= {use.host}
+            request.ports.append((use.host, use.port))
         elif problem not in request.problems:
             request.problems.append(problem)
     return list(requests.values())
@@ -124,4 +132,10 @@ def _of_listeners(listeners: Iterable[ListenerState]) -> Iterator[_Use]:
         for ref in tls.certificate_refs[:1]:
             if (ref.group or "", ref.kind or "Secret", ref.namespace or namespace) == ("", "Secret", namespace):
                 opted_out = _opts_out(state.owner) or _opts_out(state.gateway)
-                yield _Use(state.source, f"{namespace}/{ref.name}", state.listener.hostname or ALL, opted_out)
+                yield _Use(state.source, f"{namespace}/{ref.name}", state.domain, opted_out, _challenge_port(state))
+
+
+def _challenge_port(state: ListenerState) -> Port:
+    if state.own is None or CHALLENGE_PORT not in state.own.proxy_ports:
+        return SHARED_PORT
+    return state.own.port(*CHALLENGE_PORT, (Chain(name=PLAIN, table=private_table(HTTP, state.gateway)),))

@@ -1,7 +1,6 @@
 """Validates listeners: which routes may attach to each, its certificates, and why it is rejected.
 
-The listeners of a Gateway come before those of its ListenerSets, and of these the older set's. All Gateways share the
-nodes' proxies and so their ports: one port carries HTTP, or TLS, or the connections of one TCP listener.
+The listeners of a Gateway come before those of its ListenerSets, and of these the older set's.
 """
 
 from __future__ import annotations
@@ -11,11 +10,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from control.ingress.claims import Source
+from control.ingress.gateway.addresses import OwnAddress, private_table
 from control.ingress.gateway.conditions import condition
 from control.ingress.gateway.references import Problem, References
 from control.ingress.gateway.views import GROUP, Condition, Gateway, Listener, ListenerSet, RouteNamespaces
-from steersman._shared.nodebalancer import RESERVED_PORTS
+from control.ingress.rules import ALL
 from steersman.selectors import from_label_selector
+from steersman.types.proxy import Chain, ClientValidation, Port
 
 KINDS: Final[Mapping[str, tuple[str, ...]]] = {  # protocol -> the kinds of its routes
     "HTTP": ("HTTPRoute", "GRPCRoute"),
@@ -31,9 +32,7 @@ PORT_PROTOCOLS: Final = {
     "TCP": "tcp",
     "UDP": "udp",
 }  # what a port is then for
-RESERVED: Final = RESERVED_PORTS | {53}  # a proxy listens on all addresses, including that of the cluster's DNS
 
-Claims = dict[tuple[str, int], str]  # transport and port -> what it carries
 Labels = Mapping[str, Mapping[str, str]]  # of namespaces
 
 
@@ -42,6 +41,7 @@ class ListenerState:
     """A listener, and what was found about it.
 
     Attributes:
+        own: its Gateway's own address; None: it is at the shared address.
         kinds: of routes that may attach.
         refused: why it is not accepted.
         unresolved: references to objects that do not exist, or are not permitted.
@@ -51,8 +51,10 @@ class ListenerState:
     owner: Gateway | ListenerSet
     gateway: Gateway
     listener: Listener
+    own: OwnAddress | None = None
     kinds: tuple[str, ...] = ()
     certificates: tuple[str, ...] = ()
+    client_validation: ClientValidation | None = None
     conflict: Problem | None = None
     refused: Problem | None = None
     unresolved: Problem | None = None
@@ -61,6 +63,36 @@ class ListenerState:
     @property
     def transport(self) -> str:
         return "UDP" if self.listener.protocol == "UDP" else "TCP"
+
+    @property
+    def carries_http(self) -> bool:
+        return self.listener.protocol in ("HTTP", "HTTPS")
+
+    @property
+    def domain(self) -> str:
+        return self.listener.hostname or ALL
+
+    @property
+    def scheme(self) -> str:
+        return "https" if self.listener.protocol == "TLS" else self.listener.protocol.lower()
+
+    @property
+    def table(self) -> str:
+        """The table in which its certificate or its passed-through connections are claimed."""
+        shared = f"{self.scheme}-{self.listener.port}"
+        return shared if self.own is None else private_table(shared, self.gateway)
+
+    @property
+    def route_table(self) -> str:
+        """The table of its HTTP routes. In a shared table, a client could avoid validation by naming another server."""
+        is_private = self.own is None and self.client_validation is not None
+        return private_table(self.table, self.gateway) if is_private else self.table
+
+    def port(self, chain: Chain) -> Port:
+        """The proxies' port for this listener, with one chain."""
+        if self.own is not None:
+            return self.own.port(self.transport, self.listener.port, (chain,))
+        return Port(number=self.listener.port, protocol=self.transport, chains=(chain,))
 
     @property
     def port_name(self) -> str:
@@ -103,11 +135,12 @@ class ListenerState:
             if refused is not None
             else condition("Accepted", True, "Accepted")
         )
-        programmed = (
-            condition("Programmed", True, "Programmed")
-            if self.serves
-            else condition("Programmed", False, "Invalid", "the listener is invalid: see its other conditions")
-        )
+        if self.serves:
+            programmed = condition("Programmed", True, "Programmed")
+        elif self.conflict is not None:
+            programmed = condition("Programmed", False, self.conflict.reason, self.conflict.message)
+        else:
+            programmed = condition("Programmed", False, "Invalid", "the listener is invalid: see its other conditions")
         return {
             "name": self.listener.name,
             "supportedKinds": [{"group": GROUP, "kind": kind} for kind in self.kinds],
@@ -122,10 +155,12 @@ def _resolved(problem: Problem | None) -> Condition:
     return condition("ResolvedRefs", False, problem.reason, problem.message)
 
 
-def examine(gateway: Gateway, sets: Iterable[ListenerSet], references: References) -> list[ListenerState]:
+def examine(
+    gateway: Gateway, sets: Iterable[ListenerSet], references: References, own: OwnAddress | None
+) -> list[ListenerState]:
     """The listeners of a Gateway and of its ListenerSets."""
     everybody: list[Gateway | ListenerSet] = [gateway, *sets]
-    entries = [ListenerState(owner, gateway, one) for owner in everybody for one in owner.spec.listeners]
+    entries = [ListenerState(owner, gateway, one, own) for owner in everybody for one in owner.spec.listeners]
     for number, entry in enumerate(entries):
         _validate(entry, references)
         for earlier in entries[:number]:
@@ -135,13 +170,6 @@ def examine(gateway: Gateway, sets: Iterable[ListenerSet], references: Reference
                 if earlier.owner is entry.owner is gateway:  # neither of them is preferred
                     earlier.conflict = earlier.conflict or problem
     return entries
-
-
-def assign_ports(entries: Iterable[ListenerState], claims: Claims, previous_users: Mapping[str, str]) -> None:
-    """Add the listeners' ports to `claims`, or refuse the listeners. A port stays with its `previous_users`."""
-    valid = [entry for entry in entries if entry.conflict is None and entry.refused is None]
-    for entry in sorted(valid, key=lambda entry: previous_users.get(entry.port_name) != entry.port_user):
-        _claim(entry, claims)
 
 
 def _validate(entry: ListenerState, references: References) -> None:
@@ -163,6 +191,8 @@ def _validate(entry: ListenerState, references: References) -> None:
         )
     if not entry.terminates:
         return
+    if entry.carries_http:
+        _validate_clients(entry, references)
     found = []
     for ref in listener.tls.certificate_refs if listener.tls is not None else ():
         try:
@@ -176,6 +206,23 @@ def _validate(entry: ListenerState, references: References) -> None:
         )
 
 
+def _validate_clients(entry: ListenerState, references: References) -> None:
+    """Resolve the CAs of an HTTPS listener's clients. Without any, the listener must not serve."""
+    validation = entry.gateway.spec.tls.frontend.validation(entry.listener.port)
+    if validation is None:
+        return
+    authorities = []
+    for ref in validation.ca_certificate_refs:
+        try:
+            authorities.append(references.client_authority(ref, entry.gateway.namespace))
+        except Problem as problem:
+            entry.unresolved = entry.unresolved or problem
+    entry.client_validation = ClientValidation(tuple(authorities), optional=validation.mode == "AllowInsecureFallback")
+    if not authorities:
+        why = "the Gateway's tls.frontend has no usable CA certificate for this port: see the condition ResolvedRefs"
+        entry.refused = Problem("NoValidCACertificate", why)
+
+
 def _conflict(earlier: ListenerState, later: ListenerState) -> Problem | None:
     a, b = earlier.listener, later.listener
     if a.port != b.port or earlier.transport != later.transport or earlier.refused or earlier.conflict:
@@ -185,19 +232,6 @@ def _conflict(earlier: ListenerState, later: ListenerState) -> Problem | None:
     if a.hostname == b.hostname:
         return Problem("HostnameConflict", f"listener {a.name} already uses port {a.port} with the same hostname")
     return None
-
-
-def _claim(entry: ListenerState, claims: Claims) -> None:
-    """Take a listener's port, or find that it is taken: by another Gateway or by Ingresses."""
-    place, carries = (entry.transport, entry.listener.port), PORT_PROTOCOLS[entry.listener.protocol]
-    if entry.listener.port in RESERVED:
-        entry.refused = Problem("PortUnavailable", f"port {entry.listener.port} is reserved on the cluster's hosts")
-    elif place in claims and (claims[place] != carries or carries in ("tcp", "udp")):
-        entry.refused = Problem(
-            "PortUnavailable", f"port {entry.listener.port} is in use by another Gateway or Ingress"
-        )
-    else:
-        claims[place] = carries
 
 
 def admits(allowed: RouteNamespaces, namespace: str, own: str, labels: Labels) -> bool:

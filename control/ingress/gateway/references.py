@@ -15,6 +15,7 @@ from control.ingress.gateway.views import (
     BackendRef,
     BackendTLSPolicy,
     Condition,
+    Gateway,
     PolicyTarget,
     Reference,
     ReferenceGrant,
@@ -44,11 +45,13 @@ class References:
     Attributes:
     lookup: an object by kind and "namespace/name", as it is; None: there is none.
     policies: by the Service that they are about ("namespace/name"), the older first.
+    consumed: the Services that a consumer route is attached to. Its clients can call them anyway, so it needs no grant.
     """
 
     lookup: Lookup
     grants: tuple[ReferenceGrant, ...] = ()
     policies: Mapping[str, tuple[BackendTLSPolicy, ...]] = field(default_factory=dict)
+    consumed: frozenset[str] = frozenset()
 
     def check(self, group: str, kind: str, owner: str, to_group: str, to_kind: str, namespace: str, name: str) -> None:
         """Raise Problem unless objects of a kind in `owner` may name this one."""
@@ -72,8 +75,9 @@ class References:
         namespace = ref.namespace or owner
         if (ref.group, ref.kind) != ("", "Service"):
             raise Problem("InvalidKind", f"backend kind {ref.kind} is not supported: use a Service")
-        self.check(GROUP, kind, owner, ref.group, ref.kind, namespace, ref.name)
         key = f"{namespace}/{ref.name}"
+        if key not in self.consumed or key in self.policies:  # with TLS, the proxy connects in its own name
+            self.check(GROUP, kind, owner, ref.group, ref.kind, namespace, ref.name)
         service: Service | None = self.lookup("Service", key)
         if service is None:
             raise Problem("BackendNotFound", f"Service {key} not found")
@@ -106,12 +110,7 @@ class References:
             key = f"{policy.namespace}/{ref.name}"
             if (ref.group or "", ref.kind) != ("", "ConfigMap"):
                 raise Problem("InvalidKind", f"a CA certificate must be in a ConfigMap, not in a {ref.kind}")
-            held: ConfigMap | None = self.lookup("ConfigMap", key)
-            if held is None or "BEGIN CERTIFICATE" not in held.data.get(AUTHORITY, ""):
-                raise Problem(
-                    "InvalidCACertificateRef", f"ConfigMap {key} does not exist or has no certificate in {AUTHORITY}"
-                )
-            authorities.append(f"ConfigMap/{key}")
+            authorities.append(self._authority(key))
         if not authorities and validation.well_known_ca_certificates != "System":
             raise Problem("Invalid", 'wellKnownCACertificates only supports the value "System"')
         names = tuple(
@@ -122,8 +121,34 @@ class References:
 
     # --- certificates ---
 
+    def _authority(self, key: str) -> str:
+        """The name by which proxies know the CA certificates in a ConfigMap. Raises Problem."""
+        config_map: ConfigMap | None = self.lookup("ConfigMap", key)
+        if config_map is None or "BEGIN CERTIFICATE" not in config_map.data.get(AUTHORITY, ""):
+            raise Problem(
+                "InvalidCACertificateRef", f"ConfigMap {key} does not exist or has no certificate in {AUTHORITY}"
+            )
+        return f"ConfigMap/{key}"
+
+    def client_authority(self, ref: Reference, owner: str) -> str:
+        """A CA of a Gateway's clients. Raises Problem."""
+        namespace = ref.namespace or owner
+        if (ref.group or "", ref.kind) != ("", "ConfigMap"):
+            raise Problem("InvalidCACertificateKind", f"a CA certificate must be in a ConfigMap, not in a {ref.kind}")
+        self.check(GROUP, "Gateway", owner, "", "ConfigMap", namespace, ref.name)
+        return self._authority(f"{namespace}/{ref.name}")
+
+    def client_certificate(self, gateway: Gateway) -> str | Problem:
+        """The Secret of the certificate that a Gateway presents to backends; "": it has none."""
+        ref = gateway.spec.tls.backend.client_certificate_ref
+        try:
+            return self.certificate(ref, gateway.KIND, gateway.namespace) if ref is not None else ""
+        except Problem as problem:
+            reason = problem.reason.replace("InvalidCertificateRef", "InvalidClientCertificateRef")
+            return Problem(reason, f"tls.backend.clientCertificateRef: {problem.message}")
+
     def certificate(self, ref: Reference, kind: str, owner: str) -> str:
-        """The Secret of a listener's certificate. Raises Problem."""
+        """The Secret of a certificate and its key. Raises Problem."""
         namespace = ref.namespace or owner
         if (ref.group or "", ref.kind or "Secret") != ("", "Secret"):
             raise Problem("InvalidCertificateRef", f"a certificate must be in a Secret, not in a {ref.kind}")

@@ -29,6 +29,7 @@ from control.ingress.gateway.views import (
 from control.ingress.nginx.annotations import IDLE_S
 from control.ingress.nginx.values import CONTROL_CHARACTER
 from steersman._shared.durations import parse_duration
+from steersman._shared.inspections import DEFAULT_PORTS
 from steersman.types.proxy import (
     Backend,
     CrossOrigin,
@@ -81,6 +82,11 @@ def translate(route: HTTPRoute | GRPCRoute, references: References) -> Rules:
             made = _timed(made, rule)
         for one in rule.filters:
             made = _filtered(made, one, kind, route.namespace, references, found)
+        try:
+            made = _with_host_rewrite(made)
+        except Problem as problem:
+            found.refused.append(problem)
+            made = Route(name=made.name, status=500)
         if not backends and made.redirect is None:
             made = replace(made, status=500)
         if text := next(filter(CONTROL_CHARACTER.search, _header_texts(made)), ""):
@@ -94,6 +100,26 @@ def translate(route: HTTPRoute | GRPCRoute, references: References) -> Rules:
     return found
 
 
+def _with_host_rewrite(route: Route) -> Route:
+    """Envoy does not let header changes touch Host, so setting it becomes a rewrite. Raises Problem for other changes."""
+    if (changes := route.request_headers) is not None:
+        for host in [value for name, value in changes.set if name.lower() == "host"]:
+            others = replace(changes, set=tuple(header for header in changes.set if header[0].lower() != "host"))
+            route = replace(route, request_headers=others, rewrite=replace(route.rewrite or Rewrite(), host=host))
+    for changes in _header_changes(route):
+        if "host" in map(str.lower, (*(name for name, _ in (*changes.set, *changes.add)), *changes.remove)):
+            raise Problem(
+                "UnsupportedValue", "the header Host can only be set, in the request, by a filter of the rule"
+            )
+    return route
+
+
+def _header_changes(route: Route) -> Iterator[HeaderChanges]:
+    holders: tuple[Route | Backend, ...] = (route, *route.backends)
+    for holder in holders:
+        yield from filter(None, (holder.request_headers, holder.response_headers))
+
+
 def _header_texts(route: Route) -> Iterator[str]:
     """The author's texts that the proxy writes into headers."""
     if route.cors is not None:
@@ -102,15 +128,15 @@ def _header_texts(route: Route) -> Iterator[str]:
         yield from (route.redirect.host, route.redirect.path, route.redirect.prefix or "")
     if route.rewrite is not None:
         yield from (route.rewrite.host, route.rewrite.path, route.rewrite.prefix or "")
-    holders: tuple[Route | Backend, ...] = (route, *route.backends)
-    for holder in holders:
-        for changes in filter(None, (holder.request_headers, holder.response_headers)):
-            yield from (text for header in (*changes.set, *changes.add) for text in header)
+    for changes in _header_changes(route):
+        yield from (text for header in (*changes.set, *changes.add) for text in header)
 
 
 def _timed(route: Route, rule: HTTPRouteRule) -> Route:
     retry = rule.retry
-    retries = Retries(attempts=retry.attempts, codes=retry.codes, backoff=seconds(retry.backoff)) if retry else None
+    retries = None
+    if retry is not None:
+        retries = Retries(attempts=retry.attempts, codes=retry.codes, backoff=seconds(retry.backoff), after_reset=True)
     return replace(
         route,
         timeout=seconds(rule.timeouts.request),
@@ -203,7 +229,8 @@ def _filtered(route: Route, one: Filter, kind: str, namespace: str, references: 
         return replace(route, cors=_cors(one.cors))
     if one.request_mirror is not None:
         try:
-            mirror = _mirror(one.request_mirror, references.backend(one.request_mirror.backend_ref, kind, namespace))
+            strict = References(references.lookup, references.grants, references.policies)  # copies come from the proxy
+            mirror = _mirror(one.request_mirror, strict.backend(one.request_mirror.backend_ref, kind, namespace))
         except Problem as problem:
             found.unresolved.append(problem)
             return route
@@ -233,9 +260,30 @@ def _path(modifier: PathModifier | None) -> tuple[str, str | None]:
 
 def _redirect(spec: RedirectFilter) -> Redirect:
     path, prefix = _path(spec.path)
-    usual = {"http": 80, "https": 443}.get(spec.scheme)
-    port = 0 if spec.port == usual else spec.port
+    port = 0 if spec.port == DEFAULT_PORTS.get(spec.scheme) else spec.port
     return Redirect(scheme=spec.scheme, host=spec.hostname, port=port, path=path, prefix=prefix, code=spec.status_code)
+
+
+def at_port(route: Route, scheme: str, port: int, *, same_host_too: bool = False) -> Route:
+    """A redirect to another host goes to the listener's port, unless it names a port or scheme.
+
+    Without `same_host_too`, a redirect within the host keeps the port in the request's Host header.
+    """
+    redirect = route.redirect
+    if redirect is None or redirect.scheme:
+        return route
+    target = redirect.port or port
+    if target == DEFAULT_PORTS[scheme]:  # URLs omit it, but only a new host makes Envoy drop the request's port
+        return replace(route, redirect=replace(redirect, port=0)) if redirect.host else route
+    return replace(route, redirect=replace(redirect, port=target)) if redirect.host or same_host_too else route
+
+
+def with_client_certificate(backends: Iterable[Backend], secret: str) -> tuple[Backend, ...]:
+    """The backends, of which those that are reached by TLS are shown a certificate."""
+    return tuple(
+        backend if backend.tls is None else replace(backend, tls=replace(backend.tls, certificate=secret))
+        for backend in backends
+    )
 
 
 def _rewrite(spec: RewriteFilter) -> Rewrite:

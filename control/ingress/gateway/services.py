@@ -1,7 +1,7 @@
 """Routes that are attached to Services. They apply to requests between pods in the mesh.
 
-Source: the Gateway API's GAMMA initiative (GEP-1294). Routes count for all clients of a Service, so they must be of its
-namespace.
+Source: the Gateway API's GAMMA initiative (GEP-1294). A route in the Service's namespace applies to all clients. A consumer
+route, in another namespace, replaces those routes for the clients in its own namespace.
 """
 
 from __future__ import annotations
@@ -13,34 +13,34 @@ from msgspec.structs import replace
 from control.ingress.gateway.attachment import RouteAttachment
 from control.ingress.gateway.listeners import Labels
 from control.ingress.gateway.references import Lookup, Problem
+from control.ingress.gateway.routes import at_port
 from control.ingress.gateway.views import GRPCRoute, HTTPRoute, ParentReference
 from control.ingress.rules import ALL, Rule, rank
 from steersman._shared import mesh
+from steersman._shared.inspections import DEFAULT_PORTS
 from steersman.types import Service
 from steersman.types.proxy import Backend, Route
 
 
 def attach(
     route: HTTPRoute | GRPCRoute, lookup: Lookup, labels: Labels
-) -> Iterator[tuple[RouteAttachment, tuple[str, ...]]]:
-    """The route at each Service that it names, and the tables that it belongs to there."""
+) -> Iterator[tuple[RouteAttachment, dict[str, int]]]:
+    """The route at each Service that it names, and the tables that it belongs to there, with their ports."""
     for parent in route.spec.parent_refs:
         if (parent.group, parent.kind) != ("", "Service"):
             continue
         try:
-            yield RouteAttachment(parent, ()), tuple(_tables(route, parent, lookup, labels))
+            yield RouteAttachment(parent, ()), _tables(route, parent, lookup, labels)
         except Problem as problem:
-            yield RouteAttachment(parent, (), problem), ()
+            yield RouteAttachment(parent, (), problem), {}
 
 
-def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Lookup, labels: Labels) -> list[str]:
+def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Lookup, labels: Labels) -> dict[str, int]:
     """Raises Problem."""
     key = f"{parent.namespace or route.namespace}/{parent.name}"
     service: Service | None = lookup("Service", key)
     if service is None:
         raise Problem("NoMatchingParent", f"Service {key} not found")
-    if service.namespace != route.namespace:
-        raise Problem("NotAllowedByListeners", "a route must be in the same namespace as its parent Service")
     if not mesh.mode(service, labels.get(service.namespace, {})):
         raise Problem(
             "NotInMesh", f"the Service is not in the mesh: label it or its namespace {mesh.LABEL}={mesh.ENABLED}"
@@ -48,14 +48,36 @@ def _tables(route: HTTPRoute | GRPCRoute, parent: ParentReference, lookup: Looku
     ports = [one.port for one in service.spec.ports if one.protocol == "TCP" and parent.port in (0, one.port)]
     if not ports:
         raise Problem("NoMatchingParent", f"Service {key} has no TCP port {parent.port}")
-    return [mesh.table(key, port) for port in ports]
+    consumer = route.namespace if service.namespace != route.namespace else ""
+    return {mesh.table(key, port, consumer): port for port in ports}
 
 
-def rules_of(route: HTTPRoute | GRPCRoute, routes: list[Route]) -> Iterator[Rule]:
+def consumed(route: HTTPRoute | GRPCRoute) -> frozenset[str]:
+    """The Service that a route may use as a backend without a ReferenceGrant: its only parent."""
+    parents = {
+        (parent.group, parent.kind, f"{parent.namespace or route.namespace}/{parent.name}")
+        for parent in route.spec.parent_refs
+    }
+    return frozenset(key for group, kind, key in parents if len(parents) == 1 and (group, kind) == ("", "Service"))
+
+
+def rules_of(route: HTTPRoute | GRPCRoute, routes: list[Route], port: int) -> Iterator[Rule]:
     """Its rules, for whatever name a client has for the Service."""
     for index, one in enumerate(routes):
-        made = replace(one, backends=tuple(map(_as_the_client_speaks, one.backends)))
+        made = replace(_redirecting(one, port), backends=tuple(map(_as_the_client_speaks, one.backends)))
         yield Rule(ALL, made, rank(made.match, route.metadata.creation_timestamp, route.key, index), route)
+
+
+def _redirecting(route: Route, port: int) -> Route:
+    """The mesh has no route script that could remove the Service's port from a redirect, so the port is replaced."""
+    redirect = route.redirect
+    if (
+        redirect is not None
+        and redirect.scheme
+        and not (redirect.host or redirect.port or port == DEFAULT_PORTS["http"])
+    ):
+        return replace(route, redirect=replace(redirect, port=DEFAULT_PORTS[redirect.scheme]))
+    return at_port(route, "http", port)
 
 
 def _as_the_client_speaks(backend: Backend) -> Backend:

@@ -6,122 +6,33 @@ wrote, and leaves out what says nothing new.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from control.ingress.gateway.attachment import RouteAttachment
 from control.ingress.gateway.conditions import condition, dated, same
-from control.ingress.gateway.listeners import ListenerState
+from control.ingress.gateway.features import FEATURES, WITH_POOL
 from control.ingress.gateway.references import Problem, References, resolved
 from control.ingress.gateway.routes import Rules
 from control.ingress.gateway.views import (
     GROUP,
     BackendTLSPolicy,
-    Condition,
-    Gateway,
     GatewayObject,
-    ListenerSet,
     ParentReference,
 )
 
 CONTROLLER: Final = "steersman.io/gateway"
-FEATURES: Final = (  # as the specification names them
-    "GRPCRoute",
-    "Gateway",
-    "GatewayPort8080",
-    "HTTPRoute",
-    "HTTPRouteBackendProtocolH2C",
-    "HTTPRouteBackendProtocolWebSocket",
-    "HTTPRouteBackendRequestHeaderModification",
-    "HTTPRouteBackendTimeout",
-    "HTTPRouteCORS",
-    "HTTPRouteHostRewrite",
-    "HTTPRouteMethodMatching",
-    "HTTPRouteNamedRouteRule",
-    "HTTPRouteParentRefPort",
-    "HTTPRoutePathRedirect",
-    "HTTPRoutePathRewrite",
-    "HTTPRoutePortRedirect",
-    "HTTPRouteQueryParamMatching",
-    "HTTPRouteRequestMirror",
-    "HTTPRouteRequestMultipleMirrors",
-    "HTTPRouteRequestPercentageMirror",
-    "HTTPRouteRequestTimeout",
-    "HTTPRouteResponseHeaderModification",
-    "HTTPRouteSchemeRedirect",
-    "ListenerSet",
-    "ReferenceGrant",
-    "TCPRoute",
-    "TLSRoute",
-    "UDPRoute",
-)
 LISTS: Final = ("parents", "ancestors")  # which controllers share
 Status = tuple[GatewayObject, dict[str, Any]]
 
 
-def _accepted(entries: Sequence[ListenerState]) -> list[Condition]:
-    """The condition Accepted for the owner of these listeners."""
-    served = [entry for entry in entries if entry.serves]
-    names = ", ".join(entry.listener.name for entry in entries if not entry.serves)
-    message = f"invalid listeners: {names}; see their conditions" if names else ""
-    reason = "ListenersNotValid" if names else "Accepted"
-    return [
-        condition("Accepted", bool(served), reason, message),
-        condition("Programmed", True, "Programmed") if served else condition("Programmed", False, "Invalid", message),
-    ]
-
-
-def gateway_status(
-    gateway: Gateway,
-    entries: Sequence[ListenerState],
-    sets: Iterable[tuple[ListenerSet, Problem | None]],
-    addresses: tuple[str, ...],
-) -> dict[str, Any]:
-    conditions = _accepted(entries)
-    requested = gateway.spec.addresses
-    if gateway.spec.infrastructure.parameters_ref is not None:
-        why = "spec.infrastructure.parametersRef is not supported: remove it"
-        conditions[0] = condition("Accepted", False, "InvalidParameters", why)
-    if any(one.type != "IPAddress" for one in requested):
-        why = "only addresses of type IPAddress are supported"
-        conditions[0] = condition("Accepted", False, "UnsupportedAddress", why)
-    elif wanted := {one.value for one in requested if one.value}:
-        if wanted - set(addresses):
-            others = ", ".join(sorted(wanted - set(addresses)))
-            conditions[1] = condition("Programmed", False, "AddressNotUsable", f"no node has the address {others}")
-        addresses = tuple(one for one in addresses if one in wanted)
-    elif not addresses:
-        conditions[1] = condition(
-            "Programmed", False, "AddressNotAssigned", "no node is available to provide an address"
-        )
-    attached = sum(
-        problem is None
-        and f"{one.spec.parent_ref.namespace or one.namespace}/{one.spec.parent_ref.name}" == gateway.key
-        for one, problem in sets
-    )
-    return {
-        "addresses": [{"type": "IPAddress", "value": one} for one in addresses],
-        "conditions": conditions,
-        "listeners": [entry.status() for entry in entries],
-        "attachedListenerSets": attached,
-    }
-
-
-def set_status(entries: Sequence[ListenerState] | None, problem: Problem | None) -> dict[str, Any]:
-    if problem is not None or entries is None:
-        reason, message = (problem.reason, problem.message) if problem is not None else ("Pending", "")
-        conditions = [condition(kind, False, reason, message) for kind in ("Accepted", "Programmed")]
-        return {"conditions": conditions, "listeners": []}
-    return {"conditions": _accepted(entries), "listeners": [entry.status() for entry in entries]}
-
-
-def class_status() -> dict[str, Any]:
+def class_status(*, has_pool: bool) -> dict[str, Any]:
     return {
         "conditions": [
             condition("Accepted", True, "Accepted"),
             condition("SupportedVersion", True, "SupportedVersion"),
         ],
-        "supportedFeatures": [{"name": name} for name in FEATURES],
+        "supportedFeatures": [{"name": name} for name in sorted((*FEATURES, *(WITH_POOL if has_pool else ())))],
     }
 
 

@@ -3,36 +3,22 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from msgspec.structs import replace
 
 from control.ingress.claims import CERTIFICATE, PASSTHROUGH, ROUTE, Claim, Source
-from control.ingress.gateway import routes, services
+from control.ingress.gateway import gatewaystatus, isolation, portassignment, routes, services
+from control.ingress.gateway.addresses import SHARED_ADDRESS, Addressing, OwnAddress, has_own_address
 from control.ingress.gateway.attachment import Owner, RouteAttachment, attach
-from control.ingress.gateway.listeners import (
-    Claims,
-    Labels,
-    ListenerState,
-    admits,
-    assign_ports,
-    by_gateway,
-    examine,
-    ordered,
-)
-from control.ingress.gateway.references import Lookup, Problem, References, by_service
-from control.ingress.gateway.statuses import (
-    CONTROLLER,
-    Status,
-    changed,
-    class_status,
-    gateway_status,
-    policy_status,
-    route_status,
-    set_status,
-)
+from control.ingress.gateway.isolation import ListenerDomains
+from control.ingress.gateway.listeners import Labels, ListenerState, admits, by_gateway, examine, ordered
+from control.ingress.gateway.portassignment import Assignment, Claims
+from control.ingress.gateway.references import INVALID_BACKEND, Lookup, Problem, References, by_service
+from control.ingress.gateway.statuses import CONTROLLER, Status, changed, class_status, policy_status, route_status
 from control.ingress.gateway.views import (
     AnyRoute,
     BackendTLSPolicy,
@@ -48,7 +34,7 @@ from control.ingress.gateway.views import (
     UDPRoute,
 )
 from control.ingress.rules import ALL, TIE_BREAKERS, Rule, rank
-from steersman.types.proxy import Backend, Chain, Port, Route
+from steersman.types.proxy import Backend, Chain, Port
 
 log = logging.getLogger(__name__)
 
@@ -69,16 +55,16 @@ class GatewayInputs:
         objects: those of the Gateway API, by their views.
         lookup: any other object by kind and "namespace/name".
         labels: of the namespaces.
-        addresses: where the proxies are reached.
+        addressing: where the proxies are reached.
         claims: ports that Ingresses have, and what they carry.
-        port_users: `Outcome.port_users` of the previous translation.
+        port_users: `Assignment.users` of the previous translation.
         refusals: what is not served of each object, by kind and key, because of another namespace's claims.
     """
 
     objects: Mapping[type[GatewayObject], Sequence[Any]]
     lookup: Lookup
     labels: Labels = field(default_factory=dict)
-    addresses: tuple[str, ...] = ()
+    addressing: Addressing = field(default_factory=Addressing)
     claims: Claims = field(default_factory=dict)
     port_users: Mapping[str, str] = field(default_factory=dict)
     refusals: Mapping[tuple[str, str], Refusal] = field(default_factory=dict)
@@ -96,9 +82,11 @@ class Outcome:
         tables: rules by the table that they belong to.
         statuses: those that are to be written, whole.
         claims: for the rules, and for the ports that have certificates or pass connections through.
-        port_users: who has each port, such as "TCP/443" (`ListenerState.port_user`).
-        port_holders: the first listener on each port.
-        port_conflicts: listeners that did not get their port, each with a listener of another namespace that has it.
+        assignment: who has which port.
+        gateways: those whose class exists, ours or not. A Gateway keeps its Service while its class is missing.
+        own: the Gateways that get a Service for an address of their own, by key.
+        isolated: the listeners of those Gateways, by table.
+        sharing: Gateways whose routes also answer for others unasked, each with a message.
         listeners: all of them, also those that do not serve.
     """
 
@@ -106,9 +94,11 @@ class Outcome:
     ports: list[Port] = field(default_factory=list)
     statuses: list[Status] = field(default_factory=list)
     claims: list[Claim] = field(default_factory=list)
-    port_users: dict[str, str] = field(default_factory=dict)
-    port_holders: dict[str, ListenerState] = field(default_factory=dict)
-    port_conflicts: list[tuple[ListenerState, ListenerState]] = field(default_factory=list)
+    assignment: Assignment = field(default_factory=Assignment)
+    gateways: Sequence[Gateway] = ()
+    own: dict[str, OwnAddress] = field(default_factory=dict)
+    isolated: dict[str, ListenerDomains] = field(default_factory=dict)
+    sharing: list[tuple[Gateway, str]] = field(default_factory=list)
     listeners: list[ListenerState] = field(default_factory=list)
 
 
@@ -120,16 +110,26 @@ class Translator:
 
     def translate(self, world: GatewayInputs, now: str) -> Outcome:
         """Everything as it is now."""
-        outcome = Outcome()
+        known_classes = {gateway_class.name for gateway_class in world.all(GatewayClass)}
+        outcome = Outcome(gateways=[one for one in world.all(Gateway) if one.spec.gateway_class_name in known_classes])
         classes = {one.name for one in world.all(GatewayClass) if one.spec.controller_name == CONTROLLER}
-        gateways = [one for one in world.all(Gateway) if one.spec.gateway_class_name in classes]
+        gateways = [one for one in outcome.gateways if one.spec.gateway_class_name in classes]
         grants = tuple(world.all(ReferenceGrant))
         references = References(world.lookup, grants, by_service(world.all(BackendTLSPolicy)))
         owners, sets = _owners(gateways, world, references)
         listeners = outcome.listeners = [entry for entries in owners.values() for entry in entries]
-        _assign_ports(listeners, world, outcome)
+        outcome.assignment = portassignment.assign(
+            listeners, world.claims, world.port_users, world.addressing.proxy_ports
+        )
+        outcome.isolated = isolation.by_table(listeners)
+        outcome.own = {
+            entry.gateway.key: entry.own
+            for entry in listeners
+            if entry.own is not None and gatewaystatus.refusal(entry.gateway) is None
+        }
         users: dict[str, set[str]] = {}  # Service -> Gateways whose routes lead there
-        statuses: list[Status] = [(one, class_status()) for one in world.all(GatewayClass) if one.name in classes]
+        of_classes = class_status(has_pool=world.addressing.has_pool)
+        statuses: list[Status] = [(one, of_classes) for one in world.all(GatewayClass) if one.name in classes]
         kept = {}
         for kind in (HTTPRoute, GRPCRoute):
             for route in world.all(kind):
@@ -144,11 +144,11 @@ class Translator:
                         continue
                     made = held
                 kept[key] = made
-                _place(route, attached, made.rules, outcome)
+                _place(route, attached, made.rules, references, outcome)
                 for one, tables in services.attach(route, world.lookup, world.labels):
                     attached.append(one)
-                    for table in tables:
-                        outcome.tables.setdefault(table, []).extend(services.rules_of(route, made.rules.routes))
+                    for table, port in tables.items():
+                        outcome.tables.setdefault(table, []).extend(services.rules_of(route, made.rules.routes, port))
                 _note_users(route, attached, users)
                 statuses.append((route, _route_status(route, attached, made.rules, world)))
         self._rules = kept
@@ -161,8 +161,10 @@ class Translator:
                 statuses.append((route, _route_status(route, attached, rules, world)))
         for entry in listeners:
             _open_http(entry, world, outcome)
-        statuses += [(one, gateway_status(one, owners["Gateway", one.key], sets, world.addresses)) for one in gateways]
-        statuses += [(one, set_status(owners.get(("ListenerSet", one.key)), problem)) for one, problem in sets]
+        statuses += _gateway_statuses(gateways, owners, world, references, outcome)
+        statuses += [
+            (one, gatewaystatus.set_status(owners.get(("ListenerSet", one.key)), problem)) for one, problem in sets
+        ]
         statuses += [(one, policy_status(one, references, users)) for one in world.all(BackendTLSPolicy)]
         outcome.statuses = list(changed(statuses, now))
         return outcome
@@ -192,28 +194,37 @@ def _cached_rules(held: _CachedRules | None, route: HTTPRoute | GRPCRoute, refer
         found = seen[kind, key] = references.lookup(kind, key)
         return found
 
-    return _CachedRules(route, context, seen, routes.translate(route, References(lookup, *context)))
+    rules = routes.translate(route, References(lookup, *context, consumed=services.consumed(route)))
+    return _CachedRules(route, context, seen, rules)
 
 
 def _place(
-    route: HTTPRoute | GRPCRoute, attached: Iterable[RouteAttachment], rules: routes.Rules, outcome: Outcome
+    route: HTTPRoute | GRPCRoute,
+    attached: Iterable[RouteAttachment],
+    rules: routes.Rules,
+    references: References,
+    outcome: Outcome,
 ) -> None:
     """Put a route's rules into the tables of the listeners that it reaches, once in each."""
     places = {
-        (f"{'https' if entry.terminates else 'http'}-{entry.listener.port}", domain): entry.source.gateways
-        for one in attached
-        for entry, domains in one.listeners
+        (entry.route_table, domain): entry
+        for attachment in attached
+        for entry, domains in attachment.listeners
         if entry.serves
         for domain in domains
+        if entry.own is None or outcome.isolated[entry.route_table].listener_of(domain) == entry.domain
     }
-    for (table, domain), gateways in places.items():
-        source = Source(route, gateways)
-        held = outcome.tables.setdefault(table, [])
-        for index, one in enumerate(rules.routes):
-            made = _at_port(one, int(table.rpartition("-")[2]))
-            place = rank(made.match, route.metadata.creation_timestamp, route.key, index)
-            claim = Claim(source, ROUTE, (table,), domain, match=made.match, precedence=place[:TIE_BREAKERS])
-            held.append(Rule(domain, made, place, route, claim))
+    for (table, domain), entry in places.items():
+        source = Source(route, entry.source.gateways)
+        certificate = references.client_certificate(entry.gateway)
+        members = outcome.tables.setdefault(table, [])
+        for index, translated in enumerate(rules.routes):
+            served = routes.at_port(translated, entry.scheme, entry.listener.port, same_host_too=entry.own is not None)
+            if certificate and isinstance(certificate, str):
+                served = replace(served, backends=routes.with_client_certificate(served.backends, certificate))
+            place = rank(served.match, route.metadata.creation_timestamp, route.key, index)
+            claim = Claim(source, ROUTE, (table,), domain, match=served.match, precedence=place[:TIE_BREAKERS])
+            members.append(Rule(domain, served, place, route, claim))
             outcome.claims.append(claim)
 
 
@@ -226,14 +237,6 @@ def _route_status(
     return route_status(
         attached, routes.Rules(rules.routes, rules.unresolved, [problem, *rules.refused]), refusal.whole
     )
-
-
-def _at_port(route: Route, port: int) -> Route:
-    """A redirect to another host keeps the listener's port, unless it names a port or scheme."""
-    redirect = route.redirect
-    if redirect is None or not redirect.host or redirect.port or redirect.scheme or port in (80, 443):
-        return route
-    return replace(route, redirect=replace(redirect, port=port))
 
 
 def _note_users(route: AnyRoute, attached: Iterable[RouteAttachment], users: dict[str, set[str]]) -> None:
@@ -259,8 +262,10 @@ class _PassthroughRoutes:
                 backends.append(self._references.backend(ref, route.KIND, route.namespace))
             except Problem as problem:
                 found.unresolved.append(problem)
-        served = tuple(one for one in backends if one.service and one.weight)
-        for one in attached if served else ():
+                backends.append(replace(INVALID_BACKEND, weight=ref.weight))  # its share of the connections is closed
+        weighted = [backend for backend in backends if backend.weight] or [INVALID_BACKEND]
+        served = tuple(sorted(weighted, key=lambda backend: not backend.service))  # older agents use the first for UDP
+        for one in attached:
             for entry, domains in one.listeners:
                 if entry.serves:
                     self._open(route, entry, domains, served)
@@ -269,60 +274,75 @@ class _PassthroughRoutes:
     def _open(
         self, route: AnyRoute, entry: ListenerState, domains: Iterable[str], backends: tuple[Backend, ...]
     ) -> None:
-        listener = entry.listener
-        table = f"{'https' if listener.protocol == 'TLS' else entry.transport.lower()}-{listener.port}"
+        certificate = self._references.client_certificate(entry.gateway)
+        if certificate and isinstance(certificate, str):
+            backends = routes.with_client_certificate(backends, certificate)
         for domain in domains:
             chain = Chain(
-                name=f"{entry.owner.key}/{listener.name}/{domain}",
+                name=f"{entry.owner.key}/{entry.listener.name}/{domain}",
                 server_names=() if domain == ALL else (domain,),
                 tls=entry.terminates,
                 certificates=entry.certificates,
                 backends=backends,
             )
-            port = Port(number=listener.port, protocol=entry.transport, chains=(chain,))
+            port = entry.port(chain)
             self._outcome.ports.append(port)
             self._outcome.claims.append(
-                Claim(Source(route, entry.source.gateways), PASSTHROUGH, (table,), domain, port)
+                Claim(Source(route, entry.source.gateways), PASSTHROUGH, (entry.table,), domain, port)
             )
 
 
 def _open_http(entry: ListenerState, world: GatewayInputs, outcome: Outcome) -> None:
     """Add the port of an HTTP or HTTPS listener. If its certificate was refused, its status says so."""
     listener = entry.listener
-    if not entry.serves or listener.protocol not in ("HTTP", "HTTPS"):
+    if not entry.serves or not entry.carries_http:
         return
     names = (listener.hostname,) if listener.hostname and entry.terminates else ()
     chain = Chain(
-        name=listener.hostname or ("unnamed" if entry.terminates else "plain"),
+        name=(listener.hostname or "unnamed") if entry.terminates else "plain",
         server_names=names,
         tls=entry.terminates,
         certificates=entry.certificates,
-        table=f"{'https' if entry.terminates else 'http'}-{listener.port}",
+        table=entry.route_table,
+        listener=entry.domain if entry.terminates and entry.own is not None else "",
+        client_validation=entry.client_validation,
     )
-    port = Port(number=listener.port, chains=(chain,))
+    port = entry.port(chain)
     outcome.ports.append(port)
     if entry.terminates:
-        domain = listener.hostname or ALL
-        outcome.claims.append(Claim(entry.source, CERTIFICATE, (chain.table,), domain, port))
+        outcome.claims.append(Claim(entry.source, CERTIFICATE, (entry.table,), entry.domain, port))
         refusal = world.refusals.get((entry.owner.KIND, entry.owner.key))
-        if refusal is not None and (message := refusal.messages.get(f"{chain.table}/{domain}")):
+        if refusal is not None and (message := refusal.messages.get(f"{entry.table}/{entry.domain}")):
             entry.conflict = Problem("HostnameConflict", message)
 
 
-def _assign_ports(listeners: Sequence[ListenerState], world: GatewayInputs, outcome: Outcome) -> None:
-    assign_ports(listeners, world.claims, world.port_users)
-    for entry in listeners:
-        if entry.conflict is None and entry.refused is None:
-            outcome.port_holders.setdefault(entry.port_name, entry)
-    outcome.port_users = {name: entry.port_user for name, entry in outcome.port_holders.items()}
-    for entry in listeners:
-        holder = outcome.port_holders.get(entry.port_name)
-        refused = entry.refused is not None and entry.refused.reason == "PortUnavailable"
-        if refused and holder is not None and holder.owner.namespace != entry.owner.namespace:
-            outcome.port_conflicts.append((entry, holder))
-
-
 # --- Gateways and ListenerSets --------------------------------------------------------------------------------------
+
+
+def _gateway_statuses(
+    gateways: Sequence[Gateway],
+    owners: Mapping[Owner, Sequence[ListenerState]],
+    world: GatewayInputs,
+    references: References,
+    outcome: Outcome,
+) -> Iterator[Status]:
+    """Also adds to `outcome.sharing`."""
+    sharing = gatewaystatus.sharing_conditions(
+        gateways, outcome.listeners, world.claims, has_pool=world.addressing.has_pool
+    )
+    serving_sets = {
+        (entry.gateway.key, entry.owner.key)
+        for entry in outcome.listeners
+        if entry.owner is not entry.gateway and entry.serves
+    }
+    attached_sets = Counter(key for key, _ in serving_sets)
+    for gateway in gateways:
+        shares = sharing[gateway.key]
+        is_intended = gateway.metadata.annotations.get(SHARED_ADDRESS) == "true"
+        if shares["reason"] == gatewaystatus.ROUTES_SHARED and not is_intended:
+            outcome.sharing.append((gateway, shares["message"]))
+        entries, sets = owners["Gateway", gateway.key], attached_sets[gateway.key]
+        yield gateway, gatewaystatus.gateway_status(gateway, entries, sets, world.addressing, references, shares)
 
 
 def _owners(
@@ -345,6 +365,7 @@ def _owners(
         owners["Gateway", gateway.key] = []
         for one in allowed:
             owners["ListenerSet", one.key] = []
-        for entry in examine(gateway, allowed, references):
+        own = OwnAddress(gateway) if has_own_address(gateway, world.addressing) else None
+        for entry in examine(gateway, allowed, references, own):
             owners[entry.owner.KIND, entry.owner.key].append(entry)
     return owners, found

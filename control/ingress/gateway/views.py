@@ -72,6 +72,39 @@ class AllowedListeners(View, frozen=True):
 
 class Infrastructure(View, frozen=True):
     parameters_ref: Reference | None = None
+    labels: dict[str, str] = field(default_factory=dict)
+    annotations: dict[str, str] = field(default_factory=dict)
+
+
+class FrontendValidation(View, frozen=True):
+    ca_certificate_refs: tuple[Reference, ...] = ()
+    mode: str = "AllowValidOnly"
+
+
+class FrontendPortTLS(View, frozen=True):
+    validation: FrontendValidation | None = None
+
+
+class PortTLS(View, frozen=True):
+    port: int
+    tls: FrontendPortTLS = field(default_factory=FrontendPortTLS)
+
+
+class FrontendTLS(View, frozen=True):
+    default: FrontendPortTLS = field(default_factory=FrontendPortTLS)
+    per_port: tuple[PortTLS, ...] = ()
+
+    def validation(self, port: int) -> FrontendValidation | None:
+        return next((entry.tls for entry in self.per_port if entry.port == port), self.default).validation
+
+
+class GatewayBackendTLS(View, frozen=True):
+    client_certificate_ref: Reference | None = None
+
+
+class GatewayTLS(View, frozen=True):
+    frontend: FrontendTLS = field(default_factory=FrontendTLS)
+    backend: GatewayBackendTLS = field(default_factory=GatewayBackendTLS)
 
 
 class GatewaySpec(View, frozen=True):
@@ -80,6 +113,7 @@ class GatewaySpec(View, frozen=True):
     addresses: tuple[GatewayAddress, ...] = ()
     allowed_listeners: AllowedListeners = field(default_factory=AllowedListeners)
     infrastructure: Infrastructure = field(default_factory=Infrastructure)
+    tls: GatewayTLS = field(default_factory=GatewayTLS)
 
 
 class GatewayObject(KubeObject, frozen=True):

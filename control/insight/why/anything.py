@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from control.ingress.gateway.addresses import OWN_ADDRESS
 from control.insight.why import configuration, pods
 from control.insight.why.explanation import Explanation, Grade, conditions_of, label, listed, warnings
 from control.insight.why.story import author
@@ -65,6 +66,8 @@ def examine(view: View, resource: Resource, document: Document) -> Iterator[Expl
 
 
 def _is_bad(condition: Document) -> bool:
+    if condition.get("type") == OWN_ADDRESS:  # either value can be intended; `gateways` explains it
+        return False
     bad = any(sign in str(condition.get("type")) for sign in PROBLEM_CONDITIONS)
     return bool(condition.get("status") == ("True" if bad else "False"))
 

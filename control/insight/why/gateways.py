@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from control.ingress.gateway.addresses import SHARED_ADDRESS
+from control.ingress.gateway.gatewaystatus import ROUTES_SHARED
 from control.ingress.gateway.statuses import CONTROLLER
 from control.insight.why import requests, services
 from control.insight.why.explanation import Explanation, Grade, conditions_of
@@ -23,10 +25,14 @@ def examine_gateway(view: View, gateway: Document) -> Iterator[Explanation]:
     yield from _invalid_listeners(gateway)
     if not _is_ours(view, gateway):
         return
+    for condition in conditions_of(gateway.get("status") or {}):
+        if condition.get("reason") == ROUTES_SHARED and not _shares_on_purpose(gateway):
+            cause, _, remedy = condition["message"].rpartition(". ")
+            yield Explanation(grade=Grade.WAITING, state="does not keep its routes private", cause=cause, remedy=remedy)
     for listener in _http_listeners(gateway)[:MAX_LISTENERS]:
         url = requests.sample_url(listener["protocol"].lower(), listener.get("hostname", ""), listener["port"], "/")
         if url is not None:
-            request = requests.Request(view, url)
+            request = requests.Request(view, url, _key(gateway))
             yield from request.port_faults()
             if listener.get("hostname"):
                 yield from request.certificate_faults(gateway["metadata"]["namespace"])
@@ -76,6 +82,7 @@ def route_faults(view: View, route: Document) -> Iterator[Explanation]:
     for reference, gateway in _gateways(view, route):
         place = reference.get("namespace") or namespace
         if gateway is not None:
+            yield from (fault.behind("is not served") for fault in _missing_address(gateway))
             invalid = list(_invalid_listeners(gateway, reference.get("sectionName", "")))
             if reference.get("sectionName") or len(invalid) == len(gateway["spec"]["listeners"]):
                 yield from (listener.behind("is not served") for listener in invalid)
@@ -111,6 +118,21 @@ def listener_faults(view: View, route: Document, url: Url) -> Iterator[Explanati
         yield Explanation(
             grade=Grade.WRONG, state="is not served", cause=cause, remedy="add a listener, or change the URL"
         )
+
+
+def _key(gateway: Document) -> str:
+    return f"{gateway['metadata']['namespace']}/{gateway['metadata']['name']}"
+
+
+def _shares_on_purpose(gateway: Document) -> bool:
+    return bool((gateway["metadata"].get("annotations") or {}).get(SHARED_ADDRESS) == "true")
+
+
+def _missing_address(gateway: Document) -> Iterator[Explanation]:
+    for condition in conditions_of(gateway.get("status") or {}):
+        if condition["type"] == "Programmed" and condition.get("reason") in ("AddressNotAssigned", "AddressNotUsable"):
+            cause = f"Gateway {gateway['metadata']['name']} reports: {condition.get('message', '')}"
+            yield Explanation(grade=Grade.WRONG, state="has no usable address", cause=cause)
 
 
 def _invalid_listeners(gateway: Document, name: str = "") -> Iterator[Explanation]:
@@ -163,11 +185,14 @@ def route_paths(route: Document) -> list[tuple[str, str]]:
     return [(path.get("type", "PathPrefix"), path.get("value", "/")) for path in paths]
 
 
-def _urls(view: View, route: Document) -> Iterator[Url]:
+def _urls(view: View, route: Document) -> Iterator[tuple[Url, str]]:
+    """Sample URLs of a route, each with the key of its Gateway."""
     for _, path in route_paths(route):
         for reference, gateway in _gateways(view, route):
-            for listener in _http_listeners(gateway) if gateway is not None else ():
+            if gateway is None:
+                continue
+            for listener in _http_listeners(gateway):
                 host = (route["spec"].get("hostnames") or [listener.get("hostname", "")])[0]
                 url = requests.sample_url(listener["protocol"].lower(), host, listener["port"], path)
                 if url is not None and reference.get("sectionName") in (None, listener["name"]):
-                    yield url
+                    yield url, _key(gateway)

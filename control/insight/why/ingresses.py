@@ -78,7 +78,9 @@ def examine(view: View, ingress: Document) -> Iterator[Explanation]:
     if not addresses:
         yield Explanation(grade=Grade.WAITING, state="has no address yet", findings=warnings(view, about))
     route_name = f"ingress/{namespace}/{name}"
-    live, tried = requests.of_object(view, route_name, _urls(spec) if is_ours else (), send=not faults)
+    live, tried = requests.of_object(
+        view, route_name, [(url, "") for url in _urls(spec)] if is_ours else (), send=not faults
+    )
     ordering = any(event.reason != ISSUED for event, _ in automatic.values())
     yield from (fault for fault in live if not (ordering and fault.state == certificates.INVALID))
     lacks_route = any(

@@ -99,22 +99,23 @@ class Inspector:
         reply: list[Outcome] | Unchecked = self._ask([self._from(client, question)], list[Outcome])[0]
         return reply
 
-    def routings(self, url: Url) -> dict[str, Routing | Unchecked]:
+    def routings(self, url: Url, gateway: str | None, namespace: str) -> dict[str, Routing | Unchecked]:
         """The configuration of each node's proxy. It may be about objects that the caller may not read."""
         nodes = self._link.ready_nodes()[:MAX_PROXIES] if self._link is not None else []
-        replies = self._ask([(node, inspections.FindRoute(url)) for node in nodes], Routing)
+        question = inspections.FindRoute(url, gateway=gateway, namespace=namespace)
+        replies = self._ask([(node, question) for node in nodes], Routing)
         routings: dict[str, Routing | Unchecked] = dict(zip(nodes, replies, strict=True))
         for node, routing in routings.items():
             if isinstance(routing, Routing) and routing.port_taken and self._may_name_programs(node):
-                (routings[node],) = self._ask([(node, inspections.FindRoute(url, name_programs=True))], Routing)
+                (routings[node],) = self._ask([(node, msgspec.structs.replace(question, name_programs=True))], Routing)
         return routings
 
-    def responses(self, nodes: Sequence[str], url: Url, route: Route) -> list[Response | Unchecked]:
+    def responses(self, nodes: Sequence[str], url: Url, route: Route, gateway: str) -> list[Response | Unchecked]:
         """Send a GET request through these nodes' proxies. All backends must be Services with a selector."""
         services = (backend.service.partition("/") for backend in route.backends)
         denials = (self._denial(Right("get", "services", "proxy", namespace, name)) for namespace, _, name in services)
         denial = next(filter(None, denials), None)
-        return self._ask([denial or (node, inspections.SendRequest(url, route)) for node in nodes], Response)
+        return self._ask([denial or (node, inspections.SendRequest(url, route, gateway)) for node in nodes], Response)
 
     def _from(self, client: Pod, question: Question) -> tuple[str, Question] | Unchecked:
         denial = self._denial(Right("create", "pods", "exec", client.namespace, client.name))

@@ -24,15 +24,17 @@ MAX_URLS: Final = 3  # of one Ingress or route
 class Request:
     """A URL, and what the proxies know of it. Show a `route` only to callers who may read the object that it names.
 
+    `gateway` and `namespace` select the address, as in `FindRoute`.
+
     Attributes:
         steps: what passed, and what was not checked.
         status: of a response that is no failure; 0 if there was none.
     """
 
-    def __init__(self, view: View, url: Url) -> None:
+    def __init__(self, view: View, url: Url, gateway: str | None, namespace: str = "") -> None:
         self._view = view
         self.url = url
-        replies = view.nodes.routings(url)
+        replies = view.nodes.routings(url, gateway, namespace)
         self.unchecked = [reply for reply in replies.values() if isinstance(reply, Unchecked)]
         if not replies:
             self.unchecked = [Unchecked("no ready node can be asked")]
@@ -42,6 +44,7 @@ class Request:
         }
         self._routing = next((routing for routing in self._routings.values() if routing.route), None)
         self.route = self._routing.route if self._routing is not None else None
+        self._gateway = self._routing.gateway if self._routing is not None else ""
         self.steps = [unchecked.finding("a node's proxy") for unchecked in self.unchecked]
         self.status = 0
 
@@ -104,7 +107,7 @@ class Request:
             self.steps.append(obstacle.finding(step))
             return
         faults: dict[str, Explanation] = {}
-        for node, reply in zip(nodes, self._view.nodes.responses(nodes, self.url, route), strict=True):
+        for node, reply in zip(nodes, self._view.nodes.responses(nodes, self.url, route, self._gateway), strict=True):
             if isinstance(reply, Unchecked):
                 self.steps.append(reply.finding(step))
                 continue
@@ -199,9 +202,14 @@ def _proxy_error(route: Route, services: str, error: str) -> tuple[str, str]:
     return f"the proxy gets no response from the pods of Service {services} ({reason})", ""
 
 
-def of_object(view: View, name: str, urls: Sequence[Url], *, send: bool) -> tuple[list[Explanation], list[Request]]:
-    """Try some URLs of the object whose routes have this name. Returns the faults, and the requests that were tried."""
-    requests = [Request(view, url) for url in urls[:MAX_URLS]]
+def of_object(
+    view: View, name: str, urls: Sequence[tuple[Url, str]], *, send: bool
+) -> tuple[list[Explanation], list[Request]]:
+    """Try some URLs of the object whose routes have this name, each with its Gateway's key or "".
+
+    Returns the faults, and the requests that were tried.
+    """
+    requests = [Request(view, url, gateway) for url, gateway in urls[:MAX_URLS]]
     faults: list[Explanation] = []
     for request in requests:
         if request.route is None or request.route.name != name:

@@ -35,7 +35,7 @@ NO_ROUTE: Final = "is not served"
 
 def follow(view: View, url: Url, namespace: str) -> tuple[Document | None, list[Explanation]]:
     """The object whose rule matches, or should, and the explanations with the first failing step first."""
-    request = Request(view, url)
+    request = Request(view, url, None, namespace)
     route = request.route
     owner = _owner(view, route) if route is not None else None
     if route is None or owner is None:

@@ -159,10 +159,17 @@ class Connect(Struct, frozen=True, tag=True):
 
 
 class FindRoute(Struct, frozen=True, tag=True):
-    """What the node's proxy is configured to do with a GET request. Nothing is sent."""
+    """What the node's proxy is configured to do with a GET request. Nothing is sent.
+
+    Attributes:
+        gateway: the key of the Gateway at whose address the request arrives; "": the shared address; None: any address.
+        namespace: whose route is preferred if several addresses have one.
+    """
 
     url: Url
     name_programs: bool = False
+    gateway: str | None = None
+    namespace: str = ""
 
 
 class Certificate(Struct, frozen=True):
@@ -192,6 +199,7 @@ class Routing(Struct, frozen=True):
         certificate: None if the proxy does not terminate TLS.
         route: for TLS passthrough and TCP, its name is "service/NAMESPACE/NAME".
         rejection: why Envoy rejected the route.
+        gateway: whose own address this is about; "": the shared address.
     """
 
     has_port: bool = False
@@ -201,6 +209,7 @@ class Routing(Struct, frozen=True):
     certificate: Certificate | None = None
     route: Route | None = None
     rejection: str = ""
+    gateway: str = ""
 
 
 class SendRequest(Struct, frozen=True, tag=True):
@@ -208,6 +217,7 @@ class SendRequest(Struct, frozen=True, tag=True):
 
     url: Url
     route: Route
+    gateway: str = ""
 
 
 class Response(Struct, frozen=True):

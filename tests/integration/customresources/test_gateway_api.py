@@ -45,6 +45,35 @@ async def test_a_gateway_and_its_route_are_accepted(api: Rest) -> None:
     assert again.json["metadata"]["resourceVersion"] == route.json["metadata"]["resourceVersion"], "written once"
 
 
+async def test_a_gateways_service_follows_its_listeners_and_is_restored(api: Rest) -> None:
+    await api.until(f"{GROUP}/gatewayclasses/steersman", lambda answer: conditions(answer).get("Accepted") == "True")
+    gateways, service = f"{GROUP}/namespaces/default/gateways", "/api/v1/namespaces/default/services/dns-steersman"
+    listeners = [{"name": protocol.lower(), "port": 53, "protocol": protocol} for protocol in ("TCP", "UDP")]
+
+    async def patch(changes: dict[str, Any]) -> None:
+        answer = await api.ask("PATCH", f"{gateways}/dns", changes, Content_Type="application/merge-patch+json")
+        assert answer.status == 200
+
+    async def has_ports(*names: str) -> None:
+        await api.until(
+            service,
+            lambda answer: tuple(port["name"] for port in answer.json.get("spec", {}).get("ports", ())) == names,
+        )
+
+    metadata = {"name": "dns", "annotations": {"steersman.io/shared-address": "false"}}
+    spec = {"gatewayClassName": "steersman", "listeners": listeners}
+    await api.made(
+        gateways, {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "metadata": metadata, "spec": spec}
+    )
+    await has_ports("tcp-53", "udp-53")
+    await patch({"spec": {"listeners": listeners[1:]}})
+    await has_ports("udp-53")
+    assert (await api.ask("DELETE", service)).status == 200
+    await has_ports("udp-53")
+    await patch({"metadata": {"annotations": {"steersman.io/shared-address": "true"}}})
+    await api.until(service, lambda answer: answer.status == 404)
+
+
 def brought(plural: str, version: str) -> dict[str, Any]:
     """A definition as another release of the Gateway API has it."""
     definition = next(one for one in definitions() if one["spec"]["names"]["plural"] == plural)

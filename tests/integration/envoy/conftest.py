@@ -22,7 +22,7 @@ from node.state.assignments import Assignments
 from steersman.clock import SystemClock
 from steersman.types import EndpointSlice, ObjectMeta, Secret, Service
 from steersman.types.ingress import Ingress
-from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts
+from steersman.types.proxy import PORTS, Port, ProxyHost, ProxyPorts, Route
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
@@ -78,12 +78,16 @@ class Node:
 
     def tell(self, tables: Mapping[str, Iterable[rules.Rule]], ports: Iterable[Port]) -> None:
         """These routes and ports, and no others."""
+        self.tell_hosts({table: rules.table(members) for table, members in tables.items()}, ports)
+
+    def tell_hosts(self, tables: Mapping[str, Mapping[str, tuple[Route, ...]]], ports: Iterable[Port]) -> None:
+        """The routes are by table and domain."""
         hosts = self.assignments.objects[ProxyHost.KIND] = {}
-        for table, members in tables.items():
-            for domain, routes in rules.table(members).items():
+        for table, domains in tables.items():
+            for domain, routes in domains.items():
                 metadata = ObjectMeta(name=domain, namespace=table)
                 hosts[f"{table}/{domain}"] = ProxyHost(metadata=metadata, routes=routes)
-        here = tuple(replace(port, number=self.ports[port.number]) for port in ports)
+        here = tuple(replace(port, number=self.ports[port.public_number]) for port in ports)
         self.assignments.objects[ProxyPorts.KIND][PORTS] = ProxyPorts(ports=here, hosts=tuple(hosts))
         self.proxy.outdated()
 

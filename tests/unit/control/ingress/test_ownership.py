@@ -58,9 +58,9 @@ class Shared:
         outcome = Translator().translate(inputs, "")
         claims = [*(claim for obj in translated for claim in obj.claims), *outcome.claims]
         self.ownership = Ownership(claims, self.reserved, self.seniority, exclusive=self.exclusive)
-        self.seniority, self.port_users = self.ownership.seniority, outcome.port_users
+        self.seniority, self.port_users = self.ownership.seniority, outcome.assignment.users
         tables, self.ports = assembly.join(translated, outcome, self.ownership)
-        self.hosts = assembly.hosts(tables, self.ownership, self.reserved)
+        self.hosts = assembly.hosts(tables, self.ownership, self.reserved, outcome.isolated)
         inputs = dataclasses.replace(inputs, refusals=reports.refusals(claims, self.ownership), claims={})
         self.cluster.outcome = Translator().translate(inputs, "")
 

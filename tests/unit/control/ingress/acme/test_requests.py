@@ -104,3 +104,11 @@ def test_no_secret_is_written_in_another_namespace():
     assert (
         requested(gateway("b", "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: x, namespace: a}]}")) == {}
     )
+
+
+def test_a_gateway_with_its_own_address_answers_challenges_at_its_own_port_80():
+    listener = "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: tls}]}"
+    outcome = Cluster(gateway("a", listener), pool=True).outcome
+    [request] = collect([], outcome.listeners, outcome.claims, Ownership(outcome.claims, {}, {}), lambda _key: None)
+    [(host, port)] = request.ports
+    assert (host, port.gateway, port.public_number, port.chains[0].table) == ("shop.test", "a/g", 80, "http-80.a.g")

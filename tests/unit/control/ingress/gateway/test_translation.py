@@ -13,7 +13,12 @@ def test_a_route_attaches_and_every_status_shows_it():
     cluster = Cluster(gateway(HTTP), route(TO_WEB))
     assert service_of(cluster.ask("http://a.example/x")) == "web"
     assert cluster.reasons("GatewayClass", "steersman")["Accepted"] == "True/Accepted"
-    assert cluster.reasons("Gateway", "edge") == {"Accepted": "True/Accepted", "Programmed": "True/Programmed"}
+    assert cluster.reasons("Gateway", "edge") == {
+        "Accepted": "True/Accepted",
+        "Programmed": "True/Programmed",
+        "ResolvedRefs": "True/ResolvedRefs",
+        "steersman.io/OwnAddress": "False/SharedAddress",
+    }
     assert cluster.reasons("HTTPRoute", "web") == {"Accepted": "True/Accepted", "ResolvedRefs": "True/ResolvedRefs"}
     status = cluster.status("Gateway", "edge")
     assert status["addresses"] == [{"type": "IPAddress", "value": "192.0.2.1"}]
@@ -282,3 +287,67 @@ def test_a_line_break_in_a_filter_never_reaches_a_header():
     cluster = Cluster(gateway(HTTP), route(spec))
     assert (cluster.ask("http://a.example/").status, cluster.ask("http://a.example/").cors) == (500, None)
     assert cluster.reasons("HTTPRoute", "web")["PartiallyInvalid"] == "True/UnsupportedValue"
+
+
+def test_a_consumer_route_needs_no_grant_for_its_parent_alone():
+    meshed = """---
+kind: Service
+metadata: {name: api, namespace: elsewhere, labels: {steersman.io/mesh: enabled}}
+spec: {clusterIP: 10.96.0.7, ports: [{port: 80}]}
+"""
+    parent, api = (
+        'group: "", kind: Service, name: api, namespace: elsewhere',
+        "name: api, namespace: elsewhere, port: 80",
+    )
+    to_api = f"rules: [{{backendRefs: [{{{api}}}]}}]"
+    cluster = Cluster(meshed, route(to_api, parent=parent))
+    assert cluster.tables["mesh-elsewhere.api-80@default"]["*"][0].backends[0].service == "elsewhere/api"
+    assert len(cluster.tables) == 1, "other namespaces' clients are not affected"
+    for spec in (
+        to_api.replace("name: api", "name: far"),
+        f"{to_api}\nparentRefs: [{{{parent}}}, {{name: edge}}]",
+        f"rules: [{{filters: [{{type: RequestMirror, requestMirror: {{backendRef: {{{api}}}}}}}]}}]",
+    ):
+        cluster = Cluster(meshed, gateway(HTTP), route(spec, parent=parent))
+        assert cluster.reasons("HTTPRoute", "web")["ResolvedRefs"] == "False/RefNotPermitted", spec
+
+
+def test_a_listener_set_without_a_usable_listener_is_not_attached():
+    listener_set = f"""---
+kind: ListenerSet
+metadata: {{name: more}}
+spec: {{parentRef: {{name: edge}}, listeners: [{{{HTTP}}}]}}
+"""
+    cluster = Cluster(gateway(HTTP, allowedListeners={"namespaces": {"from": "Same"}}), listener_set)
+    assert cluster.reasons("ListenerSet", "more")["Programmed"] == "False/ListenersNotValid"
+    assert cluster.reasons("ListenerSet", "more", "http")["Programmed"] == "False/HostnameConflict"
+    assert cluster.status("Gateway", "edge")["attachedListenerSets"] == 0
+
+
+@pytest.mark.parametrize("change", ["add: [{name: Host, value: b.example}]", "remove: [host]"])
+def test_a_change_of_the_host_header_that_envoy_rejects_is_reported(change):
+    spec = f"rules: [{{filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {{{change}}}}}]}}]"
+    assert (
+        Cluster(gateway(HTTP), route(spec)).reasons("HTTPRoute", "web")["PartiallyInvalid"] == "True/UnsupportedValue"
+    )
+
+
+def test_a_status_has_no_more_addresses_than_its_schema_allows():
+    nodes = tuple(f"192.0.2.{number}" for number in range(1, 30))
+    assert len(Cluster(gateway(HTTP), addresses=nodes).status("Gateway", "edge")["addresses"]) == 16
+
+
+@pytest.mark.parametrize(
+    ("backends", "expected"),
+    [
+        ("{name: none, port: 80}", [("", 1)]),
+        ("{name: web, port: 80, weight: 0}", [("", 1)]),
+        ("{name: none, port: 80, weight: 4}, {name: web, port: 80}", [("default/web", 1), ("", 4)]),
+    ],
+)
+def test_the_connections_of_an_invalid_backend_are_accepted_and_closed(backends, expected):
+    spec = f"rules: [{{backendRefs: [{backends}]}}]"
+    [chain] = (
+        Cluster(gateway("name: db, port: 5432, protocol: TCP"), route(spec, kind="TCPRoute")).ports["TCP", 5432].chains
+    )
+    assert [(backend.service, backend.weight) for backend in chain.backends] == expected

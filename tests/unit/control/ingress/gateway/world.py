@@ -8,9 +8,11 @@ from typing import Any
 import msgspec
 import yaml
 
-from control.ingress import rules
+from control.ingress import assembly
+from control.ingress.gateway.addresses import Addressing
 from control.ingress.gateway.translation import GatewayInputs, Translator
 from control.ingress.gateway.views import KINDS, GatewayObject
+from control.ingress.ownership import Ownership
 from control.ingress.ports import merged
 from steersman.types import ConfigMap, Secret, Service
 from steersman.types.proxy import Route
@@ -49,7 +51,12 @@ class Cluster:
     """What the objects of some manifests come to."""
 
     def __init__(
-        self, *manifests: str, claims: dict | None = None, addresses: tuple[str, ...] = ("192.0.2.1",)
+        self,
+        *manifests: str,
+        claims: dict | None = None,
+        addresses: tuple[str, ...] = ("192.0.2.1",),
+        pool: bool = False,
+        proxy_ports: dict | None = None,
     ) -> None:
         self.objects: dict[type, list[Any]] = {}
         documents = [one for text in (BASE, *manifests) for one in yaml.safe_load_all(text) if one]
@@ -67,18 +74,27 @@ class Cluster:
         held = {(kind.KIND, one.key): one for kind, objects in self.objects.items() for one in objects}
         labels = {"default": {"team": "a"}, "elsewhere": {"team": "b"}}
         gateway = {kind: objects for kind, objects in self.objects.items() if issubclass(kind, GatewayObject)}
-        world = GatewayInputs(gateway, lambda kind, key: held.get((kind, key)), labels, addresses, claims or {})
+        addressing = Addressing(addresses, has_pool=pool, proxy_ports=proxy_ports or {})
+        world = GatewayInputs(gateway, lambda kind, key: held.get((kind, key)), labels, addressing, claims or {})
         self.inputs = world
         self.outcome = Translator().translate(world, "2026-02-02T00:00:00Z")
         self.ports = {(port.protocol, port.number): port for port in merged(self.outcome.ports)}
-        self.tables = {name: rules.table(members) for name, members in self.outcome.tables.items()}
+        self.tables: dict[str, dict[str, tuple[Route, ...]]] = {}
+        ownership = Ownership(self.outcome.claims, {}, None)
+        tables, _ = assembly.join([], self.outcome, ownership)
+        self.hosts = assembly.hosts(tables, ownership, (), self.outcome.isolated)
+        for key, routes in self.hosts.items():
+            table, _, domain = key.partition("/")
+            self.tables.setdefault(table, {})[domain] = routes
 
-    def ask(self, url: str, *, method: str = "GET", port: int = 0, **headers: str) -> Route | None:
+    def ask(self, url: str, *, method: str = "GET", port: int = 0, at: str = "", **headers: str) -> Route | None:
+        """`at` names the Gateway at whose own address the request arrives."""
         scheme, _, rest = url.partition("://")
         host, slash, path = rest.partition("/")
         number = port or (443 if scheme == "https" else 80)
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
-        return choose(self.tables.get(f"{scheme}-{number}", {}), host, slash + path, method, headers)
+        table = f"{scheme}-{number}" + (f".default.{at}" if at else "")
+        return choose(self.tables.get(table, {}), host, slash + path, method, headers)
 
     def status(self, kind: str, name: str) -> dict[str, Any]:
         return next(status for obj, status in self.outcome.statuses if (obj.KIND, obj.name) == (kind, name))
@@ -92,11 +108,12 @@ class Cluster:
         return {one["type"]: f"{one['status']}/{one['reason']}" for one in holder["conditions"]}
 
 
-def gateway(*listeners: str, name: str = "edge", **spec: Any) -> str:
+def gateway(*listeners: str, name: str = "edge", annotations: Any = None, status: Any = None, **spec: Any) -> str:
     found = [yaml.safe_load(f"{{{listener}}}") for listener in listeners]
     document = {
         "kind": "Gateway",
-        "metadata": {"name": name},
+        "metadata": {"name": name, "annotations": annotations or {}},
+        "status": status or {},
         "spec": {"gatewayClassName": "steersman", "listeners": found, **spec},
     }
     return "---\n" + yaml.safe_dump(document)

@@ -1,0 +1,169 @@
+"""Builds the statuses of Gateways and ListenerSets, with conditions that have no times yet."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any, Final
+
+from control.ingress.gateway import addresses
+from control.ingress.gateway.addresses import OWN_ADDRESS, SHARED_ADDRESS, Addressing
+from control.ingress.gateway.conditions import condition
+from control.ingress.gateway.listeners import ListenerState
+from control.ingress.gateway.references import Problem, References, resolved
+from control.ingress.gateway.views import Condition, Gateway
+
+ROUTES_SHARED: Final = "RoutesShared"  # the reason of a condition and of an event
+MAX_ADDRESSES: Final = 16  # in a Gateway's status
+
+
+def refusal(gateway: Gateway) -> Problem | None:
+    """Why a Gateway is not accepted, whatever its listeners are."""
+    if any(address.type != "IPAddress" for address in gateway.spec.addresses):
+        return Problem("UnsupportedAddress", "only addresses of type IPAddress are supported")
+    if gateway.spec.infrastructure.parameters_ref is not None:
+        return Problem("InvalidParameters", "spec.infrastructure.parametersRef is not supported: remove it")
+    return None
+
+
+def gateway_status(
+    gateway: Gateway,
+    entries: Sequence[ListenerState],
+    attached_sets: int,
+    addressing: Addressing,
+    references: References,
+    sharing: Condition,
+) -> dict[str, Any]:
+    """`sharing` is the Gateway's condition `OWN_ADDRESS`."""
+    accepted, programmed = _accepted(entries, "Invalid")
+    if sharing["status"] == "True":
+        assigned, missing = _own_addresses(gateway, addressing, references)
+    else:
+        assigned, missing = _shared_addresses(gateway, addressing)
+    if (problem := refusal(gateway)) is not None:
+        accepted = condition("Accepted", False, problem.reason, problem.message)
+        programmed = condition("Programmed", False, "Invalid", problem.message)
+    elif missing is not None:
+        programmed = condition("Programmed", False, missing.reason, missing.message)
+    conditions = [accepted, programmed, _resolved(gateway, entries, references), sharing]
+    if any(entry.client_validation is not None and entry.client_validation.optional for entry in entries):
+        why = "clients without a valid certificate are served, because tls.frontend has the mode AllowInsecureFallback"
+        conditions.append(condition("InsecureFrontendValidationMode", True, "ConfigurationChanged", why))
+    return {
+        "addresses": [{"type": "IPAddress", "value": address} for address in assigned[:MAX_ADDRESSES]],
+        "conditions": conditions,
+        "listeners": [entry.status() for entry in entries],
+        "attachedListenerSets": attached_sets,
+    }
+
+
+def set_status(entries: Sequence[ListenerState] | None, problem: Problem | None) -> dict[str, Any]:
+    if problem is not None or entries is None:
+        reason, message = (problem.reason, problem.message) if problem is not None else ("Pending", "")
+        conditions = [condition(kind, False, reason, message) for kind in ("Accepted", "Programmed")]
+        return {"conditions": conditions, "listeners": []}
+    conditions = list(_accepted(entries, "ListenersNotValid"))
+    return {"conditions": conditions, "listeners": [entry.status() for entry in entries]}
+
+
+def _accepted(entries: Sequence[ListenerState], unprogrammed_reason: str) -> tuple[Condition, Condition]:
+    """The conditions Accepted and Programmed for the owner of these listeners."""
+    serves = any(entry.serves for entry in entries)
+    names = ", ".join(entry.listener.name for entry in entries if not entry.serves)
+    message = f"invalid listeners: {names}; see their conditions" if names else ""
+    accepted = condition("Accepted", serves, "ListenersNotValid" if names else "Accepted", message)
+    if serves:
+        return accepted, condition("Programmed", True, "Programmed")
+    return accepted, condition("Programmed", False, unprogrammed_reason, message)
+
+
+def _resolved(gateway: Gateway, entries: Iterable[ListenerState], references: References) -> Condition:
+    certificate = references.client_certificate(gateway)
+    problems = [certificate] if isinstance(certificate, Problem) else []
+    if names := ", ".join(entry.listener.name for entry in entries if entry.unresolved is not None):
+        problems.append(Problem("ListenersNotResolved", f"listeners with invalid references: {names}"))
+    return resolved(problems)
+
+
+# --- addresses ------------------------------------------------------------------------------------------------------
+
+
+def _shared_addresses(gateway: Gateway, addressing: Addressing) -> tuple[Sequence[str], Problem | None]:
+    if wanted := addresses.requested(gateway):
+        usable = [address for address in wanted if address in addressing.shared or address in addressing.nodes]
+        others = ", ".join(address for address in wanted if address not in usable)
+        return usable, Problem("AddressNotUsable", f"no node has the address {others}") if others else None
+    if not addressing.shared:
+        return (), Problem("AddressNotAssigned", "no node is available to provide an address")
+    return addressing.shared, None
+
+
+def _own_addresses(
+    gateway: Gateway, addressing: Addressing, references: References
+) -> tuple[Sequence[str], Problem | None]:
+    service, name = addresses.service_of(gateway, references.lookup), addresses.service_name(gateway)
+    balancers = service.status.load_balancer.ingress if service is not None and addresses.is_managed(service) else ()
+    assigned, wanted = [balancer.ip for balancer in balancers if balancer.ip], addresses.requested(gateway)
+    if (why := addressing.problems.get(gateway.key)) is not None:
+        return assigned, Problem("AddressNotAssigned", f"cannot write the Gateway's Service {name}: {why}")
+    if len(set(wanted)) > 1:
+        return assigned, Problem("AddressNotUsable", "a Gateway can request only one address of the load balancer")
+    if wanted and wanted[0] not in assigned:
+        why = f"Service {name} does not have the address {wanted[0]}. It must be a free address of the load balancer"
+        return assigned, Problem("AddressNotUsable", why)
+    if not assigned:
+        why = (
+            f"Service {name} has no address yet. If the load balancer has none left, add addresses to its pool, or "
+            f"annotate this Gateway with {SHARED_ADDRESS}=true"
+        )
+        return (), Problem("AddressNotAssigned", why)
+    return assigned, None
+
+
+def sharing_conditions(
+    gateways: Iterable[Gateway],
+    listeners: Iterable[ListenerState],
+    ingress_ports: Collection[tuple[str, int]],
+    *,
+    has_pool: bool,
+) -> dict[str, Condition]:
+    """The condition `OWN_ADDRESS` by Gateway."""
+    users: dict[tuple[str, int], dict[str, Gateway]] = {}
+    own = set()
+    for entry in listeners:
+        if entry.own is not None:
+            own.add(entry.gateway.key)
+        elif entry.serves:
+            users.setdefault((entry.transport, entry.listener.port), {})[entry.gateway.key] = entry.gateway
+    remedy = (
+        f"To give it an address of its own, annotate it with {SHARED_ADDRESS}=false"
+        if has_pool
+        else "To keep them apart, use another port, or give the cluster --load-balancer-addresses"
+    )
+    conditions = {}
+    for gateway in gateways:
+        if gateway.key in own:
+            conditions[gateway.key] = condition(OWN_ADDRESS, True, "OwnAddress")
+        elif neighbour := _neighbour(gateway, users, ingress_ports):
+            why = f"this Gateway shares {neighbour}, so the routes of each also answer for the other. {remedy}"
+            conditions[gateway.key] = condition(OWN_ADDRESS, False, ROUTES_SHARED, why)
+        else:
+            why = "this Gateway uses the address of the Ingresses, and nothing else uses its ports"
+            conditions[gateway.key] = condition(OWN_ADDRESS, False, "SharedAddress", why)
+    return conditions
+
+
+def _neighbour(
+    gateway: Gateway, users: Mapping[tuple[str, int], Mapping[str, Gateway]], ingress_ports: Collection[tuple[str, int]]
+) -> str:
+    """A port of the Gateway and another user of it. Gateways of other namespaces are not named."""
+    for place, gateways in users.items():
+        if gateway.key not in gateways:
+            continue
+        for other in gateways.values():
+            if other is not gateway:
+                is_near = other.namespace == gateway.namespace
+                name = f"Gateway {other.name}" if is_near else f"a Gateway in namespace {other.namespace}"
+                return f"its address and port {place[1]} with {name}"
+        if place in ingress_ports:
+            return f"its address and port {place[1]} with the Ingresses"
+    return ""

@@ -1,0 +1,41 @@
+"""Listener isolation: a request belongs to the listener whose hostname matches best, and gets only that listener's routes.
+
+It applies to Gateways with their own address. The shared tables have the routes of many Gateways and of Ingresses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from control.ingress.gateway.listeners import ListenerState
+from control.ingress.rules import covering
+from steersman.types.proxy import LISTENER_HEADER, RequestMatch, Route, TextMatch
+
+
+@dataclass(slots=True)
+class ListenerDomains:
+    """The domains of the listeners on one port."""
+
+    tls: bool
+    domains: set[str] = field(default_factory=set)
+
+    def listener_of(self, domain: str) -> str | None:
+        """The domain of the listener that a domain's requests belong to."""
+        return next((name for name in covering(domain) if name in self.domains), None)
+
+    def guard(self, domain: str) -> tuple[Route, ...]:
+        """The route for requests that arrive on another listener's TLS connection. After 421, clients open a new one."""
+        listener = self.listener_of(domain)
+        if not self.tls or listener is None or len(self.domains) == 1:
+            return ()
+        elsewhere = TextMatch(name=LISTENER_HEADER, value=listener, inverted=True)
+        return (Route(name="misdirected-request", match=RequestMatch(headers=(elsewhere,)), status=421),)
+
+
+def by_table(listeners: Iterable[ListenerState]) -> dict[str, ListenerDomains]:
+    tables: dict[str, ListenerDomains] = {}
+    for entry in listeners:
+        if entry.own is not None and entry.serves and entry.carries_http:
+            tables.setdefault(entry.route_table, ListenerDomains(entry.terminates)).domains.add(entry.domain)
+    return tables

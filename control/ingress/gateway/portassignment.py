@@ -1,0 +1,109 @@
+"""Gives listeners their ports on the nodes' proxies.
+
+Gateways at the shared address compete for ports with each other and with Ingresses: a port carries HTTP, or TLS, or the
+connections of one TCP or UDP listener. A Gateway with its own address gets proxy ports that nothing else uses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from control.ingress.gateway.addresses import PROXY_PORTS, OwnAddress, free_proxy_port
+from control.ingress.gateway.listeners import PORT_PROTOCOLS, ListenerState
+from control.ingress.gateway.references import Problem
+from steersman._shared.nodebalancer import RESERVED_PORTS
+
+RESERVED: Final = RESERVED_PORTS | {53}  # a proxy listens on all addresses, including that of the cluster's DNS
+CHALLENGE_PORT: Final = ("TCP", 80)  # where an ACME CA validates host names
+
+Claims = dict[tuple[str, int], str]  # transport and port -> what it carries
+
+
+@dataclass(slots=True)
+class Assignment:
+    """Who has which port.
+
+    Attributes:
+        holders: the first listener on each shared port, such as "TCP/443".
+        conflicts: listeners that did not get their port, each with a listener of another namespace that has it.
+        proxy_ports: by `OwnAddress.port_key`.
+    """
+
+    holders: dict[str, ListenerState] = field(default_factory=dict)
+    conflicts: list[tuple[ListenerState, ListenerState]] = field(default_factory=list)
+    proxy_ports: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def users(self) -> dict[str, str]:
+        """The `ListenerState.port_user` of each shared port."""
+        return {name: entry.port_user for name, entry in self.holders.items()}
+
+
+def assign(
+    listeners: Sequence[ListenerState],
+    ingress_ports: Claims,
+    previous_users: Mapping[str, str],
+    previous_proxy_ports: Mapping[str, int],
+) -> Assignment:
+    """Listeners that get no port are refused. A port stays with those who had it."""
+    needed = _needed_proxy_ports(listeners)
+    assignment = Assignment(
+        proxy_ports={key: previous_proxy_ports[key] for key in needed if key in previous_proxy_ports}
+    )
+    taken = set(assignment.proxy_ports.values())
+    claims = dict(ingress_ports)
+    _share([entry for entry in listeners if entry.own is None], claims, taken, previous_users, assignment)
+    taken |= {number for _, number in claims}
+    for key, (own, place) in needed.items():
+        if (number := assignment.proxy_ports.get(key) or free_proxy_port(key, taken)) is not None:
+            own.proxy_ports[place] = assignment.proxy_ports[key] = number
+            taken.add(number)
+    for entry in listeners:
+        if entry.own is not None and (entry.transport, entry.listener.port) not in entry.own.proxy_ports:
+            why = f"all {len(PROXY_PORTS)} proxy ports for Gateways with their own address are in use"
+            entry.refused = Problem("PortUnavailable", why)
+    return assignment
+
+
+def _needed_proxy_ports(listeners: Iterable[ListenerState]) -> dict[str, tuple[OwnAddress, tuple[str, int]]]:
+    """Invalid listeners get ports too, so that their Gateway keeps its Service and its address."""
+    needed = {}
+    for entry in listeners:
+        if (own := entry.own) is not None:
+            own.listening.add(listener_port := (entry.transport, entry.listener.port))
+            for place in (listener_port, CHALLENGE_PORT) if entry.terminates else (listener_port,):
+                needed[own.port_key(*place)] = own, place
+    return needed
+
+
+def _share(
+    listeners: Sequence[ListenerState],
+    claims: Claims,
+    proxy_ports: Collection[int],
+    previous_users: Mapping[str, str],
+    assignment: Assignment,
+) -> None:
+    valid = [entry for entry in listeners if entry.conflict is None and entry.refused is None]
+    for entry in sorted(valid, key=lambda entry: previous_users.get(entry.port_name) != entry.port_user):
+        _claim(entry, claims, proxy_ports)
+    for entry in valid:
+        if entry.refused is None:
+            assignment.holders.setdefault(entry.port_name, entry)
+    for entry in valid:
+        holder = assignment.holders.get(entry.port_name)
+        if entry.refused is not None and holder is not None and holder.owner.namespace != entry.owner.namespace:
+            assignment.conflicts.append((entry, holder))
+
+
+def _claim(entry: ListenerState, claims: Claims, proxy_ports: Collection[int]) -> None:
+    """Take a listener's port, or find that it is taken: by another Gateway or by Ingresses."""
+    number = entry.listener.port
+    place, carries = (entry.transport, number), PORT_PROTOCOLS[entry.listener.protocol]
+    if number in RESERVED:
+        entry.refused = Problem("PortUnavailable", f"port {number} is reserved on the cluster's hosts")
+    elif number in proxy_ports or (place in claims and (claims[place] != carries or carries in ("tcp", "udp"))):
+        entry.refused = Problem("PortUnavailable", f"port {number} is in use by another Gateway or Ingress")
+    else:
+        claims[place] = carries

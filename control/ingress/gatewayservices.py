@@ -1,0 +1,102 @@
+"""Keeps a LoadBalancer Service, with the nodes' proxies as its endpoints, for each Gateway that has its own address.
+
+The Service and its EndpointSlice are in the Gateway's namespace and are owned by the Gateway, so they are deleted with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any, Final
+
+from control.ingress import proxyservice
+from control.ingress.gateway import addresses
+from control.ingress.gateway.addresses import OwnAddress
+from control.ingress.gateway.references import Lookup
+from control.ingress.gateway.views import API_VERSION, Gateway
+from control.ingress.proxyservice import ServicePort
+from steersman import ApiError, AsyncClient
+from steersman._shared import mesh
+from steersman.types.proxy import Port
+
+GATEWAY_NAME: Final = "gateway.networking.k8s.io/gateway-name"  # the label of GEP-1762
+MAX_LABEL_VALUE: Final = 63
+
+
+def service_ports(own: OwnAddress, open_ports: Collection[tuple[str, int]]) -> list[ServicePort]:
+    """The listeners' ports, and the port for ACME challenges if the proxies have it open."""
+    return [
+        ServicePort(transport, number, target)
+        for (transport, number), target in sorted(own.proxy_ports.items())
+        if (transport, number) in own.listening or (transport, target) in open_ports
+    ]
+
+
+def wanted(gateway: Gateway, ports: list[ServicePort], nodes: Mapping[str, str]) -> tuple[dict[str, Any], ...]:
+    """The Service and its EndpointSlice."""
+    infrastructure = gateway.spec.infrastructure
+    owner = {"apiVersion": API_VERSION, "kind": Gateway.KIND, "name": gateway.name, "uid": gateway.uid}
+    metadata = {
+        "name": addresses.service_name(gateway),
+        "namespace": gateway.namespace,
+        "ownerReferences": [{**owner, "controller": True}],
+    }
+    labels = {
+        **infrastructure.labels,
+        GATEWAY_NAME: gateway.name[:MAX_LABEL_VALUE].rstrip("-."),
+        addresses.MANAGED_BY: addresses.MANAGER,
+        mesh.LABEL: "disabled",
+    }
+    service, endpoints = proxyservice.documents(metadata, ports, nodes)
+    service["metadata"] = {**metadata, "labels": labels, "annotations": infrastructure.annotations}
+    for address in addresses.requested(gateway)[:1]:
+        service["spec"]["loadBalancerIP"] = address
+    return service, endpoints
+
+
+class GatewayServices:
+    """Writes a Service when its Gateway, its ports or the nodes change, and when somebody else has changed it.
+
+    Attributes:
+        problems: why a Gateway's Service could not be written, by the Gateway's key. Each `keep` tries those again.
+    """
+
+    def __init__(self, client: AsyncClient, lookup: Lookup) -> None:
+        self.problems: dict[str, str] = {}
+        self._client = client
+        self._lookup = lookup
+        self._written: dict[str, tuple[object, ...]] = {}
+
+    async def keep(
+        self,
+        gateways: Iterable[Gateway],
+        owns: Mapping[str, OwnAddress],
+        ports: Iterable[Port],
+        nodes: Mapping[str, str],
+    ) -> None:
+        """Those of the `gateways` that are not in `owns` lose their Service."""
+        open_ports = {(port.protocol, port.number) for port in ports}
+        written, problems = {}, {}
+        for gateway in gateways:
+            service, own = addresses.service_of(gateway, self._lookup), owns.get(gateway.key)
+            is_foreign = service is not None and not addresses.is_managed(service)
+            try:
+                if own is None:
+                    if service is not None and not is_foreign:
+                        await proxyservice.delete(self._client, service.namespace, service.name)
+                elif is_foreign:
+                    problems[gateway.key] = "another Service has that name: rename that Service or the Gateway"
+                elif not gateway.deleting and (own_ports := service_ports(own, open_ports)):
+                    state = gateway.uid, gateway.spec, own_ports, nodes, service and service.spec
+                    if state != self._written.get(gateway.key) or service is None:
+                        await self._apply(wanted(gateway, own_ports, nodes))
+                    written[gateway.key] = state
+            except ApiError as error:
+                problems[gateway.key] = error.message
+        self._written, self.problems = dict(written), problems
+
+    async def _apply(self, documents: Iterable[dict[str, Any]]) -> None:
+        """Server-side, because a client-side apply confuses a TCP port and a UDP port of the same number."""
+        for document in documents:
+            [result] = await self._client.apply([document], server_side=True, force=True)
+            if result.error is not None:
+                raise result.error
