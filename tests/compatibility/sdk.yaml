@@ -105,12 +105,15 @@ steersman.compose.builds.parse: steersman.images.reference.parse
 steersman.compose.builds.renamed_names: steersman.deprecation.renamed_names
 steersman.compose.builds.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.compose.containers: module
+steersman.compose.containers.GPU: value
 steersman.compose.containers.HEALTH_INTERVAL_S: value
 steersman.compose.containers.HEALTH_RETRIES: value
 steersman.compose.containers.HEALTH_TIMEOUT_S: value
 steersman.compose.containers.Notes: steersman.compose.notes.Notes
 steersman.compose.containers.command_in: '(command, environment, directory)'
 steersman.compose.containers.container: '(name, service, image, notes)'
+steersman.compose.containers.gpu_count: steersman.compose._gpus.gpu_count
+steersman.compose.containers.gpu_environment: steersman.compose._gpus.gpu_environment
 steersman.compose.containers.health_command: steersman._shared.containeroptions.health_command
 steersman.compose.containers.parse_duration: steersman._shared.durations.parse_duration
 steersman.compose.containers.seconds: '(text, default)'
@@ -213,6 +216,7 @@ steersman.compose.scheduling.placement: '(service, selector, notes)'
 steersman.compose.scheduling.protect_data: '(service, pod, selector, notes)'
 steersman.compose.scheduling.replicas: (service)
 steersman.compose.scheduling.strategy: '(service, *, keeps_data)'
+steersman.compose.scheduling.uses_gpus: steersman.compose._gpus.uses_gpus
 steersman.compose.storage: module
 steersman.compose.storage.DEFAULT_CLAIM_SIZE: value
 steersman.compose.storage.FILE: value
@@ -525,11 +529,12 @@ steersman.mesh.Service: steersman.types.core.Service
 steersman.mesh.ServicePort: steersman.types.core.ServicePort
 steersman.mesh.USUAL_EJECT_AFTER: value
 steersman.mesh.carries_http: (port)
+steersman.mesh.consumer_of: (name)
 steersman.mesh.count: '(service, annotation, default)'
 steersman.mesh.identity: '(domain, namespace, account)'
 steersman.mesh.is_table: (name)
 steersman.mesh.mode: '(service, labels)'
-steersman.mesh.table: '(service, port)'
+steersman.mesh.table: '(service, port, consumer='''')'
 steersman.networkpolicies: module
 steersman.networkpolicies.Block: 'class (cidr, excepted=())'
 steersman.networkpolicies.Block.holds: (address)
@@ -684,6 +689,7 @@ steersman.streams.ApiError: steersman.errors.ApiError
 steersman.streams.CHUNK: value
 steersman.streams.Completed: 'class (code, stdout, stderr)'
 steersman.streams.Duplex: steersman.transport.Duplex
+steersman.streams.FRAME_BYTES: value
 steersman.streams.IO: typing.IO
 steersman.streams.PortForward: 'class (client, pod, ports, *, namespace='''', addresses=(''127.0.0.1'',), on_message=..., failed=..., told=...)'
 steersman.streams.PortForward.__aenter__: async ()
@@ -693,6 +699,7 @@ steersman.streams.copy_to: 'async (client, pod, source, target, *, namespace='''
 steersman.streams.ended: (frame)
 steersman.streams.renamed_parameters: steersman.deprecation.renamed_parameters
 steersman.streams.run: 'async (client, pod, command, *, namespace='''', container='''', stdin=None)'
+steersman.streams.send_input: steersman._shared.frames.send_input
 steersman.sync: module
 steersman.sync.Answer: steersman.answers.Answer
 steersman.sync.ApiError: steersman.errors.ApiError
@@ -1168,17 +1175,20 @@ steersman.types.proxy.AddressBlock: 'class View (cidr, excepted=())'
 steersman.types.proxy.Backend: 'class View (service='''', port='''', address='''', weight=1, protocol='''', tls=None, connect_timeout=5.0, sticky=False, request_headers=None, response_headers=None, near=False, origin='''', egress=None, hostname='''')'
 steersman.types.proxy.BackendTLS: 'class View (hostname='''', verified=False, authorities=(), names=(), certificate='''')'
 steersman.types.proxy.BasicAuth: 'class View (secret, realm='''', by_user=False)'
-steersman.types.proxy.Chain: 'class View (name, server_names=(), tls=False, certificates=(), table='''', backends=())'
+steersman.types.proxy.Chain: 'class View (name, server_names=(), tls=False, certificates=(), table='''', backends=(), listener='''', client_validation=None)'
 steersman.types.proxy.ClientSettings: 'class View (proxy_protocol=False, trusted=(), address_header='''', forwarded_headers=False, full_forwarded_for=False, drop_underscores=False)'
+steersman.types.proxy.ClientValidation: 'class View (authorities, optional=False)'
 steersman.types.proxy.CrossOrigin: 'class View (origins=(''*'',), methods=(), headers=(), exposed=(), max_age=0, credentials=False, every_response=False)'
 steersman.types.proxy.ExternalAuth: 'class View (backend, host, path, method=''GET'', signin='''', signin_parameter=''rd'', forward=(), request_redirect='''', always_set_cookie=False)'
 steersman.types.proxy.HashBy: 'class View (kind, name='''', ttl=None, path='''', attributes=(), persistent=False)'
 steersman.types.proxy.HeaderChanges: 'class View (set=(), add=(), remove=())'
 steersman.types.proxy.KubeObject: steersman.types.meta.KubeObject
+steersman.types.proxy.LISTENER_HEADER: value
 steersman.types.proxy.Mirror: 'class View (backend, per_million=1000000)'
 steersman.types.proxy.PORTS: value
 steersman.types.proxy.PathMatch: 'class View (value=''/'', kind=''prefix'', ignore_case=False)'
-steersman.types.proxy.Port: 'class View (number, protocol=''TCP'', chains=(), clients=...)'
+steersman.types.proxy.Port: 'class View (number, protocol=''TCP'', chains=(), clients=..., gateway='''', gateway_port=0)'
+steersman.types.proxy.Port.public_number: property
 steersman.types.proxy.ProxyHost: 'class KubeObject (metadata=..., routes=())'
 steersman.types.proxy.ProxyHost.API_VERSION: value
 steersman.types.proxy.ProxyHost.KIND: value
@@ -1191,7 +1201,7 @@ steersman.types.proxy.ProxyPorts.PLURAL: value
 steersman.types.proxy.RateLimit: 'class View (requests, seconds=1, burst=0, status=503)'
 steersman.types.proxy.Redirect: 'class View (scheme='''', host='''', port=0, path='''', prefix=None, code=302, pattern='''', location='''')'
 steersman.types.proxy.RequestMatch: 'class View (path=..., method='''', headers=(), query=())'
-steersman.types.proxy.Retries: 'class View (attempts=1, codes=(), backoff=0.0, idempotent_only=False)'
+steersman.types.proxy.Retries: 'class View (attempts=1, codes=(), backoff=0.0, idempotent_only=False, after_reset=False)'
 steersman.types.proxy.Rewrite: 'class View (host='''', path='''', prefix=None, pattern='''', host_header='''', uri='''')'
 steersman.types.proxy.Route: 'class View (name, match=..., backends=(), redirect=None, status=0, rewrite=None, request_headers=None, response_headers=None, timeout=0.0, try_timeout=0.0, idle_timeout=0.0, retries=None, mirrors=(), hash_by=(), cors=None, allowed=(), denied=(), limits=(), external_auth=None, basic_auth=None, max_body=0, max_connections=0, body='''', merge_slashes=False, uid='''')'
 steersman.types.proxy.TextMatch: 'class View (name, value='''', kind=''exact'', inverted=False)'
