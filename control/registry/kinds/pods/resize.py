@@ -6,7 +6,7 @@ are. Source: KEP-1287, Kubernetes' core validation.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from control.registry.codec import copy
@@ -47,8 +47,7 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
     before = len(errors.causes)
     same = copy({"spec": requested})["spec"]
     for kind in LISTS:
-        if [one.get("name") for one in requested.get(kind, ())] != [one.get("name") for one in given.get(kind, ())]:
-            errors.forbidden(f"spec.{kind}", "containers may not be added, removed, renamed or reordered by a resize")
+        if not _has_same_containers(requested.get(kind, ()), given.get(kind, ()), kind, errors):
             return
         for index, (ours, theirs) in enumerate(zip(requested.get(kind, ()), given.get(kind, ()), strict=True)):
             where = f"{at(f'spec.{kind}', index)}.resources"
@@ -72,6 +71,18 @@ def _validate(new: Document, old: Document, errors: ErrorList) -> None:
             qos_class(requested),
             f"Pod QOS Class may not change as a result of resizing: it is {qos_class(given)}",
         )
+
+
+def _has_same_containers(
+    requested: Sequence[Document], given: Sequence[Document], kind: str, errors: ErrorList
+) -> bool:
+    if len(requested) != len(given):
+        errors.forbidden(f"spec.{kind}", f"{kind} may not be added or removed on resize")
+        return False
+    renamed = [index for index, container in enumerate(given) if container.get("name") != requested[index].get("name")]
+    for index in renamed:
+        errors.forbidden(f"{at(f'spec.{kind}', index)}.name", f"{kind} may not be renamed or reordered on resize")
+    return not renamed
 
 
 def _validate_pod_level_change(requested: Document, given: Document, errors: ErrorList) -> None:

@@ -105,6 +105,8 @@ AMOUNTS = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "1"}
         ("spec.resources", {"requests": {"cpu": "1m"}}, ("spec.resources.requests[cpu]", "Invalid")),
         ("spec.resources", {"limits": {"cpu": "900m"}}, ("spec.resources.containers[0][cpu].limits", "Invalid")),
         ("spec.resources", {"requests": {"hugepages-2Mi": "2Mi"}}, ("spec.resources.requests", "Forbidden")),
+        ("spec.containers.0.name", "other", ("spec.containers[0].name", "Forbidden")),
+        ("spec.initContainers", [], ("spec.initContainers", "Forbidden")),
         ("spec.containers.0.image", "other", ("spec", "Forbidden")),
         ("spec.hostNetwork", True, ("spec", "Forbidden")),
     ],
