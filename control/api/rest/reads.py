@@ -71,7 +71,10 @@ class ReadHandlers:
                 resource, target.namespace, target.name, target.caller, subresource=subresource, stale_ok=stale_ok
             )
             value = kv.value
-        value = self.represent_one(resource, value, representation, query)
+        if representation.kind is WHOLE:
+            value = self.serialized.whole(resource, value, cache=True)
+        else:
+            value = self.represent_one(resource, value, representation, query)
         return responses.of_bytes(request, query, value, representation)
 
     async def list(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
@@ -93,6 +96,8 @@ class ReadHandlers:
             return responses.of_bytes(request, query, body, representation)
 
         joined_only = representation.kind is WHOLE and representation.media == JSON_TYPE
+        if values and not self.serialized.is_ready(resource, values[-1]):
+            joined_only = False
         return await asyncio.to_thread(response) if len(values) > (JOINED if joined_only else ENCODED) else response()
 
     async def _collect(self, target: Target, options: ListOptions, selection: Selection) -> Listing:

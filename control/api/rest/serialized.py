@@ -1,4 +1,4 @@
-"""Stored objects in the form that REST clients get, with a cache for objects that are listed repeatedly.
+"""Stored objects in the form that REST clients get, with a cache for objects that are read repeatedly.
 
 Custom resources are sent as they are stored. For built-in kinds, see `control.registry.serialization`.
 """
@@ -10,7 +10,7 @@ from typing import Final
 
 from control.registry import Resource
 
-# Bytes of stored and serialized objects in the cache: about 6,000 pods. Each further pod in a list costs about 10 µs.
+# Bytes of stored and serialized objects in the cache: about 6,000 pods. Further objects are serialized for each read.
 CACHE_BYTES: Final = 48 << 20
 
 
@@ -23,12 +23,18 @@ class SerializedObjects:
         self._size = 0
         self._overflow = 0  # bytes that did not fit since the cache became full
 
-    def whole(self, resource: Resource, stored: bytes) -> bytes:
-        """Return one object. Watches and writes send each state once, so it is not added to the cache."""
+    def whole(self, resource: Resource, stored: bytes, *, cache: bool = False) -> bytes:
+        """Return one object. Watches and writes send each state once, so they do not add it to the cache."""
         serializer = resource.serializer
         if serializer is None:
             return stored
+        if cache:
+            return serializer.whole(self.items(resource, (stored,))[0])
         return serializer.whole(self._items.get(stored) or serializer.item(stored))
+
+    def is_ready(self, resource: Resource, stored: bytes) -> bool:
+        """Whether an object can be sent without serializing it."""
+        return resource.serializer is None or stored in self._items
 
     def items(self, resource: Resource, values: Sequence[bytes]) -> Sequence[bytes]:
         """Return the items of a list."""

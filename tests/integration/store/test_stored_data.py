@@ -52,6 +52,8 @@ async def test_every_object_is_answered_as_the_version_that_stored_it_did(number
             assert found.keys() == {item["metadata"]["uid"] for item in before["items"]}, path
             for item in before["items"]:
                 expected = item if "kind" in found[item["metadata"]["uid"]] else without_type(item)
+                if path.startswith("/apis/events.k8s.io/"):  # unlike the core group, it omits an unset reporter
+                    expected = {name: value for name, value in expected.items() if value != ""}
                 assert without_additions(found[item["metadata"]["uid"]], item) == expected, path
             seen += len(found)
         assert seen > 200

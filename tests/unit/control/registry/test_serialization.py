@@ -58,6 +58,14 @@ def test_a_full_cache_serves_everything_and_makes_room_for_newer_objects() -> No
     assert serialized.items(EVENTS, old)[0] is not first[0]
 
 
+def test_a_get_caches_its_object_and_a_watch_event_does_not() -> None:
+    serialized = SerializedObjects()
+    sent = serialized.whole(EVENTS, event())
+    assert not serialized.is_ready(EVENTS, event())
+    assert serialized.whole(EVENTS, event(), cache=True) == sent
+    assert serialized.is_ready(EVENTS, event())
+
+
 def test_a_json_patch_sees_the_null_fields() -> None:
     time = "2026-01-01T00:00:00Z"
     patch = [
