@@ -112,8 +112,8 @@ async def responses(rest: Rest, path: str, body: dict[str, Any]) -> dict[str, An
         answers["watch"] = await watch.next() or {}
     patch = {"metadata": {"labels": {"a": "b"}}}
     patched = await rest.ask("PATCH", f"{path}/{name}", patch, Content_Type=MERGE)
-    assert patched.status == 200, patched.body
-    answers["patch"] = patched.json
+    if patched.status == 200:  # Kubernetes refuses to patch the ControllerRevision example
+        answers["patch"] = patched.json
     answers["deletecollection"] = (await rest.ask("DELETE", f"{selected}&dryRun=All")).json
     return answers
 
@@ -172,6 +172,8 @@ async def compare(program: Path, directory: Path, *, record: bool) -> list[str]:
                 "metadata": {"name": name},
             }
             answers = await responses(member, path, body), await responses(real, path, body)
+            if "patch" not in answers[0]:
+                problems.append(f"{version} {plural}: Steersman refuses to add a label")
             problems += differences(*answers, f"{version} {plural} ")
             if resource.group == "flowcontrol.apiserver.k8s.io":
                 continue  # kube-apiserver uses these objects itself, and crashes on an invalid one

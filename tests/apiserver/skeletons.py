@@ -32,6 +32,7 @@ _EXPECTED = {
     # Validation requires a value.
     "apiregistration.v1.APIServiceSpec.groupPriorityMinimum",
     "apiregistration.v1.APIServiceSpec.versionPriority",
+    "core.v1.ReplicationControllerSpec.template",
     # Kubernetes has changed since 1.34, which the record is from.
     "core.v1.PodVolumeHealth.lastTransitionTime",
     "core.v1.VolumeHealthStatus.lastTransitionTime",
