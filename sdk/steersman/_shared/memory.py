@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
+import gc
+import sys
 import time
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -19,6 +21,9 @@ ARENAS: Final = 2
 CHECK_PERIOD_S: Final = 5.0
 BUSY_SHARE: Final = 0.25  # of a core. A busy process keeps its free memory, because fresh pages cost CPU time.
 WORK_BETWEEN_TRIMS_S: Final = 0.5  # of CPU time; a trim walks all free memory, so an idle process rarely repeats it
+# A full run of the cycle collector blocks the event loop. Up to this many objects, about twice those of an empty member,
+# it takes a small part of an election timeout.
+MAX_COLLECTED_OBJECTS: Final = 1_000_000
 
 
 def configure_malloc(option: int, value: int) -> None:
@@ -47,5 +52,7 @@ async def trim_after_bursts(
         await sleep(CHECK_PERIOD_S)
         now = cpu_time()
         if now - before < BUSY_SHARE * CHECK_PERIOD_S and now - trimmed_at >= WORK_BETWEEN_TRIMS_S:
+            if sys.getallocatedblocks() <= MAX_COLLECTED_OBJECTS:
+                gc.collect()  # closed connections leave cycles, and a quiet process never reaches the collector's threshold
             await asyncio.to_thread(trim)
             trimmed_at = now
