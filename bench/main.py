@@ -34,11 +34,13 @@ PARTS = (
 
 def main() -> None:
     arguments = sys.argv[1:]
+    if arguments[:1] == ["peers"]:  # it has options and a table of its own, and needs other systems' programs
+        importlib.import_module("bench.peers.main").peers(arguments[1:], prog_name="bench/run peers")
     as_json = "--json" in arguments
     wanted = [argument for argument in arguments if argument != "--json"] or list(PARTS)
     unknown = [part for part in wanted if part not in PARTS]
     if unknown:
-        sys.exit(f"bench: no part {', '.join(unknown)}; there are: {', '.join(PARTS)}")
+        sys.exit(f"bench: no part {', '.join(unknown)}; there are: {', '.join(PARTS)}; and, alone: peers")
     figures: list[Figure] = []
     for part in wanted:
         print(f"measuring {part} …", file=sys.stderr, flush=True)

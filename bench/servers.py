@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from bench.harness import CLOCK, cpu_s, rss_mb
 from control.ca import files
@@ -122,7 +122,14 @@ class Server:
         return cpu_s(self.process.pid)
 
 
-async def loaded(server: Server, total: int, make: Callable[[int], bytes], status: int) -> tuple[float, list[float]]:
+class Endpoint(Protocol):
+    """An HTTPS server on loopback."""
+
+    port: int
+    tls: ssl.SSLContext
+
+
+async def loaded(server: Endpoint, total: int, make: Callable[[int], bytes], status: int) -> tuple[float, list[float]]:
     """Send `total` requests over CONNECTIONS connections; requests a second, and each one's time in ms."""
     connections = [await Connection.open(server.port, server.tls) for _ in range(CONNECTIONS)]
     requests = iter([make(number) for number in range(total)])

@@ -1,0 +1,117 @@
+"""Requests to the API: from a thin client, from Helm, and from a controller that starts."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from contextlib import AsyncExitStack
+from statistics import median
+from typing import Any, Final
+
+import httpx
+import uvloop
+
+from bench.harness import CLOCK, timed
+from bench.peers import images
+from bench.peers.host import TIMEOUT_S, run
+from bench.peers.rows.row import Measure, Row, Size
+from bench.peers.systems.kubernetes import BURST, QPS
+from bench.peers.systems.kubernetes_api import KubernetesApi, deployment, service
+from bench.peers.systems.system import VALUE, System
+from bench.servers import CONNECTIONS, loaded
+
+WATCHED: Final = {
+    "api/v1": "configmaps endpoints events limitranges persistentvolumeclaims pods podtemplates replicationcontrollers "
+    "resourcequotas secrets serviceaccounts services",
+    "apis/apps/v1": "controllerrevisions daemonsets deployments replicasets statefulsets",
+    "apis/autoscaling/v2": "horizontalpodautoscalers",
+    "apis/batch/v1": "cronjobs jobs",
+    "apis/coordination.k8s.io/v1": "leases",
+    "apis/discovery.k8s.io/v1": "endpointslices",
+    "apis/networking.k8s.io/v1": "ingresses networkpolicies",
+    "apis/policy/v1": "poddisruptionbudgets",
+    "apis/rbac.authorization.k8s.io/v1": "rolebindings roles",
+    "apis/resource.k8s.io/v1": "resourceclaims resourceclaimtemplates",
+    "apis/storage.k8s.io/v1": "csistoragecapacities",
+}
+WATCHED_PATHS: Final = [
+    f"/{group}/namespaces/controller/{plural}" for group, plurals in WATCHED.items() for plural in plurals.split()
+]
+
+
+def _requests(system: System, size: Size) -> tuple[float, ...]:
+    async def rates(prefix: str) -> tuple[float, float]:
+        creates, _ = await loaded(
+            system, size.requests, lambda number: system.create_request(f"{prefix}-{number}"), system.created_status
+        )
+        gets, _ = await loaded(system, size.requests, lambda number: system.get_request(f"{prefix}-{number}"), 200)
+        return creates, gets
+
+    rounds = [uvloop.run(rates(f"round-{number}")) for number in range(size.rounds)]
+    return tuple(map(median, zip(*rounds, strict=True)))
+
+
+def _application(count: int) -> list[dict[str, Any]]:
+    """Objects of five kinds. The Deployments have no replicas, so that only the API is measured."""
+    objects: list[dict[str, Any]] = []
+    for name in (f"part-{number}" for number in range(count // 5)):
+        named = {"apiVersion": "v1", "metadata": {"name": name}}
+        objects += (
+            {**named, "kind": "ServiceAccount"},
+            {**named, "kind": "ConfigMap", "data": {"key": VALUE}},
+            {**named, "kind": "Secret", "stringData": {"key": VALUE}},
+            service(name, {"app": name}),
+            deployment(name, 0, images.SMALL),
+        )
+    return objects
+
+
+def _helm(system: KubernetesApi, size: Size) -> tuple[float, ...]:
+    host = system.host
+    chart = host.write("chart/Chart.yaml", "{apiVersion: v2, name: bench, version: 1.0.0}").parent
+    host.write("chart/templates/objects.yaml", "\n---\n".join(map(json.dumps, _application(size.chart_objects))))
+    helm = (
+        *("env", f"HOME={host.directory}", "helm", f"--kubeconfig={system.kubeconfig}"),
+        *(f"--qps={QPS}", f"--burst-limit={BURST}", "--namespace=helm"),
+    )
+    run(*system.kubectl, "create", "namespace", "helm")
+    durations = []
+    for _ in range(size.rounds):
+        durations.append(timed(lambda: run(*helm, "install", "bench", chart)))
+        run(*helm, "uninstall", "bench")
+    return (median(durations),)
+
+
+async def _start_controller_s(system: KubernetesApi) -> float:
+    """List and then watch every kind at once, as informers do. Like client-go, it uses HTTP/2 if the server does."""
+    async with (
+        httpx.AsyncClient(base_url=system.server, verify=system.new_tls(), http2=True, timeout=TIMEOUT_S) as client,
+        AsyncExitStack() as watches,
+    ):
+
+        async def inform(path: str) -> None:
+            listed = (await client.get(path, params={"limit": 500, "resourceVersion": 0})).raise_for_status()
+            query = {"watch": "true", "resourceVersion": listed.json()["metadata"]["resourceVersion"]}
+            (await watches.enter_async_context(client.stream("GET", path, params=query))).raise_for_status()
+
+        began = CLOCK.monotonic()
+        (await client.get("/version")).raise_for_status()
+        await asyncio.gather(*map(inform, WATCHED_PATHS))
+        return CLOCK.monotonic() - began
+
+
+def _controller(system: KubernetesApi, size: Size) -> tuple[float, ...]:
+    run(*system.kubectl, "create", "namespace", "controller")
+    system.apply(*_application(size.chart_objects), namespace="controller")
+    return (median(uvloop.run(_start_controller_s(system)) for _ in range(3 * size.rounds)),)
+
+
+REQUESTS = Row(
+    "requests",
+    _requests,
+    (Measure(f"creates, {CONNECTIONS} connections", "/s", 3), Measure(f"gets, {CONNECTIONS} connections", "/s", 4)),
+)
+HELM = Row("helm", _helm, (Measure("helm install of {chart_objects} objects", "s"),), "kubernetes-api", "helm")
+CONTROLLER = Row(
+    "controller", _controller, (Measure(f"list and watch {len(WATCHED_PATHS)} kinds", "s"),), "kubernetes-api"
+)

@@ -1,0 +1,59 @@
+"""Starting, updating and deleting containers, the memory that they need, and pulling an image."""
+
+from __future__ import annotations
+
+import time
+from statistics import median
+
+from bench.harness import CLOCK, timed
+from bench.peers import images
+from bench.peers.rows.row import Measure, Row, Size, deployed
+from bench.peers.systems.system import System
+
+
+def _start_and_delete_s(system: System, replicas: int, image: str = images.SMALL) -> tuple[float, float]:
+    began = CLOCK.monotonic()
+    with deployed(system, replicas, image):
+        started = CLOCK.monotonic()
+    return started - began, CLOCK.monotonic() - started
+
+
+def _memory(system: System, size: Size) -> tuple[float, ...]:
+    time.sleep(size.settle_s)
+    empty = system.host.memory_mb()
+    with deployed(system, size.many_pods):
+        time.sleep(size.settle_s)
+        return empty, system.host.memory_mb()
+
+
+def _pods(system: System, size: Size) -> tuple[float, ...]:
+    single = [_start_and_delete_s(system, 1)[0] for _ in range(3 * size.rounds)]
+    starts, deletions = zip(*(_start_and_delete_s(system, size.many_pods) for _ in range(size.rounds)), strict=True)
+    return median(single), median(starts), median(deletions)
+
+
+def _update(system: System, size: Size) -> tuple[float, ...]:
+    durations = []
+    for _ in range(size.rounds):
+        with deployed(system, size.updated_pods):
+            durations.append(timed(lambda: system.update(size.updated_pods, images.SMALL)))
+    return (median(durations),)
+
+
+def _pull(system: System, _size: Size) -> tuple[float, ...]:
+    """Measured once, because the node keeps the image."""
+    return (_start_and_delete_s(system, 1, images.LARGE)[0],)
+
+
+MEMORY = Row("memory", _memory, (Measure("memory, empty", "MB", 4), Measure("memory with {many_pods} pods", "MB", 3)))
+PODS = Row(
+    "pods",
+    _pods,
+    (
+        Measure("start 1 pod", "s", 4),
+        Measure("start {many_pods} pods", "s", 4),
+        Measure("delete {many_pods} pods", "s", 5),
+    ),
+)
+UPDATE = Row("update", _update, (Measure("rolling update of {updated_pods} pods", "s", 5),))
+PULL = Row("pull", _pull, (Measure("pull, unpack and start an image of {image_mb:,} MB", "s"),))

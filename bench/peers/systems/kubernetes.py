@@ -1,0 +1,111 @@
+"""Kubernetes: etcd, the control plane, the kubelet, kube-proxy with nftables, CoreDNS, containerd and a CNI bridge."""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from bench.peers.host import ADDRESS, NAME
+from bench.peers.images import PAUSE
+from bench.peers.systems.kubernetes_api import KubernetesApi
+
+QPS, BURST = 500, 1000  # the defaults of 20 to 50 requests a second would be all that is measured
+CONTAINERD: Final = f"""\
+version = 2
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "{PAUSE}"
+restrict_oom_score_adj = true
+disable_hugetlb_controller = true
+[plugins."io.containerd.grpc.v1.cri".cni]
+bin_dir = "/usr/lib/cni"
+conf_dir = "{{directory}}/cni"
+"""
+BRIDGE: Final = {
+    "type": "bridge",
+    "bridge": "cni0",
+    "isDefaultGateway": True,
+    "ipam": {"type": "host-local", "subnet": "10.244.0.0/24"},
+}
+KUBELET: Final = {
+    "apiVersion": "kubelet.config.k8s.io/v1beta1",
+    "kind": "KubeletConfiguration",
+    "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
+    "cgroupDriver": "cgroupfs",
+    "failCgroupV1": False,
+    "failSwapOn": False,
+    "featureGates": {"KubeletInUserNamespace": True},  # it then tolerates limits that it cannot raise
+    "oomScoreAdj": 0,
+    "makeIPTablesUtilChains": False,
+    "imageGCHighThresholdPercent": 100,
+    "evictionHard": {"nodefs.available": "0%"},
+    "clusterDNS": [ADDRESS],
+    "clusterDomain": "cluster.local",
+    "kubeAPIQPS": QPS,
+    "kubeAPIBurst": BURST,
+    "registryPullQPS": 0,
+}
+COREFILE: Final = """\
+cluster.local:53 {{
+    bind {address}
+    kubernetes cluster.local {{
+        kubeconfig {kubeconfig} bench
+    }}
+    cache 30
+}}
+"""
+
+
+class Kubernetes(KubernetesApi):
+    name = "kubernetes"
+    programs = (
+        *("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "coredns"),
+        *("containerd", "/usr/lib/cni/bridge", "kubectl"),
+    )
+
+    def start(self) -> None:
+        self._start_control_plane()
+        self._start_node()
+        self.wait_until_ready()
+
+    def _start_control_plane(self) -> None:
+        host = self.host
+        host.start("etcd", "etcd", "--data-dir=/var/lib/etcd")
+        host.start(
+            "kube-apiserver",
+            *("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", f"--advertise-address={ADDRESS}"),
+            *(f"--tls-cert-file={self.server_certificate}", f"--tls-private-key-file={self.server_key}"),
+            *(f"--client-ca-file={self.ca}", "--authorization-mode=Node,RBAC"),
+            *(f"--service-account-key-file={self.server_certificate}", "--service-account-issuer=https://bench"),
+            *(f"--service-account-signing-key-file={self.server_key}", "--service-cluster-ip-range=10.96.0.0/16"),
+            *(f"--kubelet-client-certificate={self.certificate}", f"--kubelet-client-key={self.key}"),
+            "--kubelet-preferred-address-types=InternalIP",
+        )
+        host.wait_for(lambda: self.get("/api/v1/namespaces/default/services/kubernetes"), "kube-apiserver answers")
+        client = (f"--kubeconfig={self.kubeconfig}", f"--kube-api-qps={QPS}", f"--kube-api-burst={BURST}")
+        alone = ("--leader-elect=false", "--secure-port=0")
+        host.start("kube-scheduler", "kube-scheduler", *client, *alone)
+        host.start(
+            "kube-controller-manager",
+            *("kube-controller-manager", *client, *alone, f"--root-ca-file={self.ca}"),
+            f"--service-account-private-key-file={self.server_key}",
+        )
+
+    def _start_node(self) -> None:
+        host = self.host
+        host.write("cni/pods.conflist", json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [BRIDGE]}))
+        runtime = host.write("containerd.toml", CONTAINERD.format(directory=host.directory))
+        host.start("containerd", "containerd", "--config", runtime)
+        host.wait_for(host.path("/run/containerd/containerd.sock").exists, "containerd listens")
+        kubelet = KUBELET | {"authentication": {"x509": {"clientCAFile": self.ca}}}
+        node = (f"--kubeconfig={self.kubeconfig}", f"--hostname-override={NAME}")
+        host.start(
+            "kubelet",
+            *("kubelet", *node, f"--node-ip={ADDRESS}", "--config", host.write("kubelet.json", json.dumps(kubelet))),
+        )
+        host.start(
+            "kube-proxy",
+            *("kube-proxy", *node, "--proxy-mode=nftables", f"--kube-api-qps={QPS}", f"--kube-api-burst={BURST}"),
+            *("--conntrack-max-per-core=0", "--oom-score-adj=0"),
+        )
+        corefile = host.write("Corefile", COREFILE.format(address=ADDRESS, kubeconfig=self.kubeconfig))
+        host.start("coredns", "coredns", "-conf", corefile)

@@ -1,0 +1,38 @@
+"""Steersman: a member, an agent and containerd, with their default settings."""
+
+from __future__ import annotations
+
+import steersman_servers
+from bench.peers.host import ADDRESS, NAME
+from bench.peers.systems.kubernetes_api import KubernetesApi
+from lab.hosts import CONTAINERD_CONFIG, EVICTION
+from steersman.clock import SystemEntropy
+from steersman.version import VERSION
+
+
+class Steersman(KubernetesApi):
+    name = "steersman"
+    programs = ("containerd", "kubectl")
+
+    def start(self) -> None:
+        host, entropy = self.host, SystemEntropy()
+        token = host.write("join-token", f"{entropy.token(6)}.{entropy.token(16)}\n")
+        host.start("containerd", "containerd", "--config", host.write("containerd.toml", CONTAINERD_CONFIG))
+        host.start(
+            "steer-control",
+            *steersman_servers.command("steer-control", "run", "--name", "control-1"),
+            *("--data-dir", "/var/lib/steersman/control", "--pki-dir", self.pki, "--initial-join-token-file", token),
+            *("--raft-listen", f"{ADDRESS}:7444", "--advertise-grpc", f"{ADDRESS}:7443"),
+            *("--grpc-listen", "0.0.0.0:7443", "--rest-listen", f"0.0.0.0:{self.port}"),
+        )
+        host.start(
+            "steer-node",
+            *("env", *(f"{name}={value}" for name, value in EVICTION.items())),
+            *steersman_servers.command("steer-node", "run", "--name", NAME, "--address", ADDRESS),
+            *("--server", f"{ADDRESS}:7443", "--token-file", token, "--ca-hash", self.authority.hash),
+            *("--data-dir", "/var/lib/steersman/node", "--containerd", "/run/containerd/containerd.sock"),
+        )
+        self.wait_until_ready()
+
+    def version(self) -> str:
+        return VERSION
