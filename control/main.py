@@ -15,6 +15,7 @@ from typing import Any
 
 import click
 
+from control import sizing
 from control.ca.certificates import CertificateError
 from control.config import (
     EMBEDDED,
@@ -28,7 +29,7 @@ from control.config import (
     parse_seconds,
 )
 from control.ingress.acme import settings as acme_settings
-from control.member import offline, sizing
+from control.member import offline
 from control.member.clock import SteadyClock
 from control.member.pki import pki
 from control.profile import DEFAULT, PROFILES

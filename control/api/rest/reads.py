@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from control import registry
+from control import registry, sizing
 from control.api.errors import from_store
 from control.api.handlers import Handlers
 from control.api.reads.objects import ENCODED, JOINED, Listing
@@ -48,7 +48,7 @@ class ReadHandlers:
         self._handlers = handlers
         self._reads = handlers.reads
         self._clock = handlers.context.clock
-        self.serialized = SerializedObjects()
+        self.serialized = SerializedObjects(sizing.buffer_bytes(sizing.available_memory()))
 
     async def get(self, request: Request, target: Target, query: Query, representation: Representation) -> Response:
         """One object."""

@@ -6,18 +6,15 @@ Custom resources are sent as they are stored. For built-in kinds, see `control.r
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from control.registry import Resource
-
-# Bytes of stored and serialized objects in the cache: about 6,000 pods. Further objects are serialized for each read.
-CACHE_BYTES: Final = 48 << 20
 
 
 class SerializedObjects:
     """Serializes objects for one member. Long lists call it from threads, where a race only costs a cache entry."""
 
-    def __init__(self, capacity: int = CACHE_BYTES) -> None:
+    def __init__(self, capacity: int) -> None:
+        """`capacity` counts stored and serialized bytes: 64 MiB hold about 8,000 pods."""
         self._capacity = capacity
         self._items: dict[bytes, bytes] = {}  # by stored bytes, which keep their hash
         self._size = 0

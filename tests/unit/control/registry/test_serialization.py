@@ -28,7 +28,7 @@ def test_an_object_that_a_client_sends_back_unchanged_is_no_change() -> None:
     for resource in STORED_KINDS:
         *_, stored = skeletons(resource, "x")
         resource.normalize_and_default(stored, IGNORE)
-        sent = SerializedObjects().whole(resource, json.dumps(stored).encode())
+        sent = SerializedObjects(1 << 20).whole(resource, json.dumps(stored).encode())
         returned, _ = resource.decode(sent)
         if "status" not in stored:
             returned.pop("status", None)
@@ -37,7 +37,7 @@ def test_an_object_that_a_client_sends_back_unchanged_is_no_change() -> None:
 
 def test_list_items_have_no_kind_but_their_references_do() -> None:
     reference = {"apiVersion": "v1", "kind": "Event"}
-    serialized = SerializedObjects()
+    serialized = SerializedObjects(1 << 20)
     (item,) = map(json.loads, serialized.items(EVENTS, [event(involvedObject=reference)]))
     assert item.keys().isdisjoint(("kind", "apiVersion"))
     assert (item["involvedObject"], item["lastTimestamp"], item["source"]) == (reference, None, {})
@@ -45,7 +45,7 @@ def test_list_items_have_no_kind_but_their_references_do() -> None:
 
 
 def test_an_object_that_does_not_fit_its_schema_is_still_listed() -> None:
-    (item,) = SerializedObjects().items(EVENTS, [event(series="text")])
+    (item,) = SerializedObjects(1 << 20).items(EVENTS, [event(series="text")])
     assert json.loads(item) == {"metadata": {"name": "a"}, "series": "text"}
 
 
@@ -59,7 +59,7 @@ def test_a_full_cache_serves_everything_and_makes_room_for_newer_objects() -> No
 
 
 def test_a_get_caches_its_object_and_a_watch_event_does_not() -> None:
-    serialized = SerializedObjects()
+    serialized = SerializedObjects(1 << 20)
     sent = serialized.whole(EVENTS, event())
     assert not serialized.is_ready(EVENTS, event())
     assert serialized.whole(EVENTS, event(), cache=True) == sent

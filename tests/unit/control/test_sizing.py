@@ -2,9 +2,8 @@ from pathlib import Path
 
 import pytest
 
-from control import main
-from control.member import sizing
-from control.member.sizing import MIB
+from control import main, sizing
+from control.sizing import MIB
 
 FLAGS = ["--name=c", "--data-dir=/d", "--pki-dir=/p", "--raft-listen=10.0.0.1:7444"]
 

@@ -1,6 +1,6 @@
-"""Sizes a member's history and Raft log by the memory of its host.
+"""Sizes a member's history, Raft log and cache of listed objects by the memory of its host.
 
-Both are held in memory, and both fill up to their limits in any cluster with steady writes. The limits that suit a
+All are held in memory, and fill up to their limits in any cluster with steady writes. The limits that suit a
 server would take a quarter of a host with 512 MB.
 """
 
@@ -12,13 +12,13 @@ from pathlib import Path, PurePosixPath
 from typing import Final
 
 MIB: Final = 1 << 20
-HOST_SHARE: Final = 64  # the history and the log may each use this fraction of the memory
+HOST_SHARE: Final = 64  # each may use this fraction of the memory
 MIN_BYTES: Final = 8 * MIB  # on a host with 512 MiB; the history then covers the whole life of a few hundred pods
 MAX_BYTES: Final = 64 * MIB  # from 4 GiB on
 
 
 def buffer_bytes(memory: int) -> int:
-    """The limit for the history, and for the log between two snapshots, on a host with this much memory."""
+    """The limit for each of them on a host with this much memory."""
     return max(MIN_BYTES, min(MAX_BYTES, memory // HOST_SHARE))
 
 
