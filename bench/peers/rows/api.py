@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from contextlib import AsyncExitStack
+from functools import partial
 from statistics import median
 from typing import Any, Final
 
@@ -72,13 +73,12 @@ def _helm(system: KubernetesApi, size: Size) -> tuple[float, ...]:
     host.write("chart/templates/objects.yaml", "\n---\n".join(map(json.dumps, _application(size.chart_objects))))
     helm = (
         *("env", f"HOME={host.directory}", "helm", f"--kubeconfig={system.kubeconfig}"),
-        *(f"--qps={QPS}", f"--burst-limit={BURST}", "--namespace=helm"),
+        *(f"--qps={QPS}", f"--burst-limit={BURST}"),
     )
-    run(*system.kubectl, "create", "namespace", "helm")
     durations = []
-    for _ in range(size.rounds):
-        durations.append(timed(lambda: run(*helm, "install", "bench", chart)))
-        run(*helm, "uninstall", "bench")
+    for namespace in (f"helm-{number}" for number in range(size.rounds)):
+        run(*system.kubectl, "create", "namespace", namespace)
+        durations.append(timed(partial(run, *helm, f"--namespace={namespace}", "install", "bench", chart)))
     return (median(durations),)
 
 
