@@ -135,16 +135,16 @@ def sharing_conditions(
         elif entry.serves:
             users.setdefault((entry.transport, entry.listener.port), {})[entry.gateway.key] = entry.gateway
     remedy = (
-        f"To give it an address of its own, annotate it with {SHARED_ADDRESS}=false"
+        f"to give it an address of its own, annotate it with {SHARED_ADDRESS}=false"
         if has_pool
-        else "To keep them apart, use another port, or give the cluster --load-balancer-addresses"
+        else "to keep them apart, use another port, or give the cluster --load-balancer-addresses"
     )
     conditions = {}
     for gateway in gateways:
         if gateway.key in own:
             conditions[gateway.key] = condition(OWN_ADDRESS, True, "OwnAddress")
         elif neighbour := _neighbour(gateway, users, ingress_ports):
-            why = f"this Gateway shares {neighbour}, so the routes of each also answer for the other. {remedy}"
+            why = f"this Gateway shares {neighbour}, so the routes of each also answer for the other; {remedy}"
             conditions[gateway.key] = condition(OWN_ADDRESS, False, ROUTES_SHARED, why)
         else:
             why = "this Gateway uses the address of the Ingresses, and nothing else uses its ports"

@@ -27,7 +27,7 @@ def examine_gateway(view: View, gateway: Document) -> Iterator[Explanation]:
         return
     for condition in conditions_of(gateway.get("status") or {}):
         if condition.get("reason") == ROUTES_SHARED and not _shares_on_purpose(gateway):
-            cause, _, remedy = condition["message"].rpartition(". ")
+            cause, _, remedy = condition["message"].rpartition("; ")
             yield Explanation(grade=Grade.WAITING, state="does not keep its routes private", cause=cause, remedy=remedy)
     for listener in _http_listeners(gateway)[:MAX_LISTENERS]:
         url = requests.sample_url(listener["protocol"].lower(), listener.get("hostname", ""), listener["port"], "/")
