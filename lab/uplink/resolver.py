@@ -13,7 +13,7 @@ class MachineZone(Zone):
     """The name of the machine, and the entries of its /etc/hosts that a lab can reach."""
 
     def __init__(self) -> None:
-        super().__init__(MACHINE_NAME.partition(".")[2], str(UPLINK_NETWORK), str(SEGMENT))
+        super().__init__(MACHINE_NAME.partition(".")[2], str(UPLINK_NETWORK), [str(SEGMENT)])
         self._addresses = {MACHINE_NAME: MACHINE_ADDRESS}
         self._hosts_version = 0
 
