@@ -246,3 +246,8 @@ def _role(client: Client, name: str, timeout_s: float) -> int | None:
 
     services.wait(read, timeout_s, unit=MEMBER)
     return roles.get(name)
+
+
+def warn_if_even(host: Host, voters: int) -> None:
+    if voters % 2 == 0:
+        host.warn(f"{voters} members tolerate no more failures than {voters - 1}: add another control host")

@@ -90,7 +90,7 @@ def _check_member_file(flag: str, path: Path) -> None:
 
 def check_agent_flags(flags: Flags) -> None:
     """Validate the flags as `steer-node run` would. Raises InstallError."""
-    from node import main, registration  # noqa: PLC0415 - as above
+    from node import main, pulloptions, registration  # noqa: PLC0415 - as above
     from node.pressure import options as pressure_options  # noqa: PLC0415
 
     options = _parse(main.run, flags, "steer-node run")
@@ -99,8 +99,9 @@ def check_agent_flags(flags: Flags) -> None:
     if options["token"]:
         raise InstallError("--token would show the token to every user of this host: remove it")
     try:
-        for read in (registration.pop_settings, pressure_options.pop_settings):
+        for read in (registration.pop_settings, pressure_options.pop_settings, pulloptions.check):
             read(options)
+        main.parse_interval(options["metrics_interval"])
     except click.ClickException as problem:
         raise InstallError(f"invalid flag for `steer-node run`: {problem.format_message()}") from None
 

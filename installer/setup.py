@@ -103,7 +103,7 @@ def make_plan(
 
 
 def _check_unchanged(before: Flags, after: Flags) -> None:
-    for flag in sorted(FIXED):
+    for flag in sorted(FIXED, key=lambda flag: (flag == "--dns-ip", flag)):  # that one follows from --service-cidr
         if before.get(flag) != after.get(flag):
             raise InstallError(
                 f"{flag} cannot be changed in an existing cluster: it is {before.get(flag) or 'not set'}"
@@ -206,10 +206,7 @@ def _finish_control_host(host: Host, plan: Plan, client: Client, timeout_s: floa
         _start_agent(host, plan, token, timeout_s)
         agent.label_control_host(host, client, plan.name)
     members = client.members()
-    if members.voters % 2 == 0:
-        host.warn(
-            f"{members.voters} members tolerate no more failures than {members.voters - 1}: add another control host"
-        )
+    member.warn_if_even(host, members.voters)
     addresses = [member.grpc_address(plan.member), *(other.grpc_address for other in members.members)]
     server = member.server_url(plan.member)
     written = userconfig.add(

@@ -108,6 +108,7 @@ def _leave(host: Host, flags: Flags, timeout_s: float, *, has_agent: bool) -> No
         if any(other.name == name for other in members):
             client.remove_member(name)
             host.progress(f"removed the member {name}")
+            member.warn_if_even(host, sum(other.name != name and other.role != other.LEARNER for other in members))
         if has_agent and _has_node(client, name):
             client.delete(Node, name)
 

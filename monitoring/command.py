@@ -11,6 +11,7 @@ from monitoring import installation
 from monitoring.installation import Status
 from monitoring.manifests import GRAFANA_IMAGE, PROMETHEUS_IMAGE, Settings
 from steersman import quantity
+from steersman.cli.common.durations import DURATION
 from steersman.cli.common.output import format_option, print_json, print_line
 from steersman.cli.common.session import Session
 from steersman.client import AsyncClient
@@ -60,9 +61,7 @@ def _url(_context: click.Context, _parameter: click.Parameter, text: str) -> str
 )
 @click.option("--grafana-image", default=GRAFANA_IMAGE, show_default=True, help="Grafana's image.")
 @click.option("--prometheus-image", default=PROMETHEUS_IMAGE, show_default=True, help="Image of Prometheus 3.")
-@click.option(
-    "--timeout", type=click.FloatRange(min=0), default=300, show_default=True, help="Seconds to wait for the pods."
-)
+@click.option("--timeout", type=DURATION, default=300, show_default=True, help="How long to wait for the pods.")
 @format_option
 @click.pass_obj
 def install(session: Session, /, timeout: float, output: str, **settings: Any) -> None:

@@ -30,7 +30,8 @@ from node.controlplane import credentials
 from node.controlplane.credentials import IdentityFile, JoinError
 from node.controlplane.enrolment import Enrolment
 from node.host.isolation import keep_running
-from node.listeners import Listeners, listener_options
+from node.listeners import Listeners
+from node.listenoptions import listener_options
 from node.metrics.sampler import INTERVAL_S
 from node.nodestatus import MAX_PODS
 from node.pods import podlogs
@@ -64,7 +65,7 @@ def _token(token: str, token_file: Path | None) -> str:
         raise click.BadParameter(str(error), param_hint="--token-file") from error
 
 
-def _interval(text: str) -> float:
+def parse_interval(text: str) -> float:
     """Seconds of "15s", "500ms" or "15"; at least a tenth of one."""
     number, factor = (text[:-2], 1e-3) if text.endswith("ms") else (text.removesuffix("s"), 1.0)
     try:
@@ -233,7 +234,7 @@ def run(
     registered_as = registration.pop_settings(options)
     listeners = Listeners(options)
     pulls, providers = pulloptions.read(**options)
-    interval_s = _interval(metrics_interval)
+    interval_s = parse_interval(metrics_interval)
     resolv_conf = resolv_conf and str(Path(resolv_conf).absolute())
     ResolvConf(resolv_conf).read()  # warns if the file cannot be read
     config = AgentConfig(

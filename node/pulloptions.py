@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -85,6 +85,13 @@ def read(
     cache = ImageCache(image_cache, limit_bytes) if image_cache is not None else None
     providers = _providers(image_credential_provider_config, image_credential_provider_bin_dir)
     return PullSettings(hosts, cache, offline), providers
+
+
+def check(options: Mapping[str, Any]) -> None:
+    """Validate a command's options as `read` would, without creating the cache. Raises click.UsageError."""
+    _mirrors(options["registry_mirrors"])
+    _size(options["image_cache_size"])
+    _providers(options["image_credential_provider_config"], options["image_credential_provider_bin_dir"])
 
 
 def _mirrors(pairs: Sequence[str]) -> dict[str, list[str]]:

@@ -98,7 +98,7 @@ def load(path: Path | None = None, cluster: str = "") -> ClusterConfig:
     if not name:
         raise ConfigError(
             f"{path} has no current cluster: start one with `steer lab up`, or select one with `steer config "
-            "use-context NAME`"
+            "use-context NAME`. In an installed cluster, only the control hosts have a configuration"
         )
     entry = document["clusters"].get(name)
     if not isinstance(entry, dict):

@@ -28,7 +28,7 @@ class JoinToken(NamedTuple):
             problem = "is invalid or incomplete" if text.strip() else "is missing"
             raise ValueError(
                 f"the join token {problem}: use the word that begins with {PREFIX} from the output of "
-                "`steer token create` on a control host"
+                "`steer token create` on a control host (joinToken in its JSON)"
             )
         return cls(f"sha256:{match[1]}", match[2])
 
@@ -38,4 +38,4 @@ class JoinToken(NamedTuple):
     def command(self, server: str, *, control: bool = False) -> str:
         """The command that joins a host. `echo` is built into the shell, so the token appears in no process list."""
         server = server.removesuffix(f":{GRPC_PORT}")
-        return f"echo {self} | sudo steer cluster join {server}{' --control' if control else ''}"
+        return f"echo {self} | sudo $(which steer) cluster join {server}{' --control' if control else ''}"

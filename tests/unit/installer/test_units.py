@@ -49,6 +49,8 @@ def test_flags_are_validated_as_the_agent_will_get_them() -> None:
     preflight.check_agent_flags(flags + units.literal(Flags.of(eviction_hard="nodefs.available<5%")))
     with pytest.raises(InstallError, match="eviction-hard"):
         preflight.check_agent_flags(flags + Flags.of(eviction_hard="nodefs.available<many"))
+    with pytest.raises(InstallError, match="registry-mirror"):
+        preflight.check_agent_flags(flags + Flags.of(registry_mirror="http://192.0.2.2:5000"))
 
 
 def test_with_cgroup_v2_the_agent_requires_the_unit_that_holds_the_pods() -> None:
