@@ -1,4 +1,4 @@
-"""The agent's listening ports and their flags: unauthenticated metrics on the loopback address, and the kubelet API.
+"""The agent's listening ports: unauthenticated metrics on the loopback address, and the kubelet API.
 
 Pods run without these ports. A port that cannot be opened causes a warning in the log and an event, and nothing else.
 """
@@ -11,12 +11,13 @@ import socket
 from collections.abc import Callable, Iterable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from node.host import httpserver
 from node.host.isolation import keep_running
+from node.listenoptions import DEFAULTS, KUBELET_FLAG, METRICS_FLAG
 from node.metrics import formerport
 
 if TYPE_CHECKING:
@@ -24,31 +25,6 @@ if TYPE_CHECKING:
     from steersman.types import Pod
 
 log = logging.getLogger("node")
-
-METRICS_FLAG, KUBELET_FLAG = "--metrics-listen", "--kubelet-listen"
-DEFAULTS: Final = {METRICS_FLAG: "127.0.0.1:10248", KUBELET_FLAG: "0.0.0.0:10250"}  # the kubelet's ports
-MAX_PORT: Final = 65535
-
-
-def _parse_address(_context: click.Context, parameter: click.Parameter, text: str) -> tuple[str, int] | None:
-    if not text and KUBELET_FLAG in parameter.opts:
-        return None
-    host, colon, port = text.rpartition(":")
-    if not (colon and port.isdecimal() and int(port) <= MAX_PORT):
-        raise click.BadParameter(f"{text!r} is not HOST:PORT")
-    return host.strip("[]"), int(port)
-
-
-def listener_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the flags to a command."""
-    helps = {
-        KUBELET_FLAG: 'HOST:PORT on which to serve the read-only kubelet API, with TLS and authentication; "" for none.',
-        METRICS_FLAG: "HOST:PORT on which to serve metrics and /healthz, without authentication.",
-    }
-    for flag, text in helps.items():
-        option = click.option(flag, default=DEFAULTS[flag], show_default=True, callback=_parse_address, help=text)
-        command = option(command)
-    return command
 
 
 class Listeners:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from node.checks import processes
 from node.checks.system import read_text
-from node.listeners import KUBELET_FLAG
+from node.listenoptions import KUBELET_FLAG
 from steersman._doctor.findings import Finding, error, ok, skipped, warning
 
 CHECK: Final = "ports"

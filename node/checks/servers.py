@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from net.dns import resolvconf
-from node import listeners
+from node import listenoptions
 from node.checks import addresses, clock, firewall, host, limits, ports, processes, resolver, runtime, storage, system
 from node.checks.system import read_text
 from node.controlplane.credentials import BOOTSTRAP_PORT_OFFSET, IdentityFile
@@ -27,7 +27,7 @@ UNIT_DIRECTORY: Final = Path("/etc/systemd/system")
 DATA_DIRECTORY: Final = "/var/lib/steersman"
 JOIN_FLAG: Final = "--bootstrap-listen"
 LISTENERS: Final = {  # flag -> its default
-    NODE: listeners.DEFAULTS,
+    NODE: listenoptions.DEFAULTS,
     CONTROL: {"--grpc-listen": "0.0.0.0:7443", "--raft-listen": "", "--rest-listen": "0.0.0.0:6443", JOIN_FLAG: ""},
 }
 SPARE_MEMORY: Final = 256 << 20

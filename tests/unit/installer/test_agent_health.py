@@ -10,7 +10,7 @@ import pytest
 from installer import agent
 from installer.flags import Flags
 from node.host import httpserver
-from node.listeners import DEFAULTS, METRICS_FLAG
+from node.listenoptions import DEFAULTS, METRICS_FLAG
 from node.metrics import formerport
 
 

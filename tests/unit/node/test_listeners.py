@@ -11,7 +11,8 @@ import pytest
 from click.testing import CliRunner
 
 from node.host import httpserver
-from node.listeners import Listeners, listener_options
+from node.listeners import Listeners
+from node.listenoptions import listener_options
 from node.metrics import formerport
 from steersman.types import Pod
 
