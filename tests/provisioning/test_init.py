@@ -18,7 +18,8 @@ from typing import Any
 import pytest
 
 from control.ca.certificates import CertificateAuthority
-from lab.topology import SWITCH_ADDRESS, Host
+from lab import faults
+from lab.topology import SEGMENT, SWITCH_ADDRESS, Host
 from steersman.clock import SystemClock
 from tests.e2e.raised import eventually
 from tests.provisioning.plays import COMMAND_S, PLAY_S, RELEASE, ROOT, WEBSITE, Site, another_release
@@ -27,6 +28,7 @@ from tests.world.pebble import Pebble, pebble
 pytestmark = pytest.mark.timeout(3600)
 HOSTS = (3, 1)
 STEER = "/opt/package/bin/steer"
+API_ADDRESS = str(SEGMENT[99])
 CONTAINERD_CONFIG = 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n'  # as Docker's package has it
 TRACES = (
     "ls -d /opt/steersman /etc/steersman/* /var/lib/steersman/[cn]* /usr/local/bin/steer* /etc/systemd/system/steersman*"
@@ -99,6 +101,7 @@ def created(site: Site, acme: Pebble) -> dict[str, Any]:
         f"--registry-mirror docker.io={site.lab.mirror} --registry-mirror registry.lab={site.lab.mirror}"
         f" --acme-email admin@example.com --acme-directory https://{SWITCH_ADDRESS}:{acme.port}/dir"
         " --acme-ca-file /opt/acme-ca.crt --control-flag=--history-age=4h --node-label disk=ssd"
+        f" --api-address {API_ADDRESS}"
     )
     began = time.monotonic()
     script = f"useradd -m alice; umask 077; SUDO_UID=$(id -u alice) {STEER} cluster init {options} -o json"
@@ -118,6 +121,7 @@ def test_mistakes_are_reported_before_anything_is_changed(site: Site) -> None:
     assert f"has the address 192.0.2.1: use one of {host.address}" in errors
     assert "overlap" in fails(site, host, f"{STEER} cluster init --cluster-cidr 10.96.0.0/12")
     assert "--max-podz" in fails(site, host, f"{STEER} cluster init --node-flag=--max-podz=3")
+    assert "--registry-mirror" in fails(site, host, f"{STEER} cluster init --registry-mirror {site.lab.mirror}")
     assert site.on(host, TRACES) == ""
 
 
@@ -128,7 +132,7 @@ def test_init_gives_a_ready_node_and_a_second_run_changes_nothing(site: Site, cr
     assert (name, status, roles) == (host.name, "Ready", "control-plane")
     assert site.on(host, "find /home/alice ! -user alice") == ""
     assert json.loads(steer(site, "cluster init -o json"))["changed"] is False
-    assert "cannot be changed" in fails(site, host, "steer cluster init --service-cidr 10.97.0.0/16")
+    assert "--service-cidr cannot be changed" in fails(site, host, "steer cluster init --service-cidr 10.97.0.0/16")
 
 
 def test_joins_that_cannot_work_change_nothing(site: Site, created: dict[str, Any]) -> None:
@@ -176,6 +180,28 @@ def test_a_node_joins_and_may_repeat_that_with_a_used_token(site: Site, created:
         search = f"grep -rlsE 'PRIVATE KEY|{secrets}' /etc/steersman /etc/systemd/system /var/lib/steersman /home"
         assert site.on(host, f"runuser -u nobody -- {search} || true") == ""
         assert token[-16:] not in site.on(host, "ps -eo args; journalctl --no-pager")
+
+
+def test_the_api_address_answers_while_any_one_control_host_is_cut_off(site: Site) -> None:
+    kubeconfig = site.home / "kubeconfig"
+    kubeconfig.write_text(site.on(site.topology.controls[0], "cat /home/alice/.kube/config"))
+    assert f"https://{API_ADDRESS}:6443" in kubeconfig.read_text()
+    kubectl = (str(ROOT / ".tools/kubernetes-client/bin/kubectl"), f"--kubeconfig={kubeconfig}", "--request-timeout=3s")
+
+    def write(value: str) -> bool:
+        return site.run(*kubectl, "label", "--overwrite", "namespace", "default", f"without={value}").returncode == 0
+
+    def healed() -> bool:
+        ready = site.run(*kubectl, "wait", "nodes", "--all", "--for=condition=Ready", "--timeout=2s").returncode == 0
+        return ready and json.loads(steer(site, "cluster members -o json || true") or "{}").get("well") == 3
+
+    for host in site.topology.controls:  # one of them announces the address, and one leads
+        eventually(healed, "all hosts are back", within=COMMAND_S, every=1)
+        with faults.split(site.topology, [host.name]):
+            began = time.monotonic()
+            eventually(lambda host=host: write(host.name), "a write succeeds", within=COMMAND_S, every=0.2)
+            print(f"without {host.name}, the first write took {time.monotonic() - began:.1f} s")
+    eventually(healed, "all hosts are back", within=COMMAND_S, every=1)
 
 
 def test_an_ingress_gets_a_certificate_and_envoy_and_policies_are_sandboxed(site: Site, tmp_path: Path) -> None:
