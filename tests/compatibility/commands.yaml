@@ -1300,7 +1300,7 @@ steer monitoring install --prometheus-image: {takes: text, default: 'docker.io/p
 steer monitoring install --prometheus-url: {takes: text}
 steer monitoring install --service-type: {takes: choice, choices: [LoadBalancer, NodePort, ClusterIP], default: LoadBalancer}
 steer monitoring install --storage: {takes: text, default: 5Gi}
-steer monitoring install --timeout: {takes: float range, default: 300}
+steer monitoring install --timeout: {takes: duration, default: 300}
 steer monitoring install -o: {takes: choice, choices: [text, json], default: text}
 steer monitoring status: {does: command}
 steer monitoring status --output: {takes: choice, choices: [text, json], default: text}
