@@ -30,7 +30,7 @@ async def test_memory_is_changed_without_a_restart_and_never_below_what_is_held(
     await bench.runtime.update_sandbox(sandbox.pod_uid, more)
     await bench.runtime.update_container(container.id, more)
     assert memory_limit(path) == 128 * MIB
-    with pytest.raises(RuntimeFailure, match=r'container "main": memory limit \(8388608\) is below current') as refused:
+    with pytest.raises(RuntimeFailure, match=r'container "main": memory limit \(8388608\) below current') as refused:
         await bench.runtime.update_container(container.id, Resources(cpu_limit=1000, memory_limit=8 * MIB))
     assert refused.value.reason == RESIZE_ERROR
     assert memory_limit(path) == 128 * MIB

@@ -10,6 +10,7 @@ import pytest
 from control.raft.format import FORMAT, NewerFormatError
 from tests.compatibility.stored_data import FORMATS, unpack
 from tests.integration.served import Cluster, config_map
+from tests.integration.store.earlier import assert_unchanged
 
 LONG_S = 1e10  # of history: what was answered then can be read at its very revision
 
@@ -20,21 +21,6 @@ def member_on(sample, folder):
     shutil.copy(sample / "member" / "encryption-keys.json", folder / "control-1")
     shutil.copytree(sample / "member" / "raft", folder / "control-1-data" / "raft", dirs_exist_ok=True)
     return cluster
-
-
-def without_type(item):
-    """Items of built-in lists used to have a kind."""
-    return {name: value for name, value in item.items() if name not in ("kind", "apiVersion")}
-
-
-def without_additions(value, before):
-    """Remove the null and empty fields that are sent today, and that the earlier version left out."""
-    if isinstance(value, list) and isinstance(before, list):
-        return [without_additions(*pair) for pair in zip(value, before, strict=True)]
-    if not isinstance(value, dict) or not isinstance(before, dict):
-        return value
-    pruned = {name: without_additions(inner, before.get(name, {})) for name, inner in value.items()}
-    return {name: inner for name, inner in pruned.items() if inner or name in before}
 
 
 @pytest.mark.parametrize("number", sorted(FORMATS))
@@ -51,10 +37,7 @@ async def test_every_object_is_answered_as_the_version_that_stored_it_did(number
             found = {item["metadata"]["uid"]: item for item in answer.json["items"]}
             assert found.keys() == {item["metadata"]["uid"] for item in before["items"]}, path
             for item in before["items"]:
-                expected = item if "kind" in found[item["metadata"]["uid"]] else without_type(item)
-                if path.startswith("/apis/events.k8s.io/"):  # unlike the core group, it omits an unset reporter
-                    expected = {name: value for name, value in expected.items() if value != ""}
-                assert without_additions(found[item["metadata"]["uid"]], item) == expected, path
+                assert_unchanged(path, found[item["metadata"]["uid"]], item)
             seen += len(found)
         assert seen > 200
         secret = (await rest.get("/api/v1/namespaces/shop/secrets/password")).json

@@ -10,6 +10,7 @@ import pytest
 from tests.compatibility.stored_data import ETCD_FORMATS, unpack
 from tests.integration.served import Cluster
 from tests.integration.store.conftest import EtcdServers
+from tests.integration.store.earlier import assert_unchanged
 
 
 @pytest.fixture(params=sorted(ETCD_FORMATS))
@@ -43,7 +44,7 @@ async def test_every_object_in_an_etcd_is_answered_as_the_version_that_stored_it
                 now = found[item["metadata"]["uid"]]
                 # This member's controllers may have gone on with some since; the others are as they were.
                 if now["metadata"]["resourceVersion"] == item["metadata"]["resourceVersion"]:
-                    assert now == item
+                    assert_unchanged(path, now, item)
                     seen += 1
         assert seen > 50
         secret = (await rest.get("/api/v1/namespaces/shop/secrets/password")).json
