@@ -14,7 +14,7 @@ from installer.host import Host, Layout
 from installer.units import AGENT, PODS
 from node.controlplane import credentials
 from node.controlplane.credentials import Identity, IdentityFile
-from node.listeners import DEFAULTS, METRICS_FLAG
+from node.listenoptions import DEFAULTS, METRICS_FLAG
 from node.metrics import formerport
 from steersman import Client
 from steersman.client import AsyncClient

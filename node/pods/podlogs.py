@@ -37,6 +37,8 @@ def bind_mount(logs_dir: Path, host_log_dir: Path = HOST_LOG_DIR) -> None:
             place.mkdir(parents=True, exist_ok=True)
             if place.samefile(source):
                 continue
+            if place.stat().st_nlink == 0:  # still mounted from a data directory that has been deleted
+                kernel.unmount(place)
             if any(place.iterdir()):
                 raise FileExistsError(f"{place} contains other files. Move them away, and restart the agent")
             kernel.mount(str(source), place, flags=kernel.MS_BIND)

@@ -18,7 +18,6 @@ import pytest
 import yaml
 
 from lab.topology import GRPC_PORT
-from node.host import mounts
 from tests.e2e.raised import STEER, Lab, deployment, pod, service
 
 Document = dict[str, Any]
@@ -257,7 +256,9 @@ def test_a_used_up_join_token_is_refused(lab: Lab, tmp_path: Path) -> None:
         """A whole agent, which joins first of all: how it ends, and what it says. One that may join is ended then."""
         directory = tmp_path / name
         argv = [
-            *(str(STEER.with_name("steer-node")), "run", "--name", name, "--address", "172.29.0.250"),
+            # An agent mounts its logs in /var/log. Those mounts must not outlive it on the machine.
+            *("unshare", "--mount", str(STEER.with_name("steer-node")), "run"),
+            *("--name", name, "--address", "172.29.0.250", "--kubelet-dir", str(directory / "kubelet")),
             *(*servers, "--token", token, "--ca-hash", made["caHash"]),
             *(
                 "--data-dir",
@@ -277,8 +278,6 @@ def test_a_used_up_join_token_is_refused(lab: Lab, tmp_path: Path) -> None:
                 if "joined as" in line:
                     agent.kill()
                     break  # not the end of the file: who stands by for the agent has it, too, until its folder is gone
-        for place in mounts.mounts_below(directory):  # it may have come as far as its tmpfs for secrets
-            mounts.unmount(place)
         shutil.rmtree(directory)
         return agent.returncode, output
 

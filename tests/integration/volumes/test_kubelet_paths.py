@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -102,4 +103,12 @@ def test_the_log_directories_are_mounted_once(root: Path) -> None:
     for _ in range(2):
         podlogs.bind_mount(root / "logs", root / "log")
         (root / "logs/default_db_uid-db").mkdir(exist_ok=True)
+    assert sorted(mounts.mounts_below(root)) == [root / "log/containers", root / "log/pods"]
+
+
+def test_the_mounts_of_a_deleted_data_directory_are_replaced(root: Path) -> None:
+    podlogs.bind_mount(root / "old/logs", root / "log")
+    shutil.rmtree(root / "old")
+    podlogs.bind_mount(root / "new/logs", root / "log")
+    assert (root / "log/pods").samefile(root / "new/logs")
     assert sorted(mounts.mounts_below(root)) == [root / "log/containers", root / "log/pods"]
