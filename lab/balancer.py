@@ -28,7 +28,8 @@ from pathlib import Path
 
 from steersman._shared.files import write_atomically
 
-CONNECT_TIMEOUT_S = 1.0  # a member on the same segment answers in a millisecond or is not there
+# A member's kernel answers within a millisecond, or the member is down. The second round is for a busy machine.
+CONNECT_TIMEOUTS_S = (0.05, 1.0)
 UNANSWERED = 2  # repetitions that close a connection, 0.6 s after the first try: kernels on one segment answer at once
 RESET = 7  # TCP_CLOSE; an event loop does not see it while it neither reads nor writes
 CHECK_S = 0.25  # between checks for dead connections
@@ -134,11 +135,11 @@ class ClientConnection(Relay):
     async def _connect(self) -> None:
         loop = asyncio.get_running_loop()
         first, members = next(self._turn), list(self._members)  # the list may change meanwhile
-        for i in range(len(members)):
+        for timeout, i in itertools.product(CONNECT_TIMEOUTS_S, range(len(members))):
             host, port = members[(first + i) % len(members)]
             back = Relay()
             try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                async with asyncio.timeout(timeout):
                     await loop.create_connection(lambda back=back: back, host, port)  # type: ignore[misc]
             except (OSError, TimeoutError):
                 continue

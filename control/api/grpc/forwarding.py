@@ -161,7 +161,8 @@ class LeaderClient:
             raise ApiError("Timeout", f"{method} timed out waiting for a leader", retry_after=1)
         try:
             if method in RESPONSES and request.ByteSize() <= CALL_BYTES:
-                answer = await self._forwarding_client().call(method, request, caller, left)
+                repeatable = _is_repeatable(method, request)
+                answer = await self._forwarding_client().call(method, request, caller, left, repeatable=repeatable)
             else:
                 answer = await self._alone(service, method, request, caller, left)
         except ApiError as problem:

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Iterable, Mapping
 from typing import Any, Final
 
 import grpc
@@ -40,6 +40,7 @@ CONNECT_TIMEOUT_S: Final = 2.0
 PACE_S: Final = 0.008
 FULL_BATCH_SIZE: Final = 16
 LINGER_S: Final = 0.5  # for a deposed leader's last answers; a dead one must not hold its callers up for longer
+SILENCE_S: Final = 0.25  # half of the shortest election timeout
 
 RESPONSES: Final[Mapping[str, type[Message]]] = dict.fromkeys(
     ("Create", "Update", "Apply", "Patch", "Delete"), pb.WriteResponse
@@ -63,6 +64,8 @@ class ForwardingClient:
         self._written = 0  # the newest call that may have left
         self._queue: deque[fpb.Call] = deque()
         self._waiting: dict[int, asyncio.Future[fpb.Answer]] = {}
+        self._repeatable: set[int] = set()  # of the waiting calls, those that the next leader can be asked for
+        self._silent_since = 0.0  # the loop's time since which calls have been waiting without any answer
         self._wake = asyncio.Event()
         self._enough = asyncio.Event()  # set when the queued calls need not wait for more
         self._paced_until = 0.0  # the loop's time
@@ -75,7 +78,9 @@ class ForwardingClient:
         """Whether nothing can be sent here any more."""
         return self._ending
 
-    async def call(self, method: str, request: Message, caller: Caller, timeout: float) -> Any:
+    async def call(
+        self, method: str, request: Message, caller: Caller, timeout: float, *, repeatable: bool = False
+    ) -> Any:
         """Have the leader carry out one write. Raises ApiError as the leader does, BrokenError."""
         if self._ending:
             raise BrokenError("the connection to the leader is closed", never_sent=True)
@@ -97,6 +102,10 @@ class ForwardingClient:
         self._wake.set()
         if len(self._queue) >= FULL_BATCH_SIZE:
             self._enough.set()
+        if not self._waiting:
+            self._silent_since = self._loop.time()
+        if repeatable:
+            self._repeatable.add(number)
         answered = self._waiting[number] = self._loop.create_future()
         late = self._loop.call_later(timeout, _too_late, answered, method)  # a third of what asyncio.timeout costs
         try:
@@ -104,6 +113,7 @@ class ForwardingClient:
         finally:
             late.cancel()
             del self._waiting[number]
+            self._repeatable.discard(number)
         for key, value in answer.annotations.items():
             audit.annotate(key, value)
         if answer.WhichOneof("result") == "error":
@@ -111,9 +121,14 @@ class ForwardingClient:
         return RESPONSES[method].FromString(answer.response)
 
     async def retire(self) -> None:
-        """Take no more calls; let the leader answer those it has, for a moment."""
+        """Take no more calls, and give the leader a moment to answer those it has.
+
+        A leader that has been silent for a while is probably dead, so repeatable calls do not wait for it.
+        """
         self._ending = True
-        self._fail("the leader has changed", after=self._written)
+        is_silent = self._loop.time() - self._silent_since >= SILENCE_S
+        given_up = [n for n in self._waiting if n > self._written or (is_silent and n in self._repeatable)]
+        self._fail("the leader has changed", given_up)
         if self._waiting:
             await asyncio.wait(self._waiting.values(), timeout=LINGER_S)
         await self.close()
@@ -139,7 +154,7 @@ class ForwardingClient:
         finally:
             self._ending = True
             call.cancel()
-            self._fail(why)
+            self._fail(why, self._waiting)
 
     async def _write(self, call: Any) -> None:
         while True:
@@ -174,16 +189,18 @@ class ForwardingClient:
 
     async def _read(self, call: Any) -> None:
         while (message := await call.read()) is not grpc.aio.EOF:
+            self._silent_since = self._loop.time()
             self._enough.set()  # the leader has finished a round: the queued calls can join the next
             for answer in message.answers:
                 answered = self._waiting.get(answer.number)
                 if answered is not None and not answered.done():
                     answered.set_result(answer)
 
-    def _fail(self, why: str, after: int = 0) -> None:
-        """End the calls that wait, or those of them that are newer than number `after`."""
-        for number, answered in self._waiting.items():
-            if number > after and not answered.done():
+    def _fail(self, why: str, numbers: Iterable[int]) -> None:
+        """End these waiting calls."""
+        for number in numbers:
+            answered = self._waiting[number]
+            if not answered.done():
                 answered.set_exception(BrokenError(why, never_sent=number > self._written))
 
 

@@ -22,7 +22,7 @@ Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """A member that is there counts as such, however late this process gets to see it."""
-    monkeypatch.setattr(balancer, "CONNECT_TIMEOUT_S", PATIENCE_S)
+    monkeypatch.setattr(balancer, "CONNECT_TIMEOUTS_S", (PATIENCE_S,))
 
 
 @asynccontextmanager
@@ -68,6 +68,12 @@ async def test_connections_go_to_the_members_in_turn_and_pass_over_one_that_is_g
     async with member(answering(b"a:")) as a, member(answering(b"b:")) as b, balanced(a, await nowhere(), b) as port:
         answers = [await ask(port, b"x") for _ in range(6)]
     assert answers == [b"a:x", b"b:x", b"b:x", b"a:x", b"b:x", b"b:x"]
+
+
+async def test_a_member_that_misses_the_first_timeout_is_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(balancer, "CONNECT_TIMEOUTS_S", (0, PATIENCE_S))
+    async with member(answering(b"a:")) as a, balanced(a) as port:
+        assert await ask(port, b"x") == b"a:x"
 
 
 async def test_a_client_is_turned_away_when_no_member_can_be_reached() -> None:

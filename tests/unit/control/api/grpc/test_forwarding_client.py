@@ -11,6 +11,7 @@ import grpc.aio
 import msgspec
 import pytest
 
+from control.api.grpc import forwarding_client
 from control.api.grpc.forwarding_client import FULL_BATCH_SIZE, BrokenError, ForwardingClient
 from control.api.grpc.forwarding_server import ForwardingServicer
 from control.identity import AUTHENTICATED, MEMBERS, Caller
@@ -209,6 +210,25 @@ async def test_a_retiring_carrier_waits_for_the_former_leaders_last_answers(ends
     assert client.broken
     leader.go.set()
     assert (await under_way).object.name == "slow"
+    await retired
+
+
+async def test_only_repeatable_calls_stop_waiting_for_a_silent_former_leader(ends, monkeypatch):
+    monkeypatch.setattr(forwarding_client, "SILENCE_S", 0)
+    monkeypatch.setattr(forwarding_client, "LINGER_S", PATIENCE_S)
+    _, leader, _, _, client = ends
+    leader.go.clear()
+    once = create(client, "slow")
+    request = pb.CreateRequest(object=pb.Object(name="slow"))
+    repeatable = asyncio.ensure_future(client.call("Create", request, ALICE, PATIENCE_S, repeatable=True))
+    while len(leader.callers) < 2:
+        await asyncio.sleep(0)
+    retired = asyncio.ensure_future(client.retire())
+    with pytest.raises(BrokenError) as broken:
+        await repeatable
+    assert not broken.value.never_sent
+    leader.go.set()
+    assert (await once).object.name == "slow"
     await retired
 
 
