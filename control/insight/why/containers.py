@@ -30,6 +30,7 @@ KERNEL_ERROR: Final = re.compile(
     r"cgroup|seccomp|apparmor|selinux|not supported|not implemented|no such device", re.IGNORECASE
 )
 SIGNALS: Final = {134: "an abort", 137: "SIGKILL", 139: "a segmentation fault", 143: "SIGTERM"}  # by exit code
+STOP_CODES: Final = (137, 143)  # of a container that was told to stop
 SHELL_ERRORS: Final = {126: "is not executable", 127: "was not found in its image"}  # by exit code
 OOM_EVENT: Final = "OOMKilling"  # from the agent, when a process was killed and its container continues
 EVENT_DELAY_S: Final = 300  # repeated events are rate-limited, so the last one can be this old
@@ -90,6 +91,8 @@ class _Container:
             return None if reason in STARTING else self.not_started(reason, message)
         if state.terminated is not None:
             ended = state.terminated
+            if self.pod.deleting and (ended.exit_code == 0 or ended.exit_code in STOP_CODES):
+                return None
             if ended.exit_code == 0 and (self.first or self.pod.spec.restart_policy != "Always"):
                 return None
             first_exit = self.pod.spec.restart_policy == "Always" and not self.status.restart_count
@@ -363,7 +366,10 @@ class _Container:
         if kill is None or 0 < began_s < self.view.seconds_since(kill.last_timestamp) - EVENT_DELAY_S:
             return None  # or it killed an earlier run
         kind = "startup" if "startup" in kill.message else "liveness"
-        return self._failed_probe(kind)
+        # The next run's first probes may fail too, only because it is still starting.
+        earlier = [event for event in self.events if (event.last_timestamp or "") <= (kill.last_timestamp or "")]
+        of_that_run = [event for event in earlier if self.view.seconds_since(event.last_timestamp) <= began_s]
+        return self._failed_probe(kind, probes.last_failure(of_that_run, kind))
 
     # --- it runs, but is not ready ---
 
@@ -383,8 +389,8 @@ class _Container:
             findings=self._recent_warnings(3),
         )
 
-    def _failed_probe(self, kind: str) -> tuple[str, str]:
-        failure = probes.last_failure(self.events, kind)
+    def _failed_probe(self, kind: str, failure: str = "") -> tuple[str, str]:
+        failure = failure or probes.last_failure(self.events, kind)
         return probes.explain(
             self.view, self.pod, self.container, title=self.what, kind=kind, failure=failure, place=self.place
         )

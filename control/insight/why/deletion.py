@@ -120,16 +120,16 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
     for finalizer in finalizers:
         if finalizer == "kubernetes.io/pvc-protection":
             users = [
-                pod.name
+                pod
                 for pod in view.list(Pod, metadata["namespace"])
                 if metadata["name"] in claim_names(pod) and not pod.finished
             ]
+            cause = f"pod {listed([pod.name for pod in users])} still uses it" if users else ""
+            if staying := next((pod for pod in users if not pod.deleting), None):
+                return Grade.WRONG, cause, f"delete the pod first: steer delete {label('pod', staying.name)}"
             if users:
-                return (
-                    Grade.WRONG,
-                    f"pod {listed(users)} still uses it",
-                    f"delete the pod first: steer delete {label('pod', users[0])}",
-                )
+                remedy = f"wait for the pod to stop, or see what delays it: steer why {label('pod', users[0].name)}"
+                return Grade.WRONG, cause, remedy
         elif finalizer in KNOWN_FINALIZERS:
             return Grade.WAITING, *KNOWN_FINALIZERS[finalizer]
         else:
@@ -164,6 +164,9 @@ def _pod_blocker(view: View, pod: Pod) -> tuple[Grade, str, str]:
             f"restore the node or, if it is permanently shut down, run: steer delete pod {pod.name} --force",
         )
     grace = pod.metadata.deletion_grace_period_seconds or 0
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    if running := [status.name for status in statuses if status.state.running is not None]:
+        return Grade.WAITING, f"container {listed(running)} has not exited yet, and the grace period is {grace} s", ""
     return Grade.WAITING, f"its containers have a grace period of {grace} s before they are killed", ""
 
 

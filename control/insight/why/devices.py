@@ -22,7 +22,7 @@ def not_offered(view: View, resource: str, eligible: Collection[str]) -> tuple[s
         capacity = quantity.amount(resource, node.status.capacity[resource])
         healthy = quantity.amount(resource, node.status.allocatable.get(resource, "0"))
         if not healthy:
-            cause = f"node {node.name} offers none: its device plug-in is not running, or has no healthy device"
+            cause = f"node {node.name} offers none: its device plug-in is not running, or found no healthy device"
             return cause, _check_plugin(view, node.name)
         if healthy < capacity:
             return f"only {healthy} of {capacity} on node {node.name} are healthy", _check_plugin(view, node.name)

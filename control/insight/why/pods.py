@@ -116,6 +116,7 @@ def _ended_by_node(view: View, pod: Pod, place: str) -> Explanation:
     remedies = {
         "Evicted": _eviction_remedy(message, place),
         "DeadlineExceeded": "increase activeDeadlineSeconds, or make the pod finish sooner",
+        "PodOSNotSupported": f"nodes run only Linux pods: {how_to_fix(place, 'os.name to linux, with Linux images')}",
         "NodePorts": "remove hostPort, or let the scheduler choose the node",
     }
     state = "was evicted" if pod.status.reason == "Evicted" else "failed"

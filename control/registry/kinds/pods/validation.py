@@ -228,13 +228,20 @@ def validate_pod_update(new: Mapping[str, Any], old: Mapping[str, Any], errors: 
             _carry(ours, theirs, "image")
     differing = sorted(name for name in {*same, *given} if same.get(name) != given.get(name))
     if differing:
+        remedy = "Delete the pod and create it again"
+        if _resources(requested) != _resources(given):
+            remedy += ", or change cpu and memory in place with `--subresource resize`"
         errors.forbidden(
             "spec",
             "pod updates may not change fields other than `spec.containers[*].image`, "
             "`spec.initContainers[*].image`, `spec.activeDeadlineSeconds` (only lowering), `spec.tolerations` (only "
-            f"additions) and `spec.schedulingGates` (only removals), but these differ: {', '.join(differing)}. Delete "
-            "the pod and create it again",
+            f"additions) and `spec.schedulingGates` (only removals), but these differ: {', '.join(differing)}. {remedy}",
         )
+
+
+def _resources(spec: Mapping[str, Any]) -> list[Any]:
+    """The requests and limits of a pod and of each of its containers."""
+    return [part.get("resources") for part in (spec, *spec.get("initContainers", ()), *spec.get("containers", ()))]
 
 
 def _validate_added_tolerations(new: Mapping[str, Any], old: Mapping[str, Any], errors: ErrorList) -> None:

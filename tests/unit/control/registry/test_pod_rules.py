@@ -130,6 +130,14 @@ def test_a_resize_changes_amounts_and_nothing_else(
     assert fault in causes(refused.value)
 
 
+def test_an_update_of_resources_points_to_the_resize_subresource(client: Any, pod: Any) -> None:
+    stored = client.create(pod)
+    requested = copy.deepcopy(stored)
+    requested["spec"]["containers"][0]["resources"] = copy.deepcopy(AMOUNTS)
+    with pytest.raises(ApiError, match="in place with `--subresource resize`"):
+        prepare_update(client.resource(stored), requested, stored, client.context)
+
+
 def test_a_gated_pod_may_be_kept_to_fewer_nodes(client: Any, pod: Any) -> None:
     pod["spec"] |= {"schedulingGates": [{"name": "example.com/wait"}], "nodeSelector": {"a": "b"}}
     stored = client.create(pod)

@@ -65,6 +65,7 @@ def test_an_object_that_does_not_go_names_what_holds_it() -> None:
     world.put(node(ready=False))
     world.change("Pod", "web", metadata=GOING)
     assert "steer delete pod web --force" in world.why("Pod", "web").remedy
+    assert "steer why pod/web" in world.why("PersistentVolumeClaim", "data").remedy
 
 
 def test_a_claim_without_a_volume_names_the_class_or_the_volume_that_is_missing() -> None:

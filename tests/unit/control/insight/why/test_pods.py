@@ -8,6 +8,7 @@ import pytest
 
 from steersman._shared.inspections import ListSockets, Socket, Sockets
 from steersman.answers import LogReference
+from steersman.clock import rfc3339
 from tests.unit.control.insight.why.world import World, crashed, node, pod, texts, waiting
 
 NO_IMAGE = (
@@ -95,6 +96,33 @@ def test_a_liveness_probe_is_blamed_for_the_restarts_that_it_caused() -> None:
     world.event("Pod", "web", "Unhealthy", "Liveness probe failed: dial tcp: connection refused", container="c")
     world.event("Pod", "web", "Killing", "Container c failed liveness probe, will be restarted", container="c")
     assert "the liveness probe of container c (TCP connection to port 80) fails" in world.why("Pod", "web").cause
+
+
+def test_a_restart_is_explained_by_the_probes_of_the_run_that_was_killed() -> None:
+    world = World()
+    state = crashed(137)
+    state["lastState"]["terminated"]["startedAt"] = rfc3339(world.now)
+    world.put(pod(state=state, container={"livenessProbe": {"httpGet": {"path": "/", "port": 80}}}))
+    world.later(30)
+    world.event("Pod", "web", "Unhealthy", "Liveness probe failed: HTTP statuscode: 404", container="c")
+    world.event("Pod", "web", "Killing", "Container c failed liveness probe, will be restarted", container="c")
+    world.later(2)
+    world.event("Pod", "web", "Unhealthy", "Liveness probe failed: dial tcp: connection refused", container="c")
+    assert "statuscode: 404" in world.why("Pod", "web").cause
+
+
+@pytest.mark.parametrize("code", [0, 143])
+def test_a_terminating_pod_names_the_container_that_still_runs_and_not_those_that_stopped(code: int) -> None:
+    world = World()
+    world.put(node())
+    document = pod(state={"state": {"terminated": {"exitCode": code}}})
+    document["spec"]["containers"].append({"name": "reloader", "image": "reloader"})
+    document["status"]["containerStatuses"].append({"name": "reloader", "state": {"running": {}}, "ready": True})
+    document["metadata"] |= {"deletionTimestamp": rfc3339(world.now), "deletionGracePeriodSeconds": 300}
+    world.put(document)
+    answer = world.why("Pod", "web")
+    assert answer.cause == "container reloader has not exited yet, and the grace period is 300 s"
+    assert "restarting" not in texts(answer)
 
 
 def test_a_volume_of_a_missing_secret_keeps_a_pod_from_starting() -> None:
