@@ -64,14 +64,12 @@ class Crowd:
             await asyncio.sleep(0.2)
         return CLOCK.monotonic() - began
 
-    async def reconnected(self) -> float:
-        """Seconds until all have noticed that their leader is gone, and have another session."""
+    async def recovered(self) -> tuple[float, int]:
+        """After a member's death: the seconds until every node's heartbeats are answered again, and the sessions lost."""
         began, lost = CLOCK.monotonic(), self.lost
-        while self.lost < lost + self._count and CLOCK.monotonic() - began < LIMIT_S:
+        while (await self.ask())["oldest_answer"] < began and CLOCK.monotonic() - began < LIMIT_S:
             await asyncio.sleep(0.2)
-            await self.ask()
-        await self.connected()
-        return CLOCK.monotonic() - began
+        return CLOCK.monotonic() - began, self.lost - lost
 
     def close(self) -> None:
         self._process.kill()

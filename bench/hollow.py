@@ -220,7 +220,8 @@ async def serve(members: Sequence[str], pki: Path, count: int, at_once: int) -> 
         while await loop.run_in_executor(None, sys.stdin.readline):
             connected = sum(node.connected for node in nodes)
             counts = {name: getattr(record, name) for name in ("heartbeats", "worst_s", "late_s", "begun", "lost")}
-            print(json.dumps({"connected": connected, **counts}), flush=True)
+            oldest = min(node.control.lease.acknowledged for node in nodes)  # the monotonic clock is the host's
+            print(json.dumps({"connected": connected, "oldest_answer": oldest, **counts}), flush=True)
             record.reset()
     finally:
         for task in tasks:

@@ -40,7 +40,7 @@ async def _measure(topology: Topology) -> list[Figure]:
             ]
             hosts.kill(topology, topology.controls[0])
             cluster.start(topology, topology.controls[0])
-            back = await crowd.reconnected()
+            back, _ = await crowd.recovered()
             await asyncio.sleep(STEADY_S)
             kept = (await client.get(Deployment, "load", "default")).status.ready_replicas
             return [

@@ -44,7 +44,7 @@ class _Agent:
     async def run(self, service: SessionService) -> None:
         while True:
             try:
-                await service.term().sessions.serve(self._name, self._hello, self)
+                await service.gateway().sessions.serve(self._name, self._hello, self)
             except ApiError as refused:
                 await asyncio.sleep(refused.retry_after * ENTROPY.jitter())
 

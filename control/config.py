@@ -92,6 +92,7 @@ class MemberConfig:
     encrypt_pod_traffic: bool = False
     wireguard_key_rotation_s: float = 86400.0
     node_lease_s: float = 8.0
+    follower_sessions_from: int = 100  # nodes
     unreachable_toleration_s: int = 5
     not_ready_toleration_s: int = 300
     initial_join_token_file: Path | None = None

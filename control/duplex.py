@@ -7,7 +7,7 @@ from typing import Any, Final, Protocol
 from steersman.errors import ApiError
 from steersman.v1.streams_pb2 import StreamFrame
 
-BROKEN: Final = "lost the stream to the node: the node's agent or the control plane leader disconnected"
+BROKEN: Final = "lost the stream to the node: the node's agent or its control plane member disconnected"
 
 
 class Duplex(Protocol):

@@ -204,6 +204,15 @@ def _history_size(context: click.Context, _option: click.Parameter, size: str) -
     "lengthens it as needed.",
 )
 @click.option(
+    "--follower-sessions-from",
+    metavar="NODES",
+    type=click.IntRange(min=0),
+    default=100,
+    show_default=True,
+    help="Cluster size from which agents connect to the followers, and stay connected when the leader changes. "
+    "With 0, they always do.",
+)
+@click.option(
     "--default-unreachable-toleration",
     default=5,
     show_default=True,

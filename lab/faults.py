@@ -34,6 +34,16 @@ POLL_S: Final = 0.05
 
 
 @contextmanager
+def link_down(topology: Topology, host: Host) -> Iterator[None]:
+    """A running host without a network. Unlike a partition, this silences ARP too."""
+    network.set_port(topology, host, up=False)
+    try:
+        yield
+    finally:
+        network.set_port(topology, host, up=True)
+
+
+@contextmanager
 def powered_off(topology: Topology, *victims: Host) -> Iterator[None]:
     """Hosts without power; they are switched on again with the disks that they had."""
     with ExitStack() as healing:

@@ -81,6 +81,11 @@ def pull_plug(topology: Topology, host: Host) -> None:
         _ip([f"link set {UPLINK} down"], topology.namespace(host))
 
 
+def set_port(topology: Topology, host: Host, *, up: bool) -> None:
+    """Switch the host's port of the switch on or off. The host keeps its addresses and routes."""
+    _ip([f"link set {_port(host)} {'up' if up else 'down'}"], topology.switch)
+
+
 def unplug(topology: Topology, host: Host) -> None:
     """Remove the host's cable and namespace.
 

@@ -131,8 +131,8 @@ class IngressController:
         self._watched_namespaces: set[str] = set()  # whose pods decide whether a backend may be reached
         for cache in (self._ingresses, self._classes):
             cache.subscribe(lambda _old, _new: self._changed.set())
-        feeds.nodes.subscribe(self._node_changed)
-        feeds.pods.subscribe(self._pod_changed)
+        feeds.on_document_change("Node", self._node_changed)
+        feeds.on_document_change("Pod", self._pod_changed)
         feeds.on_change(self._may_matter)
 
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
@@ -287,19 +287,19 @@ class IngressController:
         """Send the nodes what differs from what they were sent before."""
         mesh_tables = {name: members for name, members in tables.items() if mesh.is_table(name)}
         self._feeds.need_for_proxies(_named(ports, tables), _named((), mesh_tables))
-        documents = self._feeds.published[ProxyHostDocument.KIND]
+        published = self._feeds.published[ProxyHostDocument.KIND]
         for key, routes in hosts.items():
             if self._hosts.get(key) != routes:
                 table, _, domain = key.partition("/")
                 metadata = ObjectMeta(name=domain, namespace=table)
-                documents.publish(key, document(ProxyHost(metadata=metadata, routes=routes)))
+                published.publish(key, document(ProxyHost(metadata=metadata, routes=routes)))
         excluded = tuple(sorted(node.name for node in self._feeds.nodes.list() if NO_PROXY in node.metadata.labels))
         if (ports, excluded) != (self._ports, self._excluded) or hosts.keys() != self._hosts.keys():
             metadata, names = ObjectMeta(name=PORTS), tuple(sorted(hosts))
             proxy_ports = ProxyPorts(metadata=metadata, ports=ports, hosts=names, excluded=excluded)
             self._feeds.published[ProxyPortsDocument.KIND].publish(PORTS, document(proxy_ports))
-        for key in self._hosts.keys() - hosts.keys():
-            documents.publish(key, None)
+        for key in published.documents.keys() - hosts.keys():  # including those of an earlier leader
+            published.publish(key, None)
         self._hosts, self._ports, self._excluded = hosts, ports, excluded
 
     # --- events and statuses ---

@@ -94,6 +94,7 @@ from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
 from control.insight.targets import ROLES, Targets
 from control.member import apiaddress, backups, bootstrap, startup
 from control.member.certificate import ServingCertificate
+from control.member.clusterview import ClusterView
 from control.member.health import checks
 from control.member.storage import backend
 from control.raft.metrics import ClusterMetrics
@@ -101,6 +102,7 @@ from control.registry import REGISTRY
 from control.registry.custom.kinds import Converter
 from control.rpc import CallerResolver, Metadata
 from control.scheduler.offers import Offers
+from control.sessions import servicers
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
 from control.sessions.settings import SessionSettings
@@ -243,7 +245,7 @@ class Member:
             self.heartbeats,
             self._authority,
             self._tokens,
-            _ClusterView(self.leadership, self.members, self._link),
+            ClusterView(self.leadership, self.members, self._link),
             access.authorize,
             clock,
             entropy,
@@ -258,6 +260,7 @@ class Member:
                 allowed_sources=config.pod_network_allowed_sources,
                 encrypt_pod_traffic=config.encrypt_pod_traffic,
                 key_rotation_s=config.wireguard_key_rotation_s,
+                followers_from=config.follower_sessions_from,
             ),
             callers,
         )
@@ -330,10 +333,12 @@ class Member:
             lambda server: simulation_pb2_grpc.add_SimulationServicer_to_server(simulation, server),
         )
         self._grpc = GrpcServer(
-            config.grpc_listen, self._pki, (*for_users, self._forwarded.add_to, self.sessions.add_to)
+            config.grpc_listen,
+            self._pki,
+            (*for_users, self._forwarded.add_to, partial(servicers.add_all, self.sessions)),
         )
         bridge = GrpcBridge(self.entropy)
-        self._bridged = BridgedServer(bridge.address, (*for_users, self.sessions.add_streams_to))
+        self._bridged = BridgedServer(bridge.address, (*for_users, partial(servicers.add_streams, self.sessions)))
         self._bootstrap = GrpcServer(
             config.bootstrap_address, self._pki, (self.sessions.add_bootstrap_to,), client_certificates=False
         )
@@ -351,6 +356,7 @@ class Member:
             ("watch permissions", self.handlers.watching.open.follow),
             ("announcement", self._announce),
             ("leader", lambda: self.leadership.while_leading(lambda: self._supervise("leader tasks", self._lead))),
+            ("follower sessions", self.sessions.follow),
             ("certificate", lambda: self._certificate.keep(self._reload_rest)),
             ("encryption", self._follow_key_file),
             ("custom resources", self._custom_resources.follow),
@@ -624,22 +630,3 @@ class Member:
             return self.store.present(self.context.registry.find(kind=kind).prefix).kvs
         except DecryptionError:
             return ()
-
-
-class _ClusterView:
-    """What the session service needs to know about the other members."""
-
-    def __init__(self, leadership: Leadership, members: Members, link: LeaderClient) -> None:
-        self._leadership = leadership
-        self._members = members
-        self._link = link
-
-    def leader_address(self) -> str:
-        leader = self._leadership.leader
-        return "" if not leader or self._leadership.is_self else self._members.grpc_address(leader)
-
-    def member_addresses(self) -> Sequence[str]:
-        return self._members.grpc_addresses()
-
-    def leader_channel(self) -> grpc.aio.Channel | None:
-        return self._link.channel()

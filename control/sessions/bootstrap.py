@@ -183,9 +183,9 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             raise ApiError("Forbidden", f'node "{name}" cannot renew its certificate: {problem}')
         return await self._issue(name, request.csr_pem)
 
-    async def renew(self, node: str, request: node_pb2.RenewRequest, context: Any) -> node_pb2.JoinResponse:
+    async def renew(self, node: str, request: node_pb2.RenewRequest, certificate_pem: bytes) -> node_pb2.JoinResponse:
         """A new certificate for a node that is connected with its old one. Raises ApiError."""
-        record, certificate = self._keys.peek(node), _peer_certificate(context)
+        record, certificate = self._keys.peek(node), _client_certificate(certificate_pem)
         if record and record.joined and certificate and certificate.not_valid_before_utc < record.joined:
             raise ApiError("Forbidden", f'node "{node}" has joined again since this certificate was issued')
         try:
@@ -215,9 +215,9 @@ class Bootstrap(node_pb2_grpc.NodeBootstrapServicer):
             except StoreError as error:
                 raise unavailable(f"cannot record the new certificate: {error}") from None
 
-    async def connected(self, node: str, context: Any) -> None:
+    async def connected(self, node: str, certificate_pem: bytes) -> None:
         """Record the key that a node begins a session with: an earlier release may have issued its certificate."""
-        if certificate := _peer_certificate(context):
+        if certificate := _client_certificate(certificate_pem):
             await self._keys.seen(node, certificate)
 
     async def forget_deleted(self) -> None:
@@ -262,7 +262,10 @@ def _check_name(name: str) -> None:
         )
 
 
-def _peer_certificate(context: Any) -> x509.Certificate | None:
-    """The client certificate of a call, which TLS has verified."""
-    pem = next(iter(context.auth_context().get("x509_pem_cert") or ()), b"")
+def peer_certificate(context: Any) -> bytes:
+    """The client certificate of a call as PEM, which TLS has verified."""
+    return bytes(next(iter(context.auth_context().get("x509_pem_cert") or ()), b""))
+
+
+def _client_certificate(pem: bytes) -> x509.Certificate | None:
     return load_certificate(pem, "the client certificate") if pem else None

@@ -26,6 +26,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Iterable
+from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
@@ -54,7 +55,7 @@ from control.sessions.shared import Mark, Part, SharedState, deleted, watch_even
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
 from control.watchdog.cache import GuardedCache
-from steersman.cache import Cache, Index
+from steersman.cache import Cache, Index, Subscriber
 from steersman.client import AsyncClient
 from steersman.v1 import node_pb2
 from steersman.v1 import objects_pb2 as pb
@@ -96,10 +97,18 @@ REFERENCES: Final[dict[str, Index[PodDocument]]] = {  # the objects that a pod r
 FEW_NODES, PAUSE_S, NODES_PAUSE_S = 20, 0.001, 0.005
 # The delay between waking groups of FEW_NODES sessions, so that heartbeats get answered.
 WAKE_EVERY_S: Final = 0.004
+LISTENED: Final = ("Namespace", "Service", "NetworkPolicy", "Node", "Pod")
+PROGRESS_DELAY_S: Final = 0.1  # a progress notification wakes every watcher, so sessions that begin together share one
 
 
 class Feeds:
-    """The shared caches, and one feed per session. It exists only while this member is the leader."""
+    """The shared caches, and one feed per session. It exists only while this member serves sessions.
+
+    Attributes:
+        for_proxies: the ConfigMaps and Secrets that the proxies need.
+        for_mesh: those of them that the mesh needs.
+        proxy_version: counts the changes of these two and of the published documents.
+    """
 
     def __init__(self, client: AsyncClient, store: Store, sleep: Sleep = asyncio.sleep) -> None:
         self._store = store
@@ -140,8 +149,11 @@ class Feeds:
         self.published = {kind: Published() for kind in PUBLISHED}
         self._caches.update(self.published)  # type: ignore[arg-type] # Published reads like a Cache
         self._listeners: list[Changed] = []
-        self._for_proxies: frozenset[Mark] = frozenset()  # ConfigMaps and Secrets that the proxies need
-        self._for_mesh: frozenset[Mark] = frozenset()  # those of them that the mesh needs
+        self._document_listeners: dict[str, list[Subscriber[Any]]] = {kind: [] for kind in LISTENED}
+        self.for_proxies: frozenset[Mark] = frozenset()
+        self.for_mesh: frozenset[Mark] = frozenset()
+        self.proxy_version = 0
+        self._progress_timer = EarliestTimer(store.progress)
         self.nodes.subscribe(self._node_changed)
         self._feeds: dict[str, set[Feed]] = {}
         self.shared = SharedState(RANK)
@@ -151,6 +163,10 @@ class Feeds:
         for name, cache in self._caches.items():
             if name not in OF_POLICIES:
                 cache.subscribe(self._subscriber(name))
+        for name in LISTENED:
+            self._caches[name].subscribe(partial(self._tell_listeners, name))
+        for published in self.published.values():
+            published.subscribe(self._proxies_changed)
         self._policies = PolicyScope(
             self.pods, self._caches[NetworkPolicyDocument.KIND], self._caches[NamespaceDocument.KIND], self._mark
         )
@@ -169,6 +185,15 @@ class Feeds:
             *(cache.synced() for cache in self._watched_caches),
             *(follower.following.wait() for follower in self._followers),
         )
+
+    async def caught_up(self) -> None:
+        """Wait until the caches show every write that was acknowledged before the call. Raises StoreError."""
+        revision = await self._store.barrier()
+        for cache in self._watched_caches:
+            if cache.revision < revision:
+                # The cache of a quiet kind learns the revision only from a progress notification.
+                self._progress_timer.at(asyncio.get_running_loop().time() + PROGRESS_DELAY_S)
+                await cache.reached(revision)
 
     @property
     def revision(self) -> int:
@@ -200,7 +225,7 @@ class Feeds:
             feed.mark(self._with_references(pod))
         feed.mark(("PersistentVolume", volume.name) for volume in self.volumes.by_index("node", node))
         feed.mark(("VolumeAttachment", attachment.name) for attachment in self.attachments.by_index("node", node))
-        feed.mark(self._for_proxies)
+        feed.mark(self.for_proxies)
         feed.mark(self._policies.marks(node))
         return feed
 
@@ -221,22 +246,39 @@ class Feeds:
             changed(obj.KIND, obj.key)
 
         for kind in ("Namespace", "Service", "NetworkPolicy"):
-            self._caches[kind].subscribe(notify)
+            self.on_document_change(kind, notify)
+
+    def on_document_change(self, kind: str, changed: Subscriber[Any]) -> None:
+        """Call `changed(old, new)` when an object of one of the `LISTENED` kinds changes."""
+        self._document_listeners[kind].append(changed)
+
+    def remove_listeners(self) -> None:
+        """Undo `on_change` and `on_document_change`. The feeds can outlive a term of leadership."""
+        for listeners in (self._listeners, *self._document_listeners.values()):
+            listeners.clear()
+
+    def _tell_listeners(self, kind: str, old: Document | None, new: Document | None) -> None:
+        for changed in self._document_listeners[kind]:
+            changed(old, new)
+
+    def _proxies_changed(self, _old: Document | None, _new: Document | None) -> None:
+        self.proxy_version += 1
 
     def need_for_proxies(self, edge: Iterable[Mark], mesh: Iterable[Mark]) -> None:
         """Set the ConfigMaps and Secrets that nodes need whatever their pods name.
 
         `edge` are those of Ingresses and Gateways, which excluded nodes do not get. All nodes get those of the `mesh`.
         """
-        before = self._for_proxies, self._for_mesh
-        self._for_mesh = frozenset(mesh)
-        self._for_proxies = self._for_mesh.union(edge)
-        if marks := (before[0] ^ self._for_proxies) | (before[1] ^ self._for_mesh):
+        before = self.for_proxies, self.for_mesh
+        self.for_mesh = frozenset(mesh)
+        self.for_proxies = self.for_mesh.union(edge)
+        if marks := (before[0] ^ self.for_proxies) | (before[1] ^ self.for_mesh):
+            self.proxy_version += 1
             self._mark_all(marks)
 
     def _node_changed(self, old: NodeDocument | None, new: NodeDocument | None) -> None:
         if _serves_ingresses(old) != _serves_ingresses(new):
-            self._mark([(new or old).name], [*self._for_proxies])  # type: ignore[union-attr]
+            self._mark([(new or old).name], [*self.for_proxies])  # type: ignore[union-attr]
 
     def _mark_all(self, marks: Iterable[Mark]) -> None:
         for feeds in self._feeds.values():
@@ -252,8 +294,8 @@ class Feeds:
 
     def needed(self, kind: str, key: str, node: str) -> bool:
         """Return whether a node needs an object for its proxy, or through its pods, claims and volumes."""
-        if (kind, key) in self._for_proxies and (
-            (kind, key) in self._for_mesh or _serves_ingresses(self.nodes.get("", node))
+        if (kind, key) in self.for_proxies and (
+            (kind, key) in self.for_mesh or _serves_ingresses(self.nodes.get("", node))
         ):
             return True
         if kind in OF_POLICIES:
@@ -326,8 +368,8 @@ class Feeds:
         """Mark a changed ConfigMap or Secret. A key of None means that any object of the kind may have changed."""
         for changed in self._listeners:
             changed(kind, key)
-        if key is None or (kind, key) in self._for_proxies:
-            self._mark_all(self._for_proxies if key is None else ((kind, key),))
+        if key is None or (kind, key) in self.for_proxies:
+            self._mark_all(self.for_proxies if key is None else ((kind, key),))
         if key is not None:
             nodes = {pod.node_name for pod in self.pods.by_index(kind, key)}
             if kind == "Secret":

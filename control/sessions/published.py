@@ -57,23 +57,23 @@ class Published:
 
     def __init__(self) -> None:
         self.revision = 0
-        self._documents: dict[str, Document] = {}
+        self.documents: dict[str, Document] = {}
         self._subscribers: list[Changed] = []
 
     def get(self, namespace: str, name: str) -> Document | None:
-        return self._documents.get(f"{namespace}/{name}" if namespace else name)
+        return self.documents.get(f"{namespace}/{name}" if namespace else name)
 
     def list(self) -> list[Document]:
-        return [*self._documents.values()]
+        return [*self.documents.values()]
 
     def subscribe(self, changed: Changed) -> None:
         self._subscribers.append(changed)
 
     def publish(self, key: str, new: Document | None) -> None:
         """Put a document in the place of the one with that key; None: there is none any more."""
-        old = self._documents.pop(key, None)
+        old = self.documents.pop(key, None)
         if new is not None:
-            self._documents[key] = new
+            self.documents[key] = new
         if old is not None or new is not None:
             for changed in self._subscribers:
                 changed(old, new)

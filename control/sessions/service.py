@@ -1,15 +1,10 @@
-"""The session service of one member: the gRPC endpoints for node agents and for clients' streams.
+"""The session service of one member: it serves node agents and connects clients' streams to them.
 
-Every member serves these gRPC services, but only the leader does their work. `SessionService.lead` is that work: it makes
-the caches, waits until they are complete, and serves sessions until it is cancelled, which ends every session so that
-the agents look for the new leader. A member that does not lead sends agents to the one that does and carries clients'
-streams there.
+`SessionService.lead` is the leader's work: it coordinates all sessions and serves some itself. In a small cluster that
+is all, so its sessions end with its term, and a follower only sends agents to the leader. In a large cluster
+`SessionService.follow` makes the followers serve the sessions, and those outlive a change of leader.
 
-How a member's main program uses it:
-
-    service = SessionService(…)
-    service.add_to(grpc_server); service.add_bootstrap_to(bootstrap_server)
-    async with leading: await service.lead()        # while this member leads
+The gRPC methods are in `servicers`.
 """
 
 from __future__ import annotations
@@ -17,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from typing import Any, Final, Protocol, cast
+from typing import Any, Final, NamedTuple, Protocol
 
 import grpc.aio
 
@@ -28,27 +23,36 @@ from control.ca.tokens import JoinTokens
 from control.ca.users import UserRecords
 from control.duplex import Duplex
 from control.identity import Caller
-from control.rpc import CallerResolver, stream, unary
+from control.rpc import CallerResolver
+from control.sessions import relay_pb2
 from control.sessions.bootstrap import Bootstrap
-from control.sessions.documents import PodDocument
+from control.sessions.coordinator import Coordinator, TakeSamples
+from control.sessions.documents import NodeDocument, PodDocument
 from control.sessions.feed import Feeds
+from control.sessions.follower import key_prefix
+from control.sessions.gateway import Gateway, SharedGateway
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import ADAPT_PERIOD_S, NodeLease
+from control.sessions.relay.client import RelayClient, ask
+from control.sessions.relay.server import Relays
+from control.sessions.remotestreams import open_over, open_over_own
 from control.sessions.reports import StatusWriter
-from control.sessions.sessions import Sessions, TakeSamples, hello_of
+from control.sessions.sessions import NOT_LEADING
 from control.sessions.settings import SessionSettings
-from control.sessions.streams import POLL_INTERVAL_S, Bridges, Frame, RemoteDuplex, RemoteLogs, serve_frames, serve_logs
-from control.store.interface import Store
+from control.sessions.streams import POLL_INTERVAL_S, Frame, Target, follower_of, target_of
+from control.store.interface import Store, StoreError
 from steersman._shared import mesh
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
-from steersman.errors import ApiError, bad_request, unavailable
-from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2, streams_pb2_grpc
+from steersman.errors import ApiError, unavailable
+from steersman.v1 import node_pb2, node_pb2_grpc, streams_pb2
 
 log = logging.getLogger(__name__)
 
-NOT_LEADING = "this member is not the leader: connect to the leader to open a session"
 ELECTION_S: Final = 5.0  # how long a client's stream waits for a leader: an election takes about a second
+SIZE_PERIOD_S: Final = 1.0  # how often the nodes of a small cluster are counted
+RELAY_RETRY_S: Final = 0.1
+CATCH_UP_S: Final = 5.0  # how long a new session waits for this member's caches
 
 
 class Cluster(Protocol):
@@ -62,8 +66,16 @@ class Cluster(Protocol):
         """The gRPC addresses of all members."""
         ...
 
+    def member_address(self, name: str) -> str:
+        """The gRPC address of a member."""
+        ...
+
     def leader_channel(self) -> grpc.aio.Channel | None:
         """A channel to the leader with this member's certificate; None when none is known, or it is this one."""
+        ...
+
+    def new_channel(self, address: str) -> grpc.aio.Channel:
+        """A channel to any member with this member's certificate, which the caller closes."""
         ...
 
 
@@ -89,29 +101,16 @@ ReviewAccess = Callable[[str, node_pb2.KubeletAccessRequest], Awaitable[node_pb2
 Publisher = Callable[[Feeds], Coroutine[Any, Any, None]]
 
 
-class _Term:
+class _Term(NamedTuple):
     """What exists while this member leads."""
 
-    def __init__(
-        self,
-        client: AsyncClient,
-        store: Store,
-        clock: Clock,
-        heartbeats: Heartbeats,
-        lease: NodeLease,
-        settings: SessionSettings,
-        entropy: Entropy,
-        members: Callable[[], Sequence[str]],
-        take_samples: TakeSamples | None,
-    ) -> None:
-        self.feeds = Feeds(client, store)
-        self.writer = StatusWriter(client, self.feeds, clock)
-        self.sessions = Sessions(client, self.feeds, self.writer, heartbeats, lease, settings, members, take_samples)
-        self.bridges = Bridges(self.feeds, self.sessions, entropy)
+    gateway: Gateway
+    coordinator: Coordinator
+    relays: Relays
 
 
 class SessionService:
-    """Serves the sessions of node agents while this member is the leader, and forwards streams otherwise.
+    """Serves the sessions of node agents, and clients' streams to them.
 
     Args:
         client: over the local transport of this member.
@@ -147,13 +146,14 @@ class SessionService:
         self._store = store
         self._cluster = cluster
         self._authorize = authorize
-        self._entropy = entropy
         self._callers = callers or CallerResolver()
         self.issue_token = issue_token
         self.take_samples = take_samples
         self.admit: Admit | None = None  # None: nobody is asked
         self.review_access: ReviewAccess | None = None
         self._term: _Term | None = None
+        self._gateway = SharedGateway(client, store, entropy)
+        self._serves_as_follower = False
         self.bootstrap = Bootstrap(
             authority,
             tokens,
@@ -170,64 +170,80 @@ class SessionService:
     @property
     def nodes(self) -> list[str]:
         """The nodes that have a session with this member."""
-        return self._term.sessions.nodes if self._term is not None else []
+        return self._gateway.current.sessions.nodes if self._gateway.current is not None else []
 
     def nodes_with_one_pod_range(self) -> list[str]:
         """The connected nodes whose agents are too old for added pod ranges. Raises ApiError on a follower."""
-        return self.term().sessions.nodes_with_one_pod_range()
-
-    def add_to(self, server: grpc.aio.Server) -> None:
-        """Serve NodeGateway and Streams on a server that demands client certificates."""
-        node_pb2_grpc.add_NodeGatewayServicer_to_server(_NodeGateway(self), server)
-        self.add_streams_to(server)
-
-    def add_streams_to(self, server: grpc.aio.Server) -> None:
-        """Serve only Streams, which users call."""
-        streams_pb2_grpc.add_StreamsServicer_to_server(_Streams(self), server)
+        return self.term().coordinator.nodes_with_one_pod_range()
 
     def add_bootstrap_to(self, server: grpc.aio.Server) -> None:
-        """Serve NodeBootstrap on a server that does not."""
+        """Serve NodeBootstrap on a server that does not demand client certificates."""
         node_pb2_grpc.add_NodeBootstrapServicer_to_server(self.bootstrap, server)
 
     async def lead(self, *publishers: Publisher) -> None:
-        """Serve the nodes' sessions until cancelled. The publishers start once the feeds are complete."""
-        members = self._cluster.member_addresses
-        term = _Term(
-            self._client,
-            self._store,
-            self.clock,
-            self.heartbeats,
-            self.lease,
-            self.settings,
-            self._entropy,
-            members,
-            self.take_samples,
-        )
-        try:
-            async with asyncio.TaskGroup() as group:
-                group.create_task(self.heartbeats.watch())
-                group.create_task(term.feeds.run())
-                await term.feeds.synced()
-                await self._update_settings(term.sessions)
-                group.create_task(term.writer.run())
-                group.create_task(term.writer.drivers.run())
-                group.create_task(term.writer.local_volumes.run())
-                for publish in publishers:
-                    group.create_task(publish(term.feeds))
-                self._term = term
-                log.info("serving node sessions: %d pods, %d nodes", len(term.feeds.pods), len(term.feeds.nodes))
-                while True:
-                    await asyncio.sleep(ADAPT_PERIOD_S)
-                    await self._update_settings(term.sessions)
-        finally:
-            self._term = None
-            term.sessions.end_all(unavailable(NOT_LEADING))
-            term.bridges.close_all()
+        """Coordinate the nodes' sessions until cancelled. The publishers start once the feeds are complete."""
+        async with self._gateway.use() as gateway:
+            feeds = gateway.feeds
+            writer = StatusWriter(self._client, feeds, self.clock)
+            coordinator = Coordinator(
+                self._client,
+                feeds,
+                writer,
+                self.heartbeats,
+                self.lease,
+                self.settings,
+                self._cluster.member_addresses,
+                self.take_samples,
+                self.bootstrap.connected,
+            )
+            relays = Relays(coordinator, feeds, self.heartbeats, self.lease)
+            try:
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(self.heartbeats.watch())
+                    group.create_task(gateway.watch())
+                    await feeds.synced()
+                    await self._update_settings(coordinator)
+                    for part in (writer, writer.drivers, writer.local_volumes):
+                        group.create_task(part.run())
+                    for publish in publishers:
+                        group.create_task(publish(feeds))
+                    self._term = _Term(gateway, coordinator, relays)
+                    gateway.sessions.attach(coordinator)
+                    log.info("serving node sessions: %d pods, %d nodes", len(feeds.pods), len(feeds.nodes))
+                    while True:
+                        await asyncio.sleep(ADAPT_PERIOD_S)
+                        await self._update_settings(coordinator)
+            finally:
+                self._term = None
+                gateway.sessions.detach(coordinator)
+                relays.close_all()
+                feeds.remove_listeners()
 
-    async def _update_settings(self, sessions: Sessions) -> None:
+    async def _update_settings(self, coordinator: Coordinator) -> None:
         """Follow the settings that change while the cluster runs."""
-        sessions.announce_pod_ranges((await podranges.added(self._store)).networks)
-        await sessions.adapt_lease()
+        coordinator.announce_pod_ranges((await podranges.added(self._store)).networks)
+        await coordinator.adapt_lease()
+
+    async def follow(self) -> None:
+        """Once the cluster is large enough, serve sessions whenever another member leads. Runs until cancelled."""
+        while (await self._store.range(key_prefix(NodeDocument), limit=1)).count < self.settings.followers_from:
+            await asyncio.sleep(SIZE_PERIOD_S)
+        self._serves_as_follower = True
+        async with self._gateway.use() as gateway, asyncio.TaskGroup() as group:
+            group.create_task(gateway.watch())
+            await gateway.feeds.synced()
+            while True:
+                if (channel := self._cluster.leader_channel()) is not None:
+                    await self._relay(gateway, channel)
+                await asyncio.sleep(RELAY_RETRY_S)
+
+    async def _relay(self, gateway: Gateway, channel: grpc.aio.Channel) -> None:
+        try:
+            await RelayClient(gateway.sessions, gateway.feeds).run(
+                channel, lambda: self._cluster.leader_channel() is channel
+            )
+        except ApiError as error:  # the leader is not ready yet, has just failed, or runs an older release
+            log.debug("cannot relay sessions to the leader: %s", error)
 
     # --- what the servicers share ---
 
@@ -241,9 +257,42 @@ class SessionService:
     def leading(self) -> bool:
         return self._term is not None
 
+    def gateway(self) -> Gateway:
+        """Raises ApiError on a member that serves no sessions."""
+        if self._gateway.current is None:
+            raise unavailable(NOT_LEADING)
+        return self._gateway.current
+
     @property
-    def leader(self) -> str:
-        return self._cluster.leader_address()
+    def member_to_ask(self) -> str:
+        """For an agent that is refused: the leader's address, unless this member serves sessions itself."""
+        gateway = self._gateway.current
+        return "" if gateway is not None and gateway.sessions.has_leader else self._cluster.leader_address()
+
+    async def serve_session(self, node: str, hello: node_pb2.Hello, context: Any, certificate: bytes) -> None:
+        """Serve an agent's session to its end. Raises ApiError."""
+        self.heartbeats.beat(node)  # also if this member cannot serve it yet: a node that tries to connect is not lost
+        gateway = self.gateway()
+        if self._serves_as_follower and gateway.sessions.has_leader:
+            # The agent may come from a member that was ahead. Older state would make it stop a new pod.
+            try:
+                async with asyncio.timeout(CATCH_UP_S):
+                    await gateway.feeds.caught_up()
+            except (StoreError, TimeoutError):
+                raise unavailable("this member is behind the others: try another member") from None
+        await gateway.sessions.serve(node, hello, context, certificate)
+
+    async def serve_relay(self, follower: str, context: Any) -> None:
+        """Serve a follower's relay to its end. Raises ApiError."""
+        await self.term().relays.serve(follower, self._cluster.member_address(follower), context)
+
+    async def renew(self, renewal: relay_pb2.Renewal) -> node_pb2.JoinResponse:
+        """Renew a node's certificate, at the leader. Raises ApiError."""
+        channel = self._cluster.leader_channel() if self._serves_as_follower else None
+        if channel is None:
+            return await self.bootstrap.renew(renewal.node, renewal.request, renewal.certificate_pem)
+        response: node_pb2.JoinResponse = await ask(channel, "Renew", renewal)
+        return response
 
     def caller(self, context: Any) -> Caller:
         """The caller. Raises ApiError for a call that claims to be forwarded and is not."""
@@ -262,7 +311,7 @@ class SessionService:
 
     def _pod_of(self, node: str, namespace: str, name: str, uid: str) -> PodDocument:
         """A pod that a node may speak for: its own. Raises ApiError."""
-        pod = self.term().feeds.get("Pod", f"{namespace}/{name}")
+        pod = self.gateway().feeds.get("Pod", f"{namespace}/{name}")
         if not isinstance(pod, PodDocument) or pod.node_name != node or pod.uid != uid:
             raise ApiError(
                 "Forbidden",
@@ -308,184 +357,49 @@ class SessionService:
                 return
             await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def connect(self, start: Frame) -> Duplex:
-        """A stream to a pod for a caller that was authorised here: over this member when it leads, else over the
-        leader.
+    async def locate(self, start: Frame) -> tuple[Target, str]:
+        """A stream's target, and the address of the follower that has its session ("": this leader). Raises ApiError."""
+        await self.led()
+        term = self.term()
+        target = target_of(term.gateway.feeds, start)
+        follower = await follower_of(target, term.gateway.feeds, term.coordinator)
+        return target, follower and self._cluster.member_address(follower)
 
-        The leader trusts the member's authorization: what was asked for (a Service's proxy, a webhook) may differ from
-        what the stream is.
+    async def connect(self, start: Frame, *, forwarded: bool = False) -> Duplex:
+        """A stream to a pod for a caller that was authorised here, over the member that has the node's session.
+
+        That member trusts this one's authorization: what was asked for (a Service's proxy, a webhook) may differ from
+        what the stream is. Only the leader passes on a stream that another member has `forwarded`, so it cannot loop.
 
         Raises:
             ApiError: there is no such pod or container, it runs nowhere yet, its node or the leader does not answer.
         """
+        if not self.leading and (target := self._local_target(start)) is not None:
+            return await self.gateway().bridges.connect(target)
         await self.led()
         if self.leading:
-            return await self.term().bridges.connect(start)
+            target, address = await self.locate(start)
+            if not address:
+                return await self.gateway().bridges.connect(target)
+            return await open_over_own(self._cluster.new_channel(address), start)
+        if forwarded:
+            raise unavailable("the node is no longer connected to the member that was asked: try again")
         channel = self._cluster.leader_channel()
         if channel is None:
             raise unavailable("the control plane has no leader at the moment: try again")
-        stub = streams_pb2_grpc.StreamsStub(channel)
-        if start.WhichOneof("frame") == "logs":
-            return await RemoteLogs.open(stub, start)
-        return await RemoteDuplex.open(stub, start)
+        gateway = self._gateway.current
+        is_relaying = gateway is not None and gateway.sessions.has_leader
+        if is_relaying and (address := (await ask(channel, "Locate", start)).address):
+            return await open_over_own(self._cluster.new_channel(address), start)
+        return await open_over(channel, start)
 
-
-class _NodeGateway(node_pb2_grpc.NodeGatewayServicer):
-    """The agents' service."""
-
-    def __init__(self, service: SessionService) -> None:
-        self._service = service
-
-    async def Session(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        service = self._service
-        async with stream("Session", context, lambda: service.leader):
-            node = service.node(context)
-            hello = await hello_of(context)
-            # also by a member that cannot serve it yet: a node that tries to connect is not lost
-            service.heartbeats.beat(node)
-            sessions = service.term().sessions
-            await service.bootstrap.connected(node, context)
-            await sessions.serve(node, hello, context)
-
-    async def Stream(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        service = self._service
-        async with stream("Stream", context):
-            node = service.node(context)
-            await service.term().bridges.serve_agent(node, context)
-
-    async def Renew(self, request: node_pb2.RenewRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802
-        service = self._service
-
-        async def renew() -> node_pb2.JoinResponse:
-            return await service.bootstrap.renew(service.node(context), request, context)
-
-        return cast(node_pb2.JoinResponse, await unary("Renew", context, service.clock, renew))
-
-    async def AccountToken(  # noqa: N802
-        self, request: node_pb2.AccountTokenRequest, context: Any
-    ) -> node_pb2.AccountTokenResponse:
-        service = self._service
-
-        async def answer() -> node_pb2.AccountTokenResponse:
-            return await service.account_token(service.node(context), request)
-
-        return cast(node_pb2.AccountTokenResponse, await unary("AccountToken", context, service.clock, answer))
-
-    async def MeshCertificate(  # noqa: N802
-        self, request: node_pb2.MeshCertificateRequest, context: Any
-    ) -> node_pb2.JoinResponse:
-        service = self._service
-
-        async def answer() -> node_pb2.JoinResponse:
-            return service.mesh_certificate(service.node(context), request)
-
-        return cast(node_pb2.JoinResponse, await unary("MeshCertificate", context, service.clock, answer))
-
-    async def ServingCertificate(self, request: node_pb2.RenewRequest, context: Any) -> node_pb2.JoinResponse:  # noqa: N802
-        service = self._service
-
-        async def answer() -> node_pb2.JoinResponse:
-            return await service.bootstrap.serving(service.node(context), request.csr_pem, context)
-
-        return cast(node_pb2.JoinResponse, await unary("ServingCertificate", context, service.clock, answer))
-
-    async def KubeletAccess(  # noqa: N802
-        self, request: node_pb2.KubeletAccessRequest, context: Any
-    ) -> node_pb2.KubeletAccessResponse:
-        service = self._service
-
-        async def answer() -> node_pb2.KubeletAccessResponse:
-            node = service.node(context)
-            if service.review_access is None:
-                raise ApiError("MethodNotAllowed", "this member does not review requests to the kubelet API")
-            return await service.review_access(node, request)
-
-        return cast(node_pb2.KubeletAccessResponse, await unary("KubeletAccess", context, service.clock, answer))
-
-
-class _Streams(streams_pb2_grpc.StreamsServicer):
-    """The clients' service: served here when this member leads, else carried to the leader."""
-
-    def __init__(self, service: SessionService) -> None:
-        self._service = service
-
-    async def Logs(self, request: streams_pb2.LogsRequest, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        async with stream("Logs", context):
-            await self._serve(Frame(logs=request), context, serve_logs)
-
-    async def Exec(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        async with stream("Exec", context):
-            await self._serve(await _first(context, "exec"), context, serve_frames)
-
-    async def Attach(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        async with stream("Attach", context):
-            await self._serve(await _first(context, "attach"), context, serve_frames)
-
-    async def NodePage(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        async with stream("NodePage", context):
-            await self._serve(await _first(context, "page"), context, serve_frames)
-
-    async def Volumes(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        async with stream("Volumes", context):
-            await self._serve(await _first(context, "volumes"), context, serve_frames)
-
-    async def Inspect(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        async with stream("Inspect", context):
-            start = await _first(context, "inspect")
-            if not (await self._service.admitted(context)).is_member:
-                raise ApiError("Forbidden", "only members may call Inspect: use `steer why`")
-            duplex = await self._service.term().bridges.connect(start)
-            try:
-                await serve_frames(duplex, context)
-            finally:
-                await duplex.close()
-
-    async def PortForward(self, _requests: Any, context: Any) -> None:  # type: ignore[override]  # noqa: N802
-        async with stream("PortForward", context):
-            await self._serve(await _first(context, "dial"), context, serve_frames)
-
-    async def _serve(self, start: Frame, context: Any, serve: Callable[[Duplex, Any], Awaitable[None]]) -> None:
-        service = self._service
-        caller = await service.admitted(context)
-        if caller.is_member:
-            await service.led()
-            if not service.leading:
-                raise unavailable(NOT_LEADING)  # forwarded here by mistake: it must not be forwarded in a loop
-        kind = start.WhichOneof("frame") or ""
-        target: Any = getattr(start, kind)
-        verb, subresource = ACCESS[kind]
-        if kind == "dial" and target.pod_address:
-            subresource = "proxy"
-        if kind == "page":
-            service.authorize_page(caller, target.node)
-        elif kind == "volumes":
-            service.authorize_volumes(caller, target)
-        else:
-            service.authorize(caller, verb, target.namespace, target.pod, subresource)
-        if service.admit is not None and kind not in ("logs", "volumes"):
-            about = (
-                ("nodes", "", target.node) if kind == "page" else ("pods", target.namespace or "default", target.pod)
-            )
-            await service.admit(caller, *about, subresource, target)
-        duplex = await service.connect(start)
+    def _local_target(self, start: Frame) -> Target | None:
+        """The stream's target, if its node has a session with this member."""
+        gateway = self._gateway.current
+        if gateway is None:
+            return None
         try:
-            await serve(duplex, context)
-        finally:
-            await duplex.close()
-
-
-ACCESS: Final = {  # what the first frame of a stream asks for: verb and subresource of pods
-    "exec": ("create", "exec"),
-    "attach": ("create", "attach"),
-    "dial": ("create", "portforward"),
-    "logs": ("get", "log"),
-    "page": ("get", "proxy"),  # of nodes
-    "volumes": ("export", "volumes"),  # of nodes; "import" for writing
-}
-
-
-async def _first(context: Any, kind: str) -> Frame:
-    first = await context.read()
-    if first is grpc.aio.EOF or first.WhichOneof("frame") != kind:
-        raise bad_request(f"the first frame of this call must contain `{kind}`")
-    return first
+            target = target_of(gateway.feeds, start)
+        except ApiError:
+            return None  # the leader's caches decide, and give the reason
+        return target if gateway.sessions.get(target.node) is not None else None

@@ -17,6 +17,7 @@ class SessionSettings:
     confine_by_default: pods that name no seccomp or AppArmor profile get the default one.
     allowed_sources: the CIDRs that may send into the pod network besides the nodes.
     key_rotation_s: the age at which a node replaces its WireGuard key.
+    followers_from: the number of nodes from which this member serves sessions while it is a follower.
     """
 
     lease_s: float = 8.0
@@ -30,3 +31,4 @@ class SessionSettings:
     allowed_sources: tuple[str, ...] = ()
     encrypt_pod_traffic: bool = False
     key_rotation_s: float = 86400.0
+    followers_from: int = 100

@@ -1,11 +1,11 @@
-"""Connects a client's stream to an agent's stream in the leader: logs, exec, attach, port forwarding and agents' HTTP
-pages.
+"""Connects a client's stream to an agent's stream: logs, exec, attach, port forwarding and agents' HTTP pages.
 
-    client ── gRPC or REST ──► any member ──► leader ──┐ OpenStream in the node's session
-                                              bridge ◄─┴─ Stream, dialled by the agent
+    client ── gRPC or REST ──► any member ──► the node's member ──┐ OpenStream in the node's session
+                                                         bridge ◄─┴─ Stream, dialled by the agent
 
-The code that serves a client holds a `Duplex`: in the leader that is one side of the bridge (`Bridges.connect`),
-elsewhere a call to the leader (`RemoteDuplex`). Both behave alike, so gRPC and REST serve clients on any member.
+The code that serves a client holds a `Duplex`. In the member that has the node's session, that is one side of the bridge
+(`Bridges.connect`), and elsewhere a call to that member (`remotestreams`). Both behave alike, so gRPC and REST serve
+clients on any member.
 
 Each direction of a bridge is a short queue: a slow side makes the other wait, and nothing is buffered without limit.
 When one side goes away, the other is notified: an exec whose client is gone is killed by its agent, a client whose node
@@ -15,17 +15,17 @@ is gone gets Unavailable.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 import grpc.aio
 
 from control.duplex import BROKEN, Duplex, refusal
 from control.rpc import StreamWriter
+from control.sessions.coordinator import Coordinator
 from control.sessions.documents import PodDocument
 from control.sessions.feed import Feeds
-from control.sessions.sessions import Session, Sessions
+from control.sessions.follower import Sleep
+from control.sessions.sessions import Sessions
 from steersman._shared.frames import FrameQueue
 from steersman.clock import Entropy
 from steersman.errors import ApiError, bad_request, not_found, unavailable
@@ -69,7 +69,7 @@ class Bridge:
 
 
 class BridgeDuplex:
-    """A client's side of a bridge, in the leader."""
+    """A client's side of a bridge."""
 
     def __init__(self, bridges: Bridges, stream_id: str, bridge: Bridge) -> None:
         self._bridges = bridges
@@ -86,135 +86,87 @@ class BridgeDuplex:
         self._bridges.close(self._id)
 
 
-class RemoteDuplex:
-    """A client's stream that the leader serves, seen from another member."""
+class Target(NamedTuple):
+    """Where a stream goes. `start` is its first frame, with the namespace and the container filled in."""
 
-    def __init__(self, call: Any) -> None:
-        self._call = call
-        self._to_leader = FrameQueue()
-        self._sending = asyncio.create_task(self._send_queued())
+    node: str
+    start: Frame
+    pod: str = ""
 
-    @classmethod
-    async def open(cls, stub: Any, start: Frame) -> RemoteDuplex:
-        """Have the leader open a stream. Raises ApiError: its refusal."""
-        call = getattr(stub, METHODS[start.WhichOneof("frame") or ""])()
-        try:
-            await call.write(start)
-            await call.initial_metadata()  # the leader sends it when the agent has dialled
-            if call.done():
-                await _refused(call)
-        except grpc.aio.AioRpcError as error:
-            raise ApiError.from_rpc(error) from None
-        except asyncio.InvalidStateError:
-            await _refused(call)
-        except BaseException:
-            call.cancel()
-            raise
-        return cls(call)
-
-    async def send(self, frame: Frame) -> None:
-        await self._to_leader.put(frame)
-
-    async def _send_queued(self) -> None:
-        with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
-            await self._to_leader.forward(self._call.write)
-
-    async def receive(self) -> Frame | None:
-        try:
-            frame = await self._call.read()
-            if frame is grpc.aio.EOF:
-                await _refused(self._call)
-                return None
-        except grpc.aio.AioRpcError as error:
-            raise ApiError.from_rpc(error) from None
-        return frame
-
-    async def close(self) -> None:
-        self._call.cancel()
-        self._to_leader.close()
-        self._sending.cancel()
+    @property
+    def not_connected(self) -> ApiError:
+        whose = f' of pod "{self.pod}"' if self.pod else ""
+        return unavailable(f'node "{self.node}"{whose} is not connected to the control plane')
 
 
-class RemoteLogs(RemoteDuplex):
-    """The same for a log, which has a call of its own: its chunks, as frames, and at their end `exit`."""
-
-    def __init__(self, call: Any) -> None:
-        super().__init__(call)
-        self._begun = False
-        self._ended = False
-
-    @classmethod
-    async def open(cls, stub: Any, start: Frame) -> RemoteLogs:
-        call = stub.Logs(start.logs)
-        try:
-            await call.initial_metadata()  # the leader sends it when the agent has found the log
-            if call.done():
-                await _refused(call)
-        except grpc.aio.AioRpcError as error:
-            raise ApiError.from_rpc(error) from None
-        except BaseException:
-            call.cancel()
-            raise
-        return cls(call)
-
-    async def send(self, frame: Frame) -> None:
-        """A log takes no input."""
-
-    async def receive(self) -> Frame | None:
-        if not self._begun:
-            self._begun = True
-            return Frame(stdout=b"")
-        if self._ended:
-            return None
-        response: Any = await super().receive()
-        if response is not None:
-            return Frame(stdout=response.data)
-        self._ended = True
-        return Frame(exit=streams_pb2.ExitStatus())
+def target_of(feeds: Feeds, start: Frame) -> Target:
+    """Raises ApiError: there is no such node, pod or container, or the pod has no node yet."""
+    if (kind := start.WhichOneof("frame") or "") in ("page", "volumes", "inspect"):
+        node = getattr(start, kind).node
+        if feeds.get("Node", node) is None:
+            raise not_found("nodes", node)
+        return Target(node, start)
+    start, pod = _placed(feeds, start)
+    return Target(pod.node_name, start, pod.name)
 
 
-async def _refused(call: Any) -> None:
-    """Raise the refusal that a call ended with, if it did."""
-    if await call.code() is not grpc.StatusCode.OK:
-        trailing, details = await call.trailing_metadata(), await call.details()
-        ended = grpc.aio.AioRpcError(await call.code(), grpc.aio.Metadata(), trailing, details=details)
-        raise ApiError.from_rpc(ended)
+def _placed(feeds: Feeds, start: Frame) -> tuple[Frame, PodDocument]:
+    """The request with namespace and container named, and its pod. Raises ApiError."""
+    placed = Frame()
+    placed.CopyFrom(start)
+    kind = placed.WhichOneof("frame")
+    if kind not in METHODS:
+        raise bad_request(f"the first frame of a stream must contain one of {', '.join(METHODS)}")
+    request = getattr(placed, kind)
+    request.namespace = request.namespace or "default"
+    if not request.pod:
+        raise bad_request("a pod name is required")
+    if kind == "exec" and not request.command:
+        raise bad_request("you must specify at least one command for the container")
+    if kind == "dial" and not 0 < request.port < 65536:
+        raise bad_request(f"invalid port {request.port}: must be between 1 and 65535")
+    held = feeds.pods.get(request.namespace, request.pod)
+    if held is None:
+        raise not_found("pods", request.pod)
+    if not held.node_name:
+        raise bad_request(f"pod {request.pod} does not have a host assigned")
+    if kind != "dial":
+        request.container = choose_container(Pod.decode(held.raw), request.container)
+    return placed, held
+
+
+async def follower_of(target: Target, feeds: Feeds, coordinator: Coordinator, sleep: Sleep = asyncio.sleep) -> str:
+    """The name of the follower that has the node's session, or "" for the leader. Raises ApiError.
+
+    Waits for a session unless the node is gone or counts as lost.
+    """
+    for _ in range(round(SESSION_WAIT_S / POLL_INTERVAL_S)):
+        node = feeds.nodes.get("", target.node)
+        if coordinator.endpoint(target.node) is not None or node is None or node.lost:
+            break
+        await sleep(POLL_INTERVAL_S)
+    endpoint = coordinator.endpoint(target.node)
+    if endpoint is None:
+        raise target.not_connected
+    return endpoint.follower
 
 
 class Bridges:
-    """The streams of one term of leadership."""
+    """The streams of the nodes that have their sessions with this member."""
 
-    def __init__(
-        self,
-        feeds: Feeds,
-        sessions: Sessions,
-        entropy: Entropy,
-        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-    ) -> None:
-        self._sleep = sleep
-        self._feeds = feeds
+    def __init__(self, sessions: Sessions, entropy: Entropy) -> None:
         self._sessions = sessions
         self._entropy = entropy
         self._bridges: dict[str, Bridge] = {}
 
     # --- the client's side ---
 
-    async def connect(self, start: Frame) -> Duplex:
-        """Ask the node, or the pod's node, to serve a stream; returns when its agent has dialled.
-
-        Raises:
-            ApiError: there is no such node, pod or container, it runs nowhere yet, or its node does not answer.
-        """
-        if (kind := start.WhichOneof("frame") or "") in ("page", "volumes", "inspect"):
-            node, whose = getattr(start, kind).node, ""
-            if self._feeds.get("Node", node) is None:
-                raise not_found("nodes", node)
-        else:
-            start, pod = self._placed(start)
-            node, whose = pod.node_name, f' of pod "{pod.name}"'
-        session = await self._session(node)
+    async def connect(self, target: Target) -> Duplex:
+        """Ask the node to serve a stream; returns when its agent has dialled. Raises ApiError if it does not."""
+        node, start = target.node, target.start
+        session = self._sessions.get(node)
         if session is None:
-            raise unavailable(f'node "{node}"{whose} is not connected to the control plane')
+            raise target.not_connected
         stream_id = self._entropy.token(24)
         bridge = self._bridges[stream_id] = Bridge(node)
         session.send(node_pb2.GatewayMessage(open_stream=node_pb2.OpenStream(stream_id=stream_id, start=start)))
@@ -228,39 +180,6 @@ class Bridges:
             self.close(stream_id)
             raise
         return BridgeDuplex(self, stream_id, bridge)
-
-    async def _session(self, node: str) -> Session | None:
-        """The node's session; waits for one unless the node is gone or counts as lost."""
-        for _ in range(round(SESSION_WAIT_S / POLL_INTERVAL_S)):
-            held = self._feeds.nodes.get("", node)
-            if node in self._sessions.nodes or held is None or held.lost:
-                break
-            await self._sleep(POLL_INTERVAL_S)
-        return self._sessions.get(node)
-
-    def _placed(self, start: Frame) -> tuple[Frame, PodDocument]:
-        """The request with namespace and container named, and its pod. Raises ApiError."""
-        placed = Frame()
-        placed.CopyFrom(start)
-        kind = placed.WhichOneof("frame")
-        if kind not in METHODS:
-            raise bad_request(f"the first frame of a stream must contain one of {', '.join(METHODS)}")
-        request = getattr(placed, kind)
-        request.namespace = request.namespace or "default"
-        if not request.pod:
-            raise bad_request("a pod name is required")
-        if kind == "exec" and not request.command:
-            raise bad_request("you must specify at least one command for the container")
-        if kind == "dial" and not 0 < request.port < 65536:
-            raise bad_request(f"invalid port {request.port}: must be between 1 and 65535")
-        held = self._feeds.pods.get(request.namespace, request.pod)
-        if held is None:
-            raise not_found("pods", request.pod)
-        if not held.node_name:
-            raise bad_request(f"pod {request.pod} does not have a host assigned")
-        if kind != "dial":
-            request.container = choose_container(Pod.decode(held.raw), request.container)
-        return placed, held
 
     def close(self, stream_id: str) -> None:
         """Close the stream: the client is gone, or has been served."""

@@ -274,6 +274,10 @@ class EmbeddedStore(Store):
             self._require_decrypted((kv,))
         return kv
 
+    def progress(self) -> None:
+        """Tell idle watchers the newest revision. See `Store.progress`."""
+        self._applied.hub.progress()
+
     def watch(self, prefix: str, after: int) -> Watcher:
         """Watch the keys with a prefix. See `Store.watch`."""
         return self._applied.watch(prefix, after)

@@ -256,6 +256,10 @@ class Store(Protocol):
         """A key's newest state applied here, without waiting."""
         ...
 
+    def progress(self) -> None:
+        """Send idle watchers an empty batch with the newest revision now, instead of within a few seconds."""
+        ...
+
     def watch(self, prefix: str, after: int) -> Watch:
         """Follow changes under a prefix, from the revision after `after`, which may still be to come.
 

@@ -83,7 +83,7 @@ class LocalStore(Store):
         return self._applied.watch(prefix, after)
 
     def progress(self) -> None:
-        """Send progress to waiting watchers; the embedded store does so by itself now and then."""
+        """Tell idle watchers the newest revision. See `Store.progress`."""
         self._applied.hub.progress()
 
     def compact(self, revision: int) -> None:

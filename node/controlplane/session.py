@@ -1,7 +1,8 @@
-"""The agent's session with the control plane: connects to the leader, sends heartbeats, and reconnects.
+"""The agent's session with the control plane: connects to a member, sends heartbeats, and reconnects.
 
-The agent asks any member it knows. One that does not lead names the leader in the trailing metadata
-`steersman-leader`, and the agent asks that one; when nobody leads it goes round the members (see `leader`).
+The agent asks any member it knows. One that does not serve this node names another in the trailing metadata
+`steersman-leader`: the leader, or in a large cluster a follower that relays to the leader. The agent then asks that one.
+When nobody leads, it goes round the members (see `leader`).
 Within a session one task writes and one reads. Heartbeats go out every `heartbeat_seconds`, whatever else waits; a
 leader that acknowledges none for a few of them is given up, because a connection may look alive long after its other
 end is gone.
@@ -110,7 +111,7 @@ class Outbox:
 
 
 class ControlPlane:
-    """Keeps a session with the current leader.
+    """Keeps a session with the control plane.
 
     Args:
         members: gRPC addresses to begin with.

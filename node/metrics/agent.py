@@ -44,7 +44,7 @@ class NodeMetrics:
             "steersman_node_probes_total", "Probes by kind and outcome.", ("kind", "outcome"), registry=registry
         )
         self.session = Gauge(
-            "steersman_node_session_up", "1 while the session with the control plane's leader is up.", registry=registry
+            "steersman_node_session_up", "1 while the session with the control plane is up.", registry=registry
         )
         self.sessions = Counter(
             "steersman_node_sessions_total", "Number of sessions established with the control plane.", registry=registry

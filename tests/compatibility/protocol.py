@@ -14,7 +14,7 @@ from google.protobuf.descriptor import Descriptor, FieldDescriptor, FileDescript
 import steersman.v1
 
 REMEDY = "keep the field or method with its number and type, mark it [deprecated = true], and add the new one beside it"
-BETWEEN_MEMBERS = ("control.api.forwarding_pb2", "control.raft.transport_pb2")
+BETWEEN_MEMBERS = ("control.api.forwarding_pb2", "control.raft.transport_pb2", "control.sessions.relay_pb2")
 TYPES = {
     number: name.removeprefix("TYPE_").lower()
     for name, number in vars(FieldDescriptor).items()

@@ -12,13 +12,13 @@ import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from control.ca.certificates import CertificateAuthority
+from lab import faults
 from lab.topology import SEGMENT, SWITCH_ADDRESS, Host
 from steersman.clock import SystemClock
 from tests.e2e.raised import eventually
@@ -183,17 +183,6 @@ def test_a_node_joins_and_may_repeat_that_with_a_used_token(site: Site, created:
         assert token[-16:] not in site.on(host, "ps -eo args; journalctl --no-pager")
 
 
-@contextmanager
-def link_down(site: Site, host: Host) -> Iterator[None]:
-    """Unlike a partition, this silences ARP too. An address stays on a host that still answers ARP."""
-    port = ("ip", "-n", site.topology.switch, "link", "set", f"p-{host.name}")
-    subprocess.run([*port, "down"], check=True)
-    try:
-        yield
-    finally:
-        subprocess.run([*port, "up"], check=True)
-
-
 def test_the_api_address_answers_while_any_one_control_host_is_cut_off(site: Site) -> None:
     kubeconfig = site.home / "kubeconfig"
     kubeconfig.write_text(site.on(site.topology.controls[0], "cat /home/alice/.kube/config"))
@@ -209,7 +198,7 @@ def test_the_api_address_answers_while_any_one_control_host_is_cut_off(site: Sit
 
     for host in site.topology.controls:  # one of them announces the address, and one leads
         eventually(healed, "all hosts are back", within=COMMAND_S, every=1)
-        with link_down(site, host):
+        with faults.link_down(site.topology, host):
             began = time.monotonic()
             eventually(lambda host=host: write(host.name), "a write succeeds", within=COMMAND_S, every=0.2)
             print(f"without {host.name}, the first write took {time.monotonic() - began:.1f} s")

@@ -204,6 +204,10 @@ class LeaderClient:
         except ApiError:
             return None
 
+    def new_channel(self, address: str) -> grpc.aio.Channel:
+        """A channel to any member, with this member's current certificate."""
+        return grpc.aio.secure_channel(address, self._credentials(), options=CHANNEL_OPTIONS)
+
     async def close(self) -> None:
         """Close the channel."""
         client, channel = self._client, self._channel
@@ -226,7 +230,7 @@ class LeaderClient:
         if self._channel is None or address != self._address:
             self._leave()
             self._address = address
-            self._channel = grpc.aio.secure_channel(address, self._credentials(), options=CHANNEL_OPTIONS)
+            self._channel = self.new_channel(address)
         return self._channel
 
     def _leave(self) -> None:

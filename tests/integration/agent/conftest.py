@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from control.ca.files import PkiFolder, create_ca, create_member, create_user
 from control.ca.tokens import JoinTokens
 from control.identity import Caller, member
 from control.rpc import CallerResolver
+from control.sessions import servicers
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
 from control.sessions.settings import SessionSettings
@@ -148,7 +150,7 @@ class Plane:
             SessionSettings(lease_s=self.lease_s, heartbeat_s=min(0.5, self.lease_s / 20)),
             CallerResolver(revocations=self.revocations),
         )
-        self.server = GrpcServer(self.address, self.pki, [self.sessions.add_to])
+        self.server = GrpcServer(self.address, self.pki, [partial(servicers.add_all, self.sessions)])
         self.bootstrap = GrpcServer(
             f"127.0.0.1:{self.port + 2}", self.pki, [self.sessions.add_bootstrap_to], client_certificates=False
         )

@@ -14,6 +14,7 @@ from control.api.handlers import Handlers
 from control.api.leadership import Leadership
 from control.api.local import LocalTransport
 from control.identity import member
+from control.sessions.coordinator import Coordinator
 from control.sessions.feed import Feed, Feeds
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.lease import NodeLease
@@ -105,13 +106,45 @@ def observed(pod: Pod, status: dict[str, Any], **fields: Any) -> node_pb2.PodSta
     )
 
 
-def sessions(plane: Plane) -> Sessions:
-    return Sessions(
+def coordinator(plane: Plane, heartbeats: Heartbeats | None = None, **settings: Any) -> Coordinator:
+    return Coordinator(
         plane.client,
         plane.feeds,
         plane.writer,
-        Heartbeats(plane.clock),
+        heartbeats or Heartbeats(plane.clock),
         plane.lease,
-        SessionSettings(),
+        SessionSettings(**settings),
         lambda: plane.members,
     )
+
+
+def sessions(plane: Plane, leader: Coordinator | None = None) -> Sessions:
+    """A member's sessions under a leader."""
+    held = Sessions(plane.feeds)
+    held.attach(leader or coordinator(plane))
+    return held
+
+
+class Agent:
+    """The agent's side of a session."""
+
+    def __init__(self, plane: Plane, member: Sessions, name: str, *, takes_longer_lease: bool = True) -> None:
+        self._incoming: asyncio.Queue[node_pb2.GatewayMessage] = asyncio.Queue()
+        self._outgoing: asyncio.Queue[node_pb2.AgentMessage] = asyncio.Queue()
+        self.read, self.write = self._outgoing.get, self._incoming.put
+        hello = node_pb2.Hello(node_name=name, node_json=b'{"metadata": {}}', takes_longer_lease=takes_longer_lease)
+        self.session = asyncio.create_task(member.serve(name, hello, self))
+        plane.tasks.append(self.session)
+
+    def send(self, **message: Any) -> None:
+        self._outgoing.put_nowait(node_pb2.AgentMessage(**message))
+
+    async def receive(self, kind: str):
+        async with asyncio.timeout(PATIENCE_S):
+            while not (message := await self._incoming.get()).HasField(kind):
+                pass
+        return getattr(message, kind)
+
+    async def heartbeat(self) -> node_pb2.HeartbeatAck:
+        self.send(heartbeat=node_pb2.Heartbeat(sequence=1))
+        return await self.receive("heartbeat_ack")

@@ -37,3 +37,18 @@ async def test_a_member_that_could_not_hear_calls_nobody_silent() -> None:
     assert heartbeats.last("node-2") == clock.monotonic(), "it did not get its turn for 13 s"
     assert heartbeats.beat("node-1") == 0.0
     watching.cancel()
+
+
+def test_the_nodes_of_a_silent_follower_get_one_lease_to_move_to_another_member() -> None:
+    clock = ManualClock()
+    heartbeats = Heartbeats(clock)
+    for follower, node in (("control-2", "stranded"), ("control-3", "dead")):
+        heartbeats.relayed(follower, 8.0)
+        heartbeats.beat(node, follower)
+
+    for _ in range(20):
+        clock.advance(1)
+        heartbeats.relayed("control-3", 8.0)
+
+    assert (heartbeats.last("stranded"), heartbeats.last("dead")) == (8, 0)
+    assert (heartbeats.is_relaying("control-2"), heartbeats.is_relaying("control-3")) == (False, True)

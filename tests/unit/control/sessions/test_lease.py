@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator
 
 import pytest
 
 from control.sessions import lease
+from control.sessions.coordinator import Coordinator
 from control.sessions.lease import NodeLease, lease_for
-from control.sessions.sessions import Sessions
 from control.store.interface import StoreFullError
-from steersman.v1 import node_pb2
-from tests.unit.control.sessions.plane import Plane, running_plane, sessions
+from tests.unit.control.sessions.plane import Agent, Plane, coordinator, running_plane, sessions
 
 
 @pytest.fixture
@@ -22,30 +20,10 @@ async def plane(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Plane]:
         yield plane
 
 
-class Agent:
-    """The agent's side of a session."""
-
-    def __init__(self, plane: Plane, leader: Sessions, name: str, *, takes_longer_lease: bool = True) -> None:
-        self._incoming: asyncio.Queue[node_pb2.GatewayMessage] = asyncio.Queue()
-        self._outgoing: asyncio.Queue[node_pb2.AgentMessage] = asyncio.Queue()
-        self.read, self.write = self._outgoing.get, self._incoming.put
-        hello = node_pb2.Hello(node_name=name, node_json=b'{"metadata": {}}', takes_longer_lease=takes_longer_lease)
-        plane.tasks.append(asyncio.create_task(leader.serve(name, hello, self)))
-
-    async def receive(self, kind: str):
-        while not (message := await self._incoming.get()).HasField(kind):
-            pass
-        return getattr(message, kind)
-
-    async def heartbeat(self) -> node_pb2.HeartbeatAck:
-        self._outgoing.put_nowait(node_pb2.AgentMessage(heartbeat=node_pb2.Heartbeat(sequence=1)))
-        return await self.receive("heartbeat_ack")
-
-
-async def new_leader(plane: Plane) -> Sessions:
+async def new_leader(plane: Plane) -> Coordinator:
     plane.lease = NodeLease(plane.store, 8.0)
     await plane.lease.load()
-    leader = sessions(plane)
+    leader = coordinator(plane)
     await leader.adapt_lease()
     return leader
 
@@ -60,7 +38,10 @@ def test_the_lease_for_a_cluster_size(nodes: int, minimum_s: float, lease_s: flo
 
 async def test_running_sessions_get_a_longer_lease_unless_their_agent_is_too_old(plane: Plane) -> None:
     leader = await new_leader(plane)
-    agent, old_agent = Agent(plane, leader, "a"), Agent(plane, leader, "b", takes_longer_lease=False)
+    agent, old_agent = (
+        Agent(plane, sessions(plane, leader), "a"),
+        Agent(plane, sessions(plane, leader), "b", takes_longer_lease=False),
+    )
     assert (await agent.receive("welcome")).lease_seconds == (await old_agent.receive("welcome")).lease_seconds == 8
     await plane.caught_up()
 
@@ -78,10 +59,10 @@ async def test_a_new_leader_assumes_the_long_lease_until_every_node_has_confirme
     await plane.caught_up()
 
     leader = await new_leader(plane)
-    await Agent(plane, leader, "a").heartbeat()
+    await Agent(plane, sessions(plane, leader), "a").heartbeat()
     await leader.adapt_lease()
     assert plane.lease.assumed_s == 24, "b may be partitioned, with the previous leader's lease"
-    late = Agent(plane, leader, "b")
+    late = Agent(plane, sessions(plane, leader), "b")
     assert (await late.receive("welcome")).lease_seconds == 16
     await leader.adapt_lease()
     assert plane.lease.assumed_s == 24, "the Welcome may have been lost"
@@ -100,4 +81,4 @@ async def test_a_lease_that_cannot_be_stored_is_not_granted(plane: Plane, monkey
 
     leader = await new_leader(plane)
 
-    assert (await Agent(plane, leader, "a").receive("welcome")).lease_seconds == 8
+    assert (await Agent(plane, sessions(plane, leader), "a").receive("welcome")).lease_seconds == 8

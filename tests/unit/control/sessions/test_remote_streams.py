@@ -2,7 +2,8 @@
 
 import asyncio
 
-from control.sessions.streams import Frame, RemoteDuplex
+from control.sessions.remotestreams import RemoteDuplex
+from control.sessions.streams import Frame
 from steersman._shared.frames import FRAME_BYTES
 from tests.patience import until
 

@@ -11,13 +11,13 @@ import pytest
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
 from control.sessions.sessions import Session
-from control.sessions.streams import Bridges, Frame
+from control.sessions.streams import Frame, follower_of, target_of
 from steersman.clock import SeededEntropy
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import streams_pb2
 from steersman.v1.node_pb2 import Hello
-from tests.unit.control.sessions.plane import Plane, running_plane, sessions
+from tests.unit.control.sessions.plane import Plane, coordinator, running_plane
 
 
 @pytest.fixture
@@ -65,22 +65,19 @@ async def test_a_stream_waits_for_the_session_of_a_node_unless_that_is_lost(plan
     """After an election, or a restart of its agent, a node has none for a moment."""
     await plane.create("Node", "node-1")
     await plane.pod("web")
-    held, log = sessions(plane), Frame(logs=streams_pb2.LogsRequest(pod="web"))
+    leader, target = coordinator(plane), target_of(plane.feeds, Frame(logs=streams_pb2.LogsRequest(pod="web")))
+    session = Session(Hello(node_name="node-1", node_json=b'{"metadata": {}}'))
+    session.follower = "control-2"
 
     async def comes_back(_seconds: float) -> None:
-        held._sessions["node-1"] = Session("node-1", plane.feeds.open("node-1"), 0, 8.0, Hello())
+        await leader.open(session)
 
-    bridges = Bridges(plane.feeds, held, SeededEntropy(2), comes_back)
-    connecting = asyncio.ensure_future(bridges.connect(log))
-    await plane.until(lambda: bool(bridges._bridges))
-    (bridge,) = bridges._bridges.values()
-    bridge.opened.set()
-    await connecting
+    assert await follower_of(target, plane.feeds, leader, comes_back) == "control-2"
 
-    del held._sessions["node-1"]
+    leader.close(session)
     unknown = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
     await plane.client.patch(Node, "node-1", unknown, subresource="status", format="strategic")
     await plane.caught_up()
     with pytest.raises(ApiError, match='node "node-1" of pod "web" is not connected'):
-        await bridges.connect(log)
-    assert held.get("node-1") is None, "nobody waited"
+        await follower_of(target, plane.feeds, leader, comes_back)
+    assert leader.endpoint("node-1") is None, "nobody waited"

@@ -15,7 +15,7 @@ from steersman.clock import SystemClock
 from steersman.errors import ApiError
 from steersman.types import Node
 from steersman.v1 import node_pb2
-from tests.unit.control.sessions.plane import Plane, running_plane, sessions
+from tests.unit.control.sessions.plane import Plane, coordinator, running_plane, sessions
 
 
 @pytest.fixture
@@ -86,15 +86,16 @@ async def test_an_agent_gets_no_role_label_but_keeps_the_one_that_it_has(plane: 
 
 async def test_no_session_begins_after_the_end_of_the_leadership_that_it_was_asked_of(plane: Plane) -> None:
     """Else the agent would go on with a member that does not lead, and its node count as lost."""
-    held, get = sessions(plane), plane.client.get
+    leader = coordinator(plane)
+    held, get = sessions(plane, leader), plane.client.get
 
     async def deposed(*arguments: Any, **options: Any) -> Any:
-        held.end_all(ApiError("ServiceUnavailable", "this member does not lead"))
+        held.detach(leader)
         return await get(*arguments, **options)
 
     plane.client.get = deposed  # type: ignore[method-assign]
     call = Call("node-1", b'{"metadata": {}}')
-    with pytest.raises(ApiError, match="does not lead"):
+    with pytest.raises(ApiError, match="is not the leader"):
         await begin(held, call)
     assert call.written == []
     assert held.nodes == []

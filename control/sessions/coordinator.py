@@ -1,0 +1,310 @@
+"""The leader's half of every node's session: it admits agents, grants their leases and takes their reports.
+
+The other half, the gRPC stream with the agent, is in the leader or in a follower (see `sessions` and `relay`). Either
+way the coordinator sees it as an `Endpoint`. The newest session of a node ends the one before.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import logging
+import math
+import zlib
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+from typing import Final, Protocol
+
+from control.controllers.nodes.nodelifecycle import heartbeat_period
+from control.sessions import relay_pb2
+from control.sessions.feed import Feeds
+from control.sessions.heartbeats import Heartbeats
+from control.sessions.lease import NodeLease
+from control.sessions.registration import ensure_node
+from control.sessions.reports import StatusWriter
+from control.sessions.settings import SessionSettings
+from steersman.client import AsyncClient
+from steersman.errors import ApiError
+from steersman.v1 import node_pb2
+
+log = logging.getLogger(__name__)
+
+# Sessions that a leader can begin without holding up other work. Agents are asked to spread out accordingly.
+SESSIONS_PER_S: Final = 100.0
+MAX_STARTING_SESSIONS: Final = 32  # at once; the others wait, and count as heard from
+MAX_WAITING_SESSIONS: Final = 200  # as many as can begin while an agent waits for its Welcome, minus a margin
+REFERRAL_SHARE: Final = 0.25  # of the lease: an agent that has not reached its follower by then may use any member
+NODE_FIELDS: Final = ("lease_seconds", "heartbeat_seconds", "pod_cidr", "members", "reconnect_seconds")  # of a Welcome
+
+TakeSamples = Callable[[str, node_pb2.ResourceSamples], None]  # is called with a node's name and measurements
+TakeCertificate = Callable[[str, bytes], Awaitable[None]]  # is called with a node's name and certificate
+
+
+class ReferralError(ApiError):
+    """Refuses a session, and names the member that the agent should connect to."""
+
+    def __init__(self, address: str) -> None:
+        super().__init__("ServiceUnavailable", f"the member at {address} serves this node")
+        self.address = address
+
+
+class Endpoint(Protocol):
+    """The half of a session that talks to the agent."""
+
+    hello: node_pb2.Hello
+    certificate: bytes  # of the agent, as PEM
+    follower: str  # the name of the follower that the agent is connected to; empty: the leader itself
+
+    def send(self, message: node_pb2.GatewayMessage) -> None: ...
+    def end(self, problem: ApiError) -> None: ...
+
+
+@dataclass(slots=True)
+class _Presence:
+    """What the leader knows of a session.
+
+    Attributes:
+        since: the revision at which the Node object said what the agent's Hello says.
+        lease_s: the longest lease that this session has granted.
+        confirmed: whether a heartbeat has shown that the agent received the Welcome.
+        known_members: the members' addresses that the agent knows.
+    """
+
+    endpoint: Endpoint
+    since: int
+    lease_s: float
+    confirmed: bool = False
+    known_members: tuple[str, ...] = ()
+
+
+def settings_digest(welcome: node_pb2.Welcome) -> bytes:
+    """Identifies the settings in a Welcome that all nodes share, and that an agent gets in no other message."""
+    shared = node_pb2.Welcome()
+    shared.CopyFrom(welcome)
+    for name in NODE_FIELDS:
+        shared.ClearField(name)  # type: ignore[arg-type]
+    return hashlib.blake2b(shared.SerializeToString(deterministic=True), digest_size=16).digest()
+
+
+class Coordinator:
+    """The sessions of all members, during one term of leadership.
+
+    Attributes:
+        followers: the gRPC addresses of the followers that serve sessions, by name.
+    """
+
+    def __init__(
+        self,
+        client: AsyncClient,
+        feeds: Feeds,
+        writer: StatusWriter,
+        heartbeats: Heartbeats,
+        lease: NodeLease,
+        settings: SessionSettings,
+        members: Callable[[], Sequence[str]],
+        take_samples: TakeSamples | None = None,
+        take_certificate: TakeCertificate | None = None,
+    ) -> None:
+        self.followers: dict[str, str] = {}
+        self._take_samples = take_samples
+        self._take_certificate = take_certificate
+        self._members = members  # addresses of those there are now
+        self._client = client
+        self._feeds = feeds
+        self._writer = writer
+        self._heartbeats = heartbeats
+        self._lease = lease
+        self._settings = settings
+        self._added_cidrs: tuple[str, ...] = ()
+        self._presences: dict[str, _Presence] = {}
+        self._referred: dict[str, float] = {}  # since when nodes are sent to a follower; on the event loop's clock
+        self._beginning = asyncio.Semaphore(MAX_STARTING_SESSIONS)
+        self._queue = 0
+        self._booked_until = 0.0  # by agents that were asked to retry; on the event loop's clock
+
+    def endpoint(self, node: str) -> Endpoint | None:
+        """The node's session, if it has one."""
+        presence = self._presences.get(node)
+        return presence.endpoint if presence is not None else None
+
+    # --- settings that change while the cluster runs ---
+
+    async def adapt_lease(self) -> None:
+        """Give the lease the length that the number of nodes needs."""
+        await self._lease.adapt(len(self._feeds.nodes), self._longest_lease)
+
+    def _longest_lease(self) -> float:
+        """The longest lease that an agent holds. A node without a confirmed session may hold any lease."""
+        presences = [self._presences.get(node.name) for node in self._feeds.nodes.list()]
+        return max((held.lease_s if held and held.confirmed else math.inf for held in presences), default=0)
+
+    def announce_pod_ranges(self, added: Iterable[IPv4Network]) -> None:
+        """Set the pod ranges besides the first. After a change, agents reconnect to get them with a new Welcome."""
+        before, self._added_cidrs = self._added_cidrs, tuple(map(str, added))
+        if before != self._added_cidrs:
+            for node in list(self._presences):
+                self._end(node, ApiError("ServiceUnavailable", "the cluster's pod ranges have changed"))
+
+    def nodes_with_one_pod_range(self) -> list[str]:
+        """The connected nodes whose agents are too old for added pod ranges."""
+        return sorted(node for node, held in self._presences.items() if not held.endpoint.hello.takes_cluster_cidrs)
+
+    # --- the life of a session ---
+
+    async def open(self, endpoint: Endpoint) -> None:
+        """Begin a session and send its Welcome. Raises ApiError."""
+        node = endpoint.hello.node_name
+        self._heartbeats.beat(node, endpoint.follower)
+        self._refer(node, endpoint.follower)
+        if self._take_certificate is not None:
+            await self._take_certificate(node, endpoint.certificate)
+        pod_cidr, since = await self._admit(node, endpoint.hello.node_json)
+        self._end(node, ApiError("Conflict", f'node "{node}" opened a new session'))
+        self._referred.pop(node, None)
+        presence = _Presence(endpoint, since, self._lease.granted_s, known_members=tuple(self._members()))
+        self._presences[node] = presence
+        endpoint.send(node_pb2.GatewayMessage(welcome=self._welcome(presence, pod_cidr)))
+
+    def resume(self, endpoint: Endpoint, state: relay_pb2.Resume) -> None:
+        """Take over a session that an earlier leader began, or end it so that the agent begins a new one."""
+        node = endpoint.hello.node_name
+        presence = _Presence(endpoint, 0, state.lease_seconds)
+        if node in self._presences:
+            endpoint.end(ApiError("Conflict", f'node "{node}" has another session'))
+        elif state.settings_digest != settings_digest(self._welcome(presence, "")):
+            endpoint.end(ApiError("ServiceUnavailable", "the new leader has other settings"))
+        else:
+            self._presences[node] = presence
+            if state.HasField("csi_drivers"):
+                self._writer.drivers.submit(node, state.csi_drivers.drivers)
+
+    def take(self, endpoint: Endpoint, message: node_pb2.AgentMessage) -> None:
+        """Handle a message from an agent. Messages of a session that has ended are dropped."""
+        node = endpoint.hello.node_name
+        presence = self._presences.get(node)
+        if presence is None or presence.endpoint is not endpoint:
+            return
+        match message.WhichOneof("message"):
+            case "heartbeat":
+                self._answer_heartbeat(node, presence, message.heartbeat.sequence)
+            case "samples" if self._take_samples is not None:
+                self._take_samples(node, message.samples)
+            case "local_volume":
+                self._writer.local_volumes.submit(node, message.local_volume)
+            case "status":
+                self._writer.submit(
+                    node, message.status, lambda ack: endpoint.send(node_pb2.GatewayMessage(status_ack=ack))
+                )
+
+    def close(self, endpoint: Endpoint) -> None:
+        """Forget a session that has ended, or whose follower is no longer connected."""
+        if self.endpoint(endpoint.hello.node_name) is endpoint:
+            del self._presences[endpoint.hello.node_name]
+
+    def _end(self, node: str, problem: ApiError) -> None:
+        if (presence := self._presences.pop(node, None)) is not None:
+            presence.endpoint.end(problem)
+
+    def _refer(self, node: str, asked: str) -> None:
+        """Spread the nodes over the followers. Raises ReferralError unless the member that was `asked` may serve it.
+
+        A node is not sent to the member on its own host, because the leader could not tell that they failed together.
+        """
+        names = sorted(name for name in self.followers if name != node and self._heartbeats.is_relaying(name))
+        chosen = names[zlib.crc32(node.encode()) % len(names)] if names else asked
+        if chosen == asked:
+            self._referred.pop(node, None)
+            return
+        now = asyncio.get_running_loop().time()
+        if now - self._referred.setdefault(node, now) < REFERRAL_SHARE * self._lease.granted_s:
+            raise ReferralError(self.followers[chosen])
+
+    async def _admit(self, node: str, node_json: bytes) -> tuple[str, int]:
+        """Let an agent in when there is time for it: after an outage all come at once. Returns what `ensure_node`
+        returns.
+
+        Raises:
+            ApiError: too many wait already; it says when to ask again.
+        """
+        if self._queue >= MAX_WAITING_SESSIONS:
+            now = asyncio.get_running_loop().time()
+            self._booked_until = max(self._booked_until, now + self._queue / SESSIONS_PER_S) + 1 / SESSIONS_PER_S
+            # asking counts as a heartbeat
+            self._booked_until = min(self._booked_until, now + self._lease.granted_s / 2)
+            wait = math.ceil(self._booked_until - now)
+            raise ApiError(
+                "ServiceUnavailable",
+                f"too many nodes are connecting: {self._queue} are waiting for a session",
+                retry_after=wait,
+            )
+        self._queue += 1
+        try:
+            async with self._beginning:
+                return await ensure_node(self._client, self._feeds.nodes, node, node_json)
+        finally:
+            self._queue -= 1
+
+    def _period(self, presence: _Presence) -> float:
+        return heartbeat_period(len(self._feeds.nodes), presence.lease_s, self._settings.heartbeat_s)
+
+    def _spread(self) -> float:
+        """Seconds over which agents spread themselves when all have lost their sessions."""
+        return min(len(self._feeds.nodes) / SESSIONS_PER_S, self._lease.granted_s / 2)
+
+    def _welcome(self, presence: _Presence, pod_cidr: str) -> node_pb2.Welcome:
+        settings = self._settings
+        return node_pb2.Welcome(
+            lease_seconds=presence.lease_s,
+            heartbeat_seconds=self._period(presence),
+            pod_cidr=pod_cidr,
+            cluster_cidr=settings.cluster_cidr,
+            cluster_cidrs=(settings.cluster_cidr, *self._added_cidrs),
+            service_cidr=settings.service_cidr,
+            dns_ip=settings.dns_ip,
+            cluster_domain=settings.cluster_domain,
+            members=presence.known_members,
+            fences_on_request=True,
+            ca_pem=settings.ca_pem,
+            confine_by_default=settings.confine_by_default,
+            protection=node_pb2.PodNetworkProtection(
+                allowed_sources=settings.allowed_sources,
+                encrypt=settings.encrypt_pod_traffic,
+                key_rotation_seconds=settings.key_rotation_s,
+            ),
+            reconnect_seconds=self._spread(),
+        )
+
+    def _answer_heartbeat(self, node: str, presence: _Presence, sequence: int) -> None:
+        if why := self._take_heartbeat(node, presence):
+            # A new Hello says what the node is, its Ready condition too.
+            self._end(node, ApiError("ServiceUnavailable", why, retry_after=1))
+            return
+        presence.confirmed = True
+        if presence.endpoint.hello.takes_longer_lease:  # agents of version 0.2.0 do not
+            presence.lease_s = max(presence.lease_s, self._lease.granted_s)
+        ack = node_pb2.HeartbeatAck(
+            lease_seconds=presence.lease_s,
+            sequence=sequence,
+            heartbeat_seconds=self._period(presence),
+            reconnect_seconds=self._spread(),
+        )
+        members = tuple(self._members())
+        if members != presence.known_members:  # or the agent would look for the control plane where it was
+            presence.known_members = members
+            ack.members.extend(members)
+        presence.endpoint.send(node_pb2.GatewayMessage(heartbeat_ack=ack))
+
+    def _take_heartbeat(self, name: str, presence: _Presence) -> str:
+        """Note a heartbeat; returns why the node may count as lost all the same, empty: it does not.
+
+        A node that comes back just when its lease ends may be called lost by a decision that was taken a moment before
+        its Hello. Its agent then has nothing new to report, and would never correct that.
+        """
+        silence = self._heartbeats.beat(name, presence.endpoint.follower)
+        if silence > presence.lease_s:
+            return f'node "{name}" sent no heartbeat for {silence:.1f} s, which is longer than its lease'
+        node = self._feeds.nodes.get("", name)
+        if node is not None and node.lost and node.metadata.revision > presence.since:
+            return f'node "{name}" was marked as lost although it is sending heartbeats'
+        return ""

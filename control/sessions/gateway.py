@@ -1,0 +1,62 @@
+"""The parts with which a member serves agents, whether it leads or follows."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from control.sessions.feed import Feeds
+from control.sessions.sessions import NOT_LEADING, Sessions
+from control.sessions.streams import Bridges
+from control.store.interface import Store
+from steersman.client import AsyncClient
+from steersman.clock import Entropy
+from steersman.errors import unavailable
+
+
+class Gateway:
+    """The caches, and the sessions and streams that they feed."""
+
+    def __init__(self, client: AsyncClient, store: Store, entropy: Entropy) -> None:
+        self.feeds = Feeds(client, store)
+        self.sessions = Sessions(self.feeds)
+        self.bridges = Bridges(self.sessions, entropy)
+        self.users = 0
+        self.running = asyncio.create_task(self.feeds.run())
+
+    async def watch(self) -> None:
+        """Raise the exception that ends the caches, if one does."""
+        await asyncio.shield(self.running)
+
+    async def close(self) -> None:
+        self.sessions.end_all(unavailable(NOT_LEADING))
+        self.bridges.close_all()
+        self.running.cancel()
+        await asyncio.gather(self.running, return_exceptions=True)
+
+
+class SharedGateway:
+    """Keeps one gateway for as long as this member needs it in either role, so that sessions outlive a change of role."""
+
+    def __init__(self, client: AsyncClient, store: Store, entropy: Entropy) -> None:
+        self.current: Gateway | None = None
+        self._client = client
+        self._store = store
+        self._entropy = entropy
+
+    @asynccontextmanager
+    async def use(self) -> AsyncIterator[Gateway]:
+        """The gateway. Its user must run `Gateway.watch`."""
+        if self.current is None or self.current.running.done():
+            self.current = Gateway(self._client, self._store, self._entropy)
+        gateway = self.current
+        gateway.users += 1
+        try:
+            yield gateway
+        finally:
+            gateway.users -= 1
+            if not gateway.users:
+                if self.current is gateway:
+                    self.current = None
+                await gateway.close()

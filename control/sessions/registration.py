@@ -1,0 +1,127 @@
+"""Creates or updates a Node from the Hello of its agent."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any
+
+import msgspec
+
+from control.sessions.documents import NodeDocument
+from control.sessions.reports import node_status_request
+from steersman._shared.labels import NODE_RESTRICTION
+from steersman._shared.nodelabels import may_label
+from steersman.cache import Cache
+from steersman.client import AsyncClient
+from steersman.errors import ApiError, bad_request, forbidden
+from steersman.types import Node
+
+log = logging.getLogger(__name__)
+
+ENSURE_ATTEMPTS = 5  # attempts at bringing the Node object in line while others change it
+
+
+class _HelloMetadata(msgspec.Struct):
+    labels: dict[str, str] = {}
+
+
+class _HelloSpec(msgspec.Struct, omit_defaults=True):
+    taints: list[dict[str, str]] = []
+    provider_id: str = msgspec.field(default="", name="providerID")
+
+
+class _HelloNode(msgspec.Struct):
+    """The relevant part of the Node document in a Hello."""
+
+    metadata: _HelloMetadata
+    spec: _HelloSpec = msgspec.field(default_factory=_HelloSpec)
+    status: dict[str, Any] = {}
+
+
+_hello = msgspec.json.Decoder(_HelloNode)
+
+
+async def ensure_node(client: AsyncClient, nodes: Cache[NodeDocument], name: str, node_json: bytes) -> tuple[str, int]:
+    """Make the Node object match what the agent reports; returns the node's pod range, and the revision that says
+    so.
+
+    The agent's labels are added to what is there; labels and taints of others stay. Labels that REST would refuse
+    are ignored rather than refused, so that a node that already has one can still connect. As with the kubelet, the
+    agent's taints apply only to a new Node, so that a taint that was removed stays removed.
+    """
+    try:
+        hello = _hello.decode(node_json)
+    except (msgspec.MsgspecError, RecursionError) as error:
+        raise bad_request(f"cannot parse the Node object in Hello: {error}") from None
+    labels, status_json = hello.metadata.labels, msgspec.json.encode(hello.status)
+    provider_id = hello.spec.provider_id
+    restricted = sorted(key for key in labels if key.startswith(NODE_RESTRICTION))
+    if restricted:
+        why = (
+            f"an agent may not set the label {restricted[0]}: only administrators may set labels that begin with "
+            f"{NODE_RESTRICTION}"
+        )
+        raise forbidden("nodes", name, why)
+    if ignored := sorted(key for key in labels if not may_label(key)):
+        log.warning(
+            "ignoring labels that node %s may not set on itself: %s. Set them with `steer label node`",
+            name,
+            ", ".join(ignored),
+        )
+        labels = {key: value for key, value in labels.items() if key not in ignored}
+    # The cache is good enough to see that there is nothing to write, as for most nodes that come back. What it does
+    # not show yet makes a write fail, or the first heartbeat ask for another Hello.
+    held = nodes.get("", name)
+    for _ in range(ENSURE_ATTEMPTS):
+        held = held or await _node(client, name)
+        try:
+            if held is None:
+                metadata = {"name": name, "labels": labels}
+                spec = msgspec.to_builtins(hello.spec)
+                body = {
+                    "apiVersion": "v1",
+                    "kind": "Node",
+                    "metadata": metadata,
+                    "spec": spec,
+                    "status": hello.status,
+                }
+                node = Node.from_dict(await client.create(body))
+                log.info("registered node %s", name)
+                return node.spec.pod_cidr, node.metadata.revision
+            if any(held.metadata.labels.get(key) != value for key, value in labels.items()):
+                await client.patch(Node, name, {"metadata": {"uid": held.uid, "labels": labels}})
+                held = None
+                continue
+            if provider_id and not held.provider_id:
+                await client.patch(Node, name, {"metadata": {"uid": held.uid}, "spec": {"providerID": provider_id}})
+                held = None
+                continue
+            if provider_id not in ("", held.provider_id):
+                log.warning(
+                    "ignoring --provider-id %r of node %s: its provider ID is %r and cannot change. "
+                    "Delete the Node and join it again",
+                    provider_id,
+                    name,
+                    held.provider_id,
+                )
+            revision = held.metadata.revision
+            request = node_status_request(name, held, status_json)
+            if request is not None:
+                (result,) = await client.batch([request])
+                revision = Node.from_dict(result.document).metadata.revision
+        except ApiError as error:
+            if error.reason not in ("AlreadyExists", "Conflict", "NotFound"):
+                raise
+            held = None
+        else:
+            return held.pod_cidr, revision
+    raise ApiError("ServiceUnavailable", f'node "{name}" is being modified concurrently: try again', retry_after=1)
+
+
+async def _node(client: AsyncClient, name: str) -> NodeDocument | None:
+    try:
+        return await client.get(NodeDocument, name)
+    except ApiError as error:
+        if error.reason == "NotFound":
+            return None
+        raise

@@ -1,0 +1,158 @@
+"""A follower's end of the relay."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+import grpc.aio
+
+from control.sessions import relay_pb2, relay_pb2_grpc
+from control.sessions.coordinator import Endpoint, ReferralError
+from control.sessions.feed import Feeds
+from control.sessions.relay import proxies
+from control.sessions.relay.batches import Batches
+from control.sessions.sessions import Sessions
+from control.sessions.streams import POLL_INTERVAL_S
+from steersman._shared.cancellation import is_cancelled
+from steersman.errors import ApiError, bad_request, unavailable
+from steersman.v1 import node_pb2
+
+# For one message of an agent. A larger one could exceed the leader's limit for a batch, and break all other sessions.
+MAX_MESSAGE_BYTES: Final = 8 << 20
+TOO_LARGE: Final = f"the agent sent a message of more than {MAX_MESSAGE_BYTES >> 20} MiB"
+CALL_TIMEOUT_S: Final = 10.0
+
+
+async def ask(channel: grpc.aio.Channel, method: str, request: Any) -> Any:
+    """Make one of the relay's unary calls. Raises ApiError."""
+    try:
+        return await getattr(relay_pb2_grpc.SessionRelayStub(channel), method)(request, timeout=CALL_TIMEOUT_S)
+    except grpc.aio.AioRpcError as error:
+        raise ApiError.from_rpc(error) from None
+    except asyncio.CancelledError:
+        if is_cancelled():
+            raise
+        raise unavailable("the leader has changed: try again") from None  # gRPC cancels the calls of a closed channel
+
+
+class RelayClient:
+    """Stands for the leader's coordinator, as long as one stream lasts."""
+
+    def __init__(self, sessions: Sessions, feeds: Feeds) -> None:
+        self._sessions = sessions
+        self._feeds = feeds
+        self._outgoing: Batches[relay_pb2.FromSession] = Batches()
+        self._counter = itertools.count(1)
+        self._numbers: dict[Endpoint, int] = {}
+        self._endpoints: dict[int, Endpoint] = {}
+        self._opening: dict[int, asyncio.Future[None]] = {}  # sessions that wait for their Welcome
+
+    async def run(self, channel: grpc.aio.Channel, is_current: Callable[[], bool]) -> None:
+        """Relay until the stream ends, or the channel `is_current` no longer. Raises ApiError."""
+        call = relay_pb2_grpc.SessionRelayStub(channel).Relay()
+        tasks = [asyncio.create_task(work) for work in (self._read(call), self._write(call), _while(is_current))]
+        try:
+            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
+                if not task.cancelled():  # gRPC cancels the calls of a closed channel
+                    task.result()
+        except grpc.aio.AioRpcError as error:
+            raise ApiError.from_rpc(error) from None
+        finally:
+            self._sessions.detach(self)
+            for number in self._opening:
+                self._settle(number, unavailable("this member has lost its connection to the leader"))
+            call.cancel()
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _write(self, call: Any) -> None:
+        with suppress(asyncio.InvalidStateError, grpc.aio.AioRpcError):
+            await call.write(relay_pb2.Upstream())
+            while True:
+                await call.write(relay_pb2.Upstream(messages=await self._outgoing.take()))
+        await asyncio.Event().wait()  # the reader gets the reason why the call has ended
+
+    async def _read(self, call: Any) -> None:
+        attached = False
+        while (batch := await call.read()) is not grpc.aio.EOF:
+            if batch.HasField("proxies"):
+                proxies.apply(batch.proxies, self._feeds)
+            if not attached:
+                attached = True
+                self._sessions.attach(self)
+            for answer in batch.messages:
+                if answer.session in self._endpoints:
+                    self._deliver(answer)
+
+    def _deliver(self, answer: relay_pb2.ToSession) -> None:
+        endpoint = self._endpoints[answer.session]
+        problem = _problem(answer) if answer.HasField("ended") else None
+        if problem is None:
+            endpoint.send(answer.message)
+        else:
+            endpoint.end(problem)
+        self._settle(answer.session, problem)
+
+    def _settle(self, number: int, problem: ApiError | None) -> None:
+        """Let `open` return or fail, if it still waits."""
+        welcomed = self._opening.get(number)
+        if welcomed is None or welcomed.done():
+            return
+        if problem is None:
+            welcomed.set_result(None)
+        else:
+            welcomed.set_exception(problem)
+
+    # --- the coordinator's methods ---
+
+    async def open(self, endpoint: Endpoint) -> None:
+        if endpoint.hello.ByteSize() > MAX_MESSAGE_BYTES:
+            raise bad_request(TOO_LARGE)
+        number = self._add(endpoint)
+        request = relay_pb2.Open(hello=endpoint.hello, certificate_pem=endpoint.certificate)
+        self._outgoing.put(relay_pb2.FromSession(session=number, open=request))
+        self._opening[number] = asyncio.get_running_loop().create_future()
+        try:
+            await self._opening[number]
+        except BaseException:
+            self.close(endpoint)
+            raise
+        finally:
+            del self._opening[number]
+
+    def resume(self, endpoint: Endpoint, state: relay_pb2.Resume) -> None:
+        if state.ByteSize() > MAX_MESSAGE_BYTES:
+            endpoint.end(bad_request(TOO_LARGE))
+        else:
+            self._outgoing.put(relay_pb2.FromSession(session=self._add(endpoint), resume=state))
+
+    def take(self, endpoint: Endpoint, message: node_pb2.AgentMessage) -> None:
+        if message.ByteSize() > MAX_MESSAGE_BYTES:
+            endpoint.end(bad_request(TOO_LARGE))
+        elif (number := self._numbers.get(endpoint)) is not None:
+            self._outgoing.put(relay_pb2.FromSession(session=number, message=message))
+
+    def close(self, endpoint: Endpoint) -> None:
+        if (number := self._numbers.pop(endpoint, None)) is not None:
+            del self._endpoints[number]
+            self._outgoing.put(relay_pb2.FromSession(session=number, closed=True))
+
+    def _add(self, endpoint: Endpoint) -> int:
+        number = self._numbers[endpoint] = next(self._counter)
+        self._endpoints[number] = endpoint
+        return number
+
+
+def _problem(answer: relay_pb2.ToSession) -> ApiError:
+    return ReferralError(answer.referral) if answer.referral else ApiError.from_proto(answer.ended)
+
+
+async def _while(holds: Callable[[], bool]) -> None:
+    while holds():
+        await asyncio.sleep(POLL_INTERVAL_S)

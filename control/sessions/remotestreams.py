@@ -1,0 +1,132 @@
+"""Forwards a client's stream to the member that has the node's session."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import Any
+
+import grpc.aio
+
+from control.sessions.streams import METHODS, OPEN_TIMEOUT_S, SESSION_WAIT_S, Frame
+from steersman._shared.frames import FrameQueue
+from steersman.errors import ApiError, unavailable
+from steersman.v1 import streams_pb2, streams_pb2_grpc
+
+
+async def open_over(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex:
+    """Open a stream at another member. Raises ApiError."""
+    kind = RemoteLogs if start.WhichOneof("frame") == "logs" else RemoteDuplex
+    return await kind.open(streams_pb2_grpc.StreamsStub(channel), start)
+
+
+async def open_over_own(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex:
+    """Open a stream at a follower, over a new channel that is closed with the stream. Raises ApiError."""
+    try:
+        async with asyncio.timeout(OPEN_TIMEOUT_S + SESSION_WAIT_S):
+            duplex = await open_over(channel, start)
+    except BaseException as error:
+        await channel.close()
+        if isinstance(error, TimeoutError):
+            raise unavailable("the member that the node is connected to does not respond: try again") from None
+        raise
+    duplex.own_channel = channel
+    return duplex
+
+
+class RemoteDuplex:
+    """A client's stream that another member serves."""
+
+    def __init__(self, call: Any) -> None:
+        self.own_channel: grpc.aio.Channel | None = None  # to be closed with the stream
+        self._call = call
+        self._outgoing = FrameQueue()
+        self._sending = asyncio.create_task(self._send_queued())
+
+    @classmethod
+    async def open(cls, stub: Any, start: Frame) -> RemoteDuplex:
+        """Have the member open a stream. Raises ApiError: its refusal."""
+        call = getattr(stub, METHODS[start.WhichOneof("frame") or ""])()
+        try:
+            await call.write(start)
+            await call.initial_metadata()  # the member sends it when the agent has dialled
+            if call.done():
+                await _refused(call)
+        except grpc.aio.AioRpcError as error:
+            raise ApiError.from_rpc(error) from None
+        except asyncio.InvalidStateError:
+            await _refused(call)
+        except BaseException:
+            call.cancel()
+            raise
+        return cls(call)
+
+    async def send(self, frame: Frame) -> None:
+        await self._outgoing.put(frame)
+
+    async def _send_queued(self) -> None:
+        with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
+            await self._outgoing.forward(self._call.write)
+
+    async def receive(self) -> Frame | None:
+        try:
+            frame = await self._call.read()
+            if frame is grpc.aio.EOF:
+                await _refused(self._call)
+                return None
+        except grpc.aio.AioRpcError as error:
+            raise ApiError.from_rpc(error) from None
+        return frame
+
+    async def close(self) -> None:
+        self._call.cancel()
+        self._outgoing.close()
+        self._sending.cancel()
+        if self.own_channel is not None:
+            await self.own_channel.close()
+
+
+class RemoteLogs(RemoteDuplex):
+    """The same for a log, which has a call of its own: its chunks, as frames, and at their end `exit`."""
+
+    def __init__(self, call: Any) -> None:
+        super().__init__(call)
+        self._begun = False
+        self._ended = False
+
+    @classmethod
+    async def open(cls, stub: Any, start: Frame) -> RemoteLogs:
+        call = stub.Logs(start.logs)
+        try:
+            await call.initial_metadata()  # the member sends it when the agent has found the log
+            if call.done():
+                await _refused(call)
+        except grpc.aio.AioRpcError as error:
+            raise ApiError.from_rpc(error) from None
+        except BaseException:
+            call.cancel()
+            raise
+        return cls(call)
+
+    async def send(self, frame: Frame) -> None:
+        """A log takes no input."""
+
+    async def receive(self) -> Frame | None:
+        if not self._begun:
+            self._begun = True
+            return Frame(stdout=b"")
+        if self._ended:
+            return None
+        response: Any = await super().receive()
+        if response is not None:
+            return Frame(stdout=response.data)
+        self._ended = True
+        return Frame(exit=streams_pb2.ExitStatus())
+
+
+async def _refused(call: Any) -> None:
+    """Raise the refusal that a call ended with, if it did."""
+    if await call.code() is not grpc.StatusCode.OK:
+        trailing, details = await call.trailing_metadata(), await call.details()
+        ended = grpc.aio.AioRpcError(await call.code(), grpc.aio.Metadata(), trailing, details=details)
+        raise ApiError.from_rpc(ended)

@@ -1,0 +1,62 @@
+"""Agents whose sessions are with followers, while members die."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+
+from bench.crowd import called_lost, scaled
+from bench.hollow import HollowNode, Record, _Session
+from control.ca.files import PkiFolder
+from node.controlplane.credentials import new_key
+from steersman.clock import SystemClock, SystemEntropy
+from steersman.v1 import node_pb2, node_pb2_grpc
+from tests.patience import PATIENCE_S
+
+NAMES = ("control-1", "control-2", "control-3")
+FLAGS = ("--follower-sessions-from", "0", "--node-lease", "60s")
+
+
+async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(world) -> None:
+    def start(name: str) -> None:
+        world.member(name).start("--initial-cluster", world.initial(*NAMES), *FLAGS)
+
+    def serving(name: str) -> int:
+        return world.member(name).text().count("opened a session")
+
+    for name in NAMES:
+        start(name)
+    leader = await world.led(*NAMES)
+    followers = [name for name in NAMES if name != leader]
+    await world.until(lambda: all(f"member {name} serves node" in world.member(leader).text() for name in followers))
+    clock, record = SystemClock(), Record()
+    authority = PkiFolder(world.member(leader).pki).authority(clock)
+    _Session.dialling = asyncio.Semaphore(8)
+    known = [world.member(leader).grpc]
+    nodes = [HollowNode(f"node-{number}", known, authority, record, clock, SystemEntropy()) for number in range(8)]
+    tasks = [asyncio.create_task(node.run()) for node in nodes]
+    try:
+        await world.until(lambda: all(node.connected for node in nodes))
+        assert [serving(name) for name in (leader, *followers)] == [0, 4, 4]
+        renewal = node_pb2.RenewRequest(csr_pem=new_key("node-0")[1])
+        renewed = await node_pb2_grpc.NodeGatewayStub(nodes[0].control.channel).Renew(renewal, timeout=PATIENCE_S)
+        assert renewed.certificate_pem
+
+        world.member(leader).end(signal.SIGKILL)
+        await world.until(lambda: any("is the leader in term" in world.member(name).text() for name in followers))
+        second = await world.led(*followers)
+        async with world.client(second) as client:
+            await scaled(client, 8)
+            assert record.lost == 0
+
+            start(leader)
+            await world.led(*NAMES)
+            (victim,) = set(followers) - {second}
+            world.member(victim).end(signal.SIGKILL)
+            await world.until(lambda: record.lost == 4 and all(node.connected for node in nodes))
+            await scaled(client, 16)
+            assert await called_lost(client) == 0
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
