@@ -83,7 +83,7 @@ def settings_digest(welcome: node_pb2.Welcome) -> bytes:
     shared = node_pb2.Welcome()
     shared.CopyFrom(welcome)
     for name in NODE_FIELDS:
-        shared.ClearField(name)  # type: ignore[arg-type]
+        shared.ClearField(name)
     return hashlib.blake2b(shared.SerializeToString(deterministic=True), digest_size=16).digest()
 
 

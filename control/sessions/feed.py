@@ -254,7 +254,8 @@ class Feeds:
 
     def remove_listeners(self) -> None:
         """Undo `on_change` and `on_document_change`. The feeds can outlive a term of leadership."""
-        for listeners in (self._listeners, *self._document_listeners.values()):
+        self._listeners.clear()
+        for listeners in self._document_listeners.values():
             listeners.clear()
 
     def _tell_listeners(self, kind: str, old: Document | None, new: Document | None) -> None:
