@@ -40,10 +40,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def lab(request: pytest.FixtureRequest, shared: Shared, tmp_path_factory: pytest.TempPathFactory) -> Lab:
     """Three nodes; one member, or three for the modules of `THREE_MEMBERS`."""
     kind, members = ("t", 3) if request.path.stem in THREE_MEMBERS else ("e", 1)
+    # The labs of the fault tests cover three members whose sessions are with the leader.
+    flags = ("--control-flag=--follower-sessions-from=0",) if members == 3 else ()
 
     @contextmanager
     def raising() -> Iterator[Lab]:
-        with raised(kind, members, 3, tmp_path_factory.mktemp("steersman")) as found:
+        with raised(kind, members, 3, tmp_path_factory.mktemp("steersman"), *flags) as found:
             yield found
             assert_nothing_left(found)
 

@@ -68,6 +68,14 @@ def test_one_play_makes_a_cluster_and_a_second_run_changes_nothing(site: Site) -
     assert set(again.changed.values()) == {0}, again.output
 
 
+@pytest.fixture
+def installed(site: Site) -> None:
+    """The cluster of the test above, for a test that runs without it."""
+    if not site.on(site.topology.controls[0], "ls /etc/steersman 2>/dev/null || true"):
+        site.must_play("site.yml")
+
+
+@pytest.mark.usefixtures("installed")
 def test_an_application_is_deployed_and_left_alone_when_nothing_changed(site: Site) -> None:
     guestbook = str(ROOT / "examples" / "guestbook")
     assert site.must_play("deploy-app.yml", app=guestbook).changed["localhost"] == 1
@@ -79,6 +87,7 @@ def test_an_application_is_deployed_and_left_alone_when_nothing_changed(site: Si
     assert "Not found: /no/such/app" in missing.one_line
 
 
+@pytest.mark.usefixtures("installed")
 def test_an_ingress_is_served_with_what_the_release_holds(site: Site) -> None:
     site.steer("apply", "-f", str(ROOT / "examples" / "guestbook"))
     site.steer("create", "ingress", "guestbook", "--rule", "guestbook.example/*=frontend:80")
@@ -87,10 +96,12 @@ def test_an_ingress_is_served_with_what_the_release_holds(site: Site) -> None:
     site.steer("delete", "ingress", "guestbook")
 
 
+@pytest.mark.usefixtures("installed")
 def test_prometheus_finds_and_reaches_everything(site: Site) -> None:
     site.await_scraped()
 
 
+@pytest.mark.usefixtures("installed")
 def test_a_policy_is_simulated_and_sandboxed_under_the_unit(site: Site, tmp_path: Path) -> None:
     (tmp_path / "reader.py").write_text(
         "from steersman.policies import validate\n"
@@ -101,6 +112,7 @@ def test_a_policy_is_simulated_and_sandboxed_under_the_unit(site: Site, tmp_path
         site.steer("policy", "apply", str(tmp_path / "reader.py"))
 
 
+@pytest.mark.usefixtures("installed")
 def test_units_are_hardened(site: Site) -> None:
     """What systemd says of them, from 0 (sealed) to 10 (open). An agent mounts, makes namespaces and enters them:
     little can be taken from it.

@@ -124,12 +124,14 @@ def _blocker(view: View, resource: Resource, document: Document) -> tuple[Grade,
                 for pod in view.list(Pod, metadata["namespace"])
                 if metadata["name"] in claim_names(pod) and not pod.finished
             ]
-            cause = f"pod {listed([pod.name for pod in users])} still uses it" if users else ""
-            if staying := next((pod for pod in users if not pod.deleting), None):
-                return Grade.WRONG, cause, f"delete the pod first: steer delete {label('pod', staying.name)}"
             if users:
-                remedy = f"wait for the pod to stop, or see what delays it: steer why {label('pod', users[0].name)}"
-                return Grade.WRONG, cause, remedy
+                staying = next((pod for pod in users if not pod.deleting), None)
+                remedy = (
+                    f"delete the pod first: steer delete {label('pod', staying.name)}"
+                    if staying is not None
+                    else f"wait for the pod to stop, or see what delays it: steer why {label('pod', users[0].name)}"
+                )
+                return Grade.WRONG, f"pod {listed([pod.name for pod in users])} still uses it", remedy
         elif finalizer in KNOWN_FINALIZERS:
             return Grade.WAITING, *KNOWN_FINALIZERS[finalizer]
         else:
