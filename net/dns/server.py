@@ -17,8 +17,10 @@ import socket
 import struct
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cache
 
 from dnslib import EDNS0, DNSError, DNSQuestion, DNSRecord
+from prometheus_client import Counter
 
 from net import metrics
 from net.dns.messages import EDNS_LIMIT, HEADER, fitted, pack, refusal, resource_records
@@ -236,6 +238,11 @@ def _objection(query: bytes, record: DNSRecord) -> int:
 RCODES = {0: "NOERROR", 1: "FORMERR", 2: "SERVFAIL", 3: "NXDOMAIN", 4: "NOTIMP", 5: "REFUSED"}
 
 
+@cache  # looking up the labels costs more than answering a known query
+def _counter(rcode: int) -> Counter:
+    return metrics.DNS_QUERIES.labels(RCODES.get(rcode, "OTHER"))
+
+
 def _counted(answer: bytes, rcode: int) -> bytes:
-    metrics.DNS_QUERIES.labels(RCODES.get(rcode, "OTHER")).inc()
+    _counter(rcode).inc()
     return answer
