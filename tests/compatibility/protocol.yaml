@@ -70,6 +70,37 @@ control.raft.VoteRequest.pre: 3 bool
 control.raft.VoteRequest.transfer: 4 bool
 control.raft.VoteResponse.granted: 1 bool
 control.raft.VoteResponse.pre: 2 bool
+control.sessions.Downstream.messages: 1 repeated control.sessions.ToSession
+control.sessions.Downstream.proxies: 2 control.sessions.ProxyState
+control.sessions.FromSession.closed: 5 bool
+control.sessions.FromSession.message: 4 steersman.v1.AgentMessage
+control.sessions.FromSession.open: 2 control.sessions.Open
+control.sessions.FromSession.resume: 3 control.sessions.Resume
+control.sessions.FromSession.session: 1 uint64
+control.sessions.Location.address: 1 string
+control.sessions.Open.certificate_pem: 2 bytes
+control.sessions.Open.hello: 1 steersman.v1.Hello
+control.sessions.ProxyObject.json: 3 bytes
+control.sessions.ProxyObject.key: 2 string
+control.sessions.ProxyObject.kind: 1 string
+control.sessions.ProxyState.documents: 1 repeated control.sessions.ProxyObject
+control.sessions.ProxyState.for_edge: 2 repeated control.sessions.ProxyObject
+control.sessions.ProxyState.for_mesh: 3 repeated control.sessions.ProxyObject
+control.sessions.Renewal.certificate_pem: 2 bytes
+control.sessions.Renewal.node: 1 string
+control.sessions.Renewal.request: 3 steersman.v1.RenewRequest
+control.sessions.Resume.csi_drivers: 4 steersman.v1.CSIDrivers
+control.sessions.Resume.hello: 1 steersman.v1.Hello
+control.sessions.Resume.lease_seconds: 2 double
+control.sessions.Resume.settings_digest: 3 bytes
+control.sessions.SessionRelay/Locate: steersman.v1.StreamFrame -> control.sessions.Location
+control.sessions.SessionRelay/Relay: stream control.sessions.Upstream -> stream control.sessions.Downstream
+control.sessions.SessionRelay/Renew: control.sessions.Renewal -> steersman.v1.JoinResponse
+control.sessions.ToSession.ended: 3 steersman.v1.Status
+control.sessions.ToSession.message: 2 steersman.v1.GatewayMessage
+control.sessions.ToSession.referral: 4 string
+control.sessions.ToSession.session: 1 uint64
+control.sessions.Upstream.messages: 1 repeated control.sessions.FromSession
 steersman.v1.AccountTokenRequest.audience: 4 string
 steersman.v1.AccountTokenRequest.expiration_seconds: 5 int64
 steersman.v1.AccountTokenRequest.namespace: 1 string
