@@ -60,9 +60,11 @@ class Pump:
         except ConnectionError:
             pass
         finally:
+            # Before any await, which can be cancelled. If the garbage collector gets an open uvloop transport, both the
+            # socket and libuv close the descriptor, which by the second time may belong to another connection.
+            writer.close()
             up.cancel()
             await asyncio.gather(up, return_exceptions=True)
-            writer.close()
             with suppress(ConnectionError):
                 await writer.wait_closed()
 

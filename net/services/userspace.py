@@ -67,8 +67,8 @@ class Relay:
             if self.sticky is not None:
                 self.sticky[client] = endpoint
             answers, requests = await asyncio.open_connection(sock=channel)
-            await asyncio.gather(_pass_on(reader, requests), _pass_on(answers, writer))
-            requests.close()
+            with contextlib.closing(requests):
+                await asyncio.gather(_pass_on(reader, requests), _pass_on(answers, writer))
             break
         writer.close()
 
