@@ -54,7 +54,8 @@ class RelayClient:
     async def run(self, channel: grpc.aio.Channel, is_current: Callable[[], bool]) -> None:
         """Relay until the stream ends, or the channel `is_current` no longer. Raises ApiError."""
         call = relay_pb2_grpc.SessionRelayStub(channel).Relay()
-        tasks = [asyncio.create_task(work) for work in (self._read(call), self._write(call), _while(is_current))]
+        work = self._read(call, is_current), self._write(call), _while(is_current)
+        tasks = [asyncio.create_task(coroutine) for coroutine in work]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
@@ -78,9 +79,10 @@ class RelayClient:
                 await call.write(relay_pb2.Upstream(messages=await self._outgoing.take()))
         await asyncio.Event().wait()  # the reader gets the reason why the call has ended
 
-    async def _read(self, call: Any) -> None:
+    async def _read(self, call: Any, is_current: Callable[[], bool]) -> None:
         attached = False
-        while (batch := await call.read()) is not grpc.aio.EOF:
+        # A late message of a deposed leader must not take the sessions away from the next one.
+        while (batch := await call.read()) is not grpc.aio.EOF and is_current():
             if batch.HasField("proxies"):
                 proxies.apply(batch.proxies, self._feeds)
             if not attached:
