@@ -76,7 +76,7 @@ async def test_a_new_leader_renews_with_the_same_account_and_keeps_the_back_off(
         return next((member for member in running if member.leadership.is_self), None)
 
     async def proxy(request):
-        feeds = leader().sessions._term.feeds
+        feeds = leader().sessions.gateway().feeds
         published = feeds.get(ProxyHost.KIND, f"http-80/{request.host.partition(':')[0]}")
         route = ProxyHost.decode(published.raw).routes[0]
         reachable = route.match.path.value == request.path and "broken" not in request.host
