@@ -27,7 +27,7 @@ async def test_many_pods_and_a_restart_of_the_member_disturb_nobody(tmp_path: Pa
 
             await crowd.ask()
             await asyncio.to_thread(faults.kill_service, topology, topology.controls[0], "control")
-            await crowd.reconnected()
+            await crowd.recovered()
             await scaled(client, PODS + 1)
             after = {pod.uid for pod in await client.list(Pod, labels="app=load")}
             assert len(after - before.keys()) == 1
