@@ -30,6 +30,7 @@ CLOCK: Final = "steersman-clock"
 KERNEL: Final = "kernel-settings"  # marked like a unit that needs a restart
 SYSTEMD_PROGRAMS: Final = "/usr/lib/systemd:/lib/systemd"
 CA_BUNDLES: Final = (Path("/etc/ssl/certs/ca-certificates.crt"), Path("/etc/pki/tls/certs/ca-bundle.crt"))
+OPTIONAL_ON_NODES: Final = {"catatonit": "catatonit", "crun": "crun", "mkfs.ext4": "e2fsprogs", "unpigz": "pigz"}
 TIME_DAEMONS: Final = ("chronyd", "ntpd", "openntpd", "ntp-daemon")
 
 
@@ -39,8 +40,7 @@ def missing_programs(*, runs_pods: bool) -> list[str]:
 
 
 def _missing_optional_packages(*, runs_pods: bool) -> list[str]:
-    programs = {"catatonit": "catatonit", "crun": "crun", "mkfs.ext4": "e2fsprogs"} if runs_pods else {}
-    missing = [package for program, package in programs.items() if packages.find(program) is None]
+    missing = [package for program, package in OPTIONAL_ON_NODES.items() if runs_pods and not packages.find(program)]
     if not any(map(Path.exists, CA_BUNDLES)):
         missing.append("ca-certificates")
     if not any(map(packages.find, TIME_DAEMONS)) and not shutil.which("systemd-timesyncd", path=SYSTEMD_PROGRAMS):
