@@ -13,7 +13,7 @@ import ssl
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
+from functools import lru_cache, partial
 from weakref import WeakValueDictionary
 
 from node.host.tls import load_key_pair
@@ -34,6 +34,7 @@ NEXT_MEMBER_S = 0.5  # before another member is asked beside a silent one
 FIND_S = 10.0  # for any member to answer a pull; an election takes a second or two
 CHECK_S = 3.0  # the same for an image that the node has already
 SILENT_S = 30.0  # after an unanswered check, containers start without one for so long
+KEEP_S = 10.0  # an unused connection stays open so long: a handshake costs more than ten lookups
 SERVED_NAME = "kubernetes"  # in every member's certificate
 
 
@@ -49,6 +50,7 @@ def member_addresses(slices: Iterable[EndpointSlice]) -> list[str]:
     ]
 
 
+@lru_cache(maxsize=1)
 def client_tls(ca: bytes, certificate: bytes, key: bytes) -> ssl.SSLContext:
     """TLS with a member, presenting a node's certificate."""
     context = ssl.create_default_context(cadata=ca.decode())
@@ -82,6 +84,23 @@ class ClusterImages:
         self._entropy = entropy
         self._lookups: WeakValueDictionary[str, _Lookup] = WeakValueDictionary()  # by name, while anyone waits
         self._silent_until: float | None = None
+        self._kept: tuple[Client, asyncio.TimerHandle] | None = None  # the last one that answered, and its expiry
+
+    def close(self) -> None:
+        """Close the connection that is kept for the next lookup."""
+        if (client := self._take_kept()) is not None:
+            client.close()
+
+    def _take_kept(self) -> Client | None:
+        if self._kept is None:
+            return None
+        (client, expiry), self._kept = self._kept, None
+        expiry.cancel()
+        return client
+
+    def _keep(self, client: Client) -> None:
+        self.close()
+        self._kept = client, asyncio.get_running_loop().call_later(KEEP_S, self.close)
 
     async def find(self, reference: Reference, timeout_s: float | None = None) -> Source | None:
         """The image of a name, or None if the cluster has no such image.
@@ -92,15 +111,17 @@ class ClusterImages:
         timeout_s = timeout_s or FIND_S
         clients: list[Client] = []
         errors: list[RegistryError] = []
+        answer = None
         try:
             async with asyncio.timeout(timeout_s):
                 clients = await self._clients()
                 answer = await _first_answer(clients, reference, errors)
         except TimeoutError:
-            answer = None
+            pass
         finally:
             for client in clients:
-                client.close()
+                if answer is None or client is not answer[0]:
+                    client.close()
         if answer is None:
             why = errors[-1] if errors else f"no control plane member responded within {timeout_s:g}s"
             raise RegistryError(
@@ -108,20 +129,26 @@ class ClusterImages:
             )
         self._silent_until = None
         member, top = answer
+        self._keep(member)
         if top is None:
             return None
         readers = [Client(client.endpoint) for client in sorted(clients, key=lambda client: client is not member)]
         return Source(RemoteImage(reference.repository, readers), top.digest, top=top)
 
     async def _clients(self) -> list[Client]:
-        """A client for each member, in a random order so that the nodes spread over them."""
+        """A client for each member, in a random order so that the nodes spread over them. The kept one comes first."""
         while not (members := self._members()):  # an agent that has just started learns them in a moment
             await asyncio.sleep(0.05)
         tls = self._tls()
-        return [
-            Client(Endpoint(f"https://{member}/v2", tls=lambda: tls, server_name=SERVED_NAME, direct=True))
-            for member in sorted(members, key=lambda _: self._entropy.jitter())
-        ]
+        urls = [f"https://{member}/v2" for member in sorted(members, key=lambda _: self._entropy.jitter())]
+        clients = []
+        if (kept := self._take_kept()) is not None:
+            if kept.endpoint.url in urls and kept.endpoint.tls() is tls:
+                urls.remove(kept.endpoint.url)
+                clients.append(kept)
+            else:
+                kept.close()
+        return clients + [Client(Endpoint(url, tls=lambda: tls, server_name=SERVED_NAME, direct=True)) for url in urls]
 
     async def lacks(self, reference: Reference) -> bool:
         """Whether the cluster says that it has no such image. A silent cluster says nothing."""

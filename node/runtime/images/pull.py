@@ -255,6 +255,8 @@ class Images:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        if self._cluster is not None:
+            self._cluster.close()
 
     async def _pull(self, request: _Request) -> Image:
         doing = f'failed to pull image "{request.reference}"'

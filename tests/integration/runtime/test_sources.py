@@ -151,3 +151,20 @@ async def test_an_offline_node_uses_stand_ins_at_once_and_blocks_nothing(registr
     with pytest.raises(RuntimeFailure, match=f"the lab is offline.*`steer image pull {name}`") as caught:
         await node.pull(name)
     assert f"steer image pull {name}" in pull_advice(str(caught.value), name, "node-1")[1]
+
+
+async def test_lookups_share_a_connection_until_the_certificate_changes(registries):
+    node, member, clients = await registries.node(), registries.members[0], []
+    contexts = [registries.certificates.client()]
+    node.use_cluster_images(lambda: [member.address], lambda: contexts[-1])
+    await node.pull(registries.name)
+    member.habit = lambda exchange: clients.append(exchange.client_address)
+
+    for _ in range(3):
+        assert not await node.is_outdated(registries.name)
+    assert (len(clients), len(set(clients))) == (3, 1)
+
+    contexts.append(registries.certificates.client())
+    registries.load(OWN)
+    assert await node.is_outdated(registries.name)
+    assert len(set(clients)) == 2
