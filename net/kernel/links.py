@@ -274,7 +274,7 @@ class HostLinks:
         Raises:
             NetworkError: the kernel refused.
         """
-        indexes = [index for name in names if (index := self._lookup(name))]
+        indexes = [index for name in names if (index := _index_of(name))]
         with _explained("cannot remove the pods' network interfaces"):
             if len(indexes) == 1:
                 with _gone():
@@ -288,7 +288,7 @@ class HostLinks:
 
     def _find(self, name: str) -> int:
         """The number of one of the host's own links, which seldom changes."""
-        index = self._index.get(name) or self._lookup(name)
+        index = self._index.get(name) or _index_of(name)
         if not index:
             raise NetlinkError(errno.ENODEV, f"network interface {name} not found")
         self._index[name] = index
@@ -303,10 +303,6 @@ class HostLinks:
             return None
         return found[0] if found else None
 
-    def _lookup(self, name: str) -> int:
-        link = self._get(name)
-        return int(link["index"]) if link else 0
-
     def _add_link(self, item: Link) -> None:
         link = self._get(item.name)
         if not link:
@@ -317,7 +313,7 @@ class HostLinks:
                 options |= {
                     "vxlan_id": item.vni,
                     "vxlan_local": item.local,
-                    "vxlan_link": self._lookup(item.underlay),
+                    "vxlan_link": _index_of(item.underlay),
                     "vxlan_port": VXLAN_PORT,
                     "vxlan_learning": False,
                 }
@@ -334,7 +330,7 @@ class HostLinks:
         self._route.link("set", index=index, state="up" if item.up else "down")
 
     def _add_port(self, item: Port) -> None:
-        self._route.link("set", index=self._lookup(item.name), master=self._find(item.master), mtu=item.mtu, state="up")
+        self._route.link("set", index=_index_of(item.name), master=self._find(item.master), mtu=item.mtu, state="up")
 
     def _add_sysctl(self, item: Sysctl) -> None:
         _write_sysctl(item.path, item.value, needed=True)
@@ -374,7 +370,7 @@ class HostLinks:
         )
 
     def _remove_link(self, item: Link) -> None:
-        self._route.link("del", index=self._lookup(item.name))
+        self._route.link("del", index=_index_of(item.name))
         self._index.pop(item.name, None)
 
     def _remove_address(self, item: Address) -> None:
@@ -410,12 +406,20 @@ class HostLinks:
     }
 
 
+def _index_of(name: str) -> int:
+    """The number of a link in this thread's namespace, or 0. Asking by netlink costs milliseconds for decoding."""
+    try:
+        return socket.if_nametoindex(name)
+    except OSError:
+        return 0
+
+
 # --- inside a pod's namespace -----------------------------------------------------------------------------------------
 
 
 def _configure_pod(address: str, gateway: Gateway) -> None:
     with IPRoute() as route:
-        index = route.link_lookup(ifname="eth0")[0]
+        index = _index_of("eth0")
         _write_sysctl("ipv6/conf/eth0/disable_ipv6", "1", needed=False)
         route.link("set", index=1, state="up")
         route.addr("replace", index=index, address=address, prefixlen=32)
