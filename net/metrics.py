@@ -4,24 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from prometheus_client import REGISTRY, CollectorRegistry, Counter, Gauge, Histogram, Metric
+from prometheus_client import REGISTRY, CollectorRegistry, Counter, Gauge, Metric
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_client.registry import Collector
+
+from steersman._shared.histogram import Histogram
 
 FAST_BUCKETS = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
 DNS_BUCKETS = (0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.005, 0.025, 0.1, 0.5, 2.0)
 
 ATTACH_SECONDS = Histogram(
-    "steersman_network_attach_seconds", "Duration of a pod's network setup in seconds.", buckets=FAST_BUCKETS
+    "steersman_network_attach_seconds",
+    "Duration of a pod's network setup in seconds.",
+    buckets=FAST_BUCKETS,
+    registry=REGISTRY,
 )
 DETACH_SECONDS = Histogram(
-    "steersman_network_detach_seconds", "Duration of a pod's network teardown in seconds.", buckets=FAST_BUCKETS
+    "steersman_network_detach_seconds",
+    "Duration of a pod's network teardown in seconds.",
+    buckets=FAST_BUCKETS,
+    registry=REGISTRY,
 )
 ATTACHED_PODS = Gauge("steersman_network_attached_pods", "Number of pods attached to the bridge.")
 SYNC_SECONDS = Histogram(
     "steersman_proxy_sync_seconds",
     "Duration in seconds of syncs that changed Service rules in the kernel.",
     buckets=FAST_BUCKETS,
+    registry=REGISTRY,
 )
 SERVICES_CHANGED = Counter(
     "steersman_proxy_services_changed_total", "Number of times that a Service's rules were recomputed."

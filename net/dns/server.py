@@ -15,7 +15,6 @@ import asyncio
 import logging
 import socket
 import struct
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 
@@ -31,6 +30,7 @@ from steersman.clock import Clock
 log = logging.getLogger(__name__)
 
 CACHE_SIZE = 4096  # answers kept; at some 200 bytes each, under 1 MB
+MAX_QUERY_BYTES = 4096  # by UDP; a longer query is cut off, and gets FORMERR
 TCP_IDLE_S = 10.0
 MAX_TCP_CONNECTIONS = 256
 DATAGRAM_BATCH_SIZE = 64  # datagrams read per loop iteration, so that streams and upstream replies get a turn too
@@ -173,7 +173,7 @@ class DnsServer:
         assert self._datagrams
         for _ in range(DATAGRAM_BATCH_SIZE):
             try:
-                query, client = self._datagrams.recvfrom(65535)
+                query, client = self._datagrams.recvfrom(MAX_QUERY_BYTES)
             except OSError:  # nothing left to read
                 return
             self._answer_datagram(query, client)
@@ -196,8 +196,10 @@ class DnsServer:
 
     def _send(self, answer: bytes, client: tuple[str, int], began: float) -> None:
         assert self._datagrams
-        with suppress(OSError):  # the client is gone, or has stopped reading
+        try:
             self._datagrams.sendto(answer, client)
+        except OSError:  # the client is gone, or has stopped reading
+            return
         metrics.DNS_SECONDS.observe(self._clock.monotonic() - began)
 
     async def _serve_stream(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -15,7 +15,7 @@ from cryptography import x509
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import HistogramMetricFamily, Metric
 
-from control.histogram import cumulative
+from steersman._shared.histogram import cumulative
 from steersman.clock import Clock
 
 HOUR_S, DAY_S = 3600.0, 86400.0

@@ -22,8 +22,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 
 from control.api.requestinfo import RequestInfo
 from control.api.rest.request import Request, Series
-from control.histogram import cumulative
 from control.registry.resources import Registry
+from steersman._shared.histogram import cumulative
 
 # Seconds: from a read out of memory to what runs into its deadline.
 BUCKETS: Final = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0)

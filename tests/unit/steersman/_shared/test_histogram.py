@@ -5,7 +5,7 @@ from __future__ import annotations
 import prometheus_client
 from prometheus_client import CollectorRegistry, generate_latest
 
-from control.histogram import Histogram
+from steersman._shared.histogram import Histogram
 
 
 def test_it_is_shown_as_prometheus_clients_own() -> None:
