@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
 from statistics import median
 
 from bench.harness import CLOCK, Figure, at_most, raised
 from lab import cluster, hosts
-from lab.topology import Topology
+from lab.topology import REST_PORT, Host, Topology
 from steersman.client import AsyncClient
 from steersman.errors import ApiError
 from steersman.types import Node, Pod
 
 LEADER_ROUNDS, NODE_ROUNDS = 10, 3
 IMAGE = "registry.lab/library/busybox:latest"
-
-
-async def _write(client: AsyncClient, number: int) -> None:
-    document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "beat"}, "data": {"n": str(number)}}
-    await client.apply([document], timeout=10.0)
 
 
 async def _acknowledged(client: AsyncClient, number: int) -> None:
@@ -50,9 +46,16 @@ async def leader_killed(topology: Topology) -> list[float]:
             await _acknowledged(client, 2 * number + 1)
             times.append(CLOCK.monotonic() - begin)
             cluster.start(topology, leader)
-            while not all(member.reachable for member in (await client.cluster_status()).members):
-                await asyncio.sleep(0.1)
+            await asyncio.to_thread(_wait_until_ready, topology, leader)
     return times
+
+
+def _wait_until_ready(topology: Topology, member: Host) -> None:
+    """Ask the restarted member itself: the others still count it as reachable for some seconds after its death."""
+    retries = ("--retry", "60", "--retry-delay", "1", "--retry-all-errors", "--max-time", "5")
+    curl = ("curl", "--silent", "--fail", "--noproxy", "*", "--cacert", topology.directory / "pki/ca.crt", *retries)
+    url = f"https://{member.address}:{REST_PORT}/readyz"
+    subprocess.run(("nsenter", f"--net=/run/netns/{topology.switch}", *curl, url), check=True, capture_output=True)
 
 
 async def node_killed(topology: Topology) -> list[float]:
@@ -100,6 +103,6 @@ def run() -> list[Figure]:
         leader = asyncio.run(leader_killed(topology))
         node = asyncio.run(node_killed(topology))
     return [
-        at_most(f"leader killed to next acknowledged write, median of {LEADER_ROUNDS}", median(leader), "s", 2.0),
+        at_most(f"leader killed to next acknowledged write, median of {LEADER_ROUNDS}", median(leader), "s", 1.0),
         at_most(f"node killed to its pods Ready elsewhere, median of {NODE_ROUNDS}", median(node), "s", 20.0),
     ]

@@ -27,7 +27,7 @@ class Size:
     settle_s: float  # after a change, until memory is measured
 
 
-FULL: Final = Size(3, 50, 10, 5_000, 500, 1_000, 50_000, 5_000, 100, 20.0)
+FULL: Final = Size(3, 50, 10, 5_000, 250, 1_000, 50_000, 5_000, 100, 20.0)
 SMALL: Final = Size(1, 3, 2, 100, 8, 8, 500, 20, 10, 1.0)  # shows that the rows work; the figures mean little
 
 

@@ -45,6 +45,8 @@ class System(ABC):
     def new_tls(self) -> ssl.SSLContext:
         tls = ssl.create_default_context(cafile=self.ca)
         tls.load_cert_chain(self.certificate, self.key)
+        # As cheap as the key exchange of Go's clients. OpenSSL may be set to prefer one that costs ten times as much.
+        tls.set_ecdh_curve("prime256v1")
         return tls
 
     def get(self, path: str) -> Any:
