@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from control import admission
 from control.admission import View, noderestriction
 from control.api.authorization import Access, Authorizer, ClusterAuthorizer, escalation, require, signers
-from control.api.barrier import Barrier
 from control.api.leadership import Leadership
 from control.identity import Caller
 from control.registry import REGISTRY, Context, Document, Registry, Resource, decode_stored
 from control.registry.kinds import certificates, rbac
 from control.registry.kinds.core import NAMESPACES
+from control.store.barrier import Barrier
 from control.store.index import Index
 from control.store.interface import Cause, KeyValue, Store
 from control.timeslice import TimeSlice

@@ -12,9 +12,8 @@ the log of a majority.
 from __future__ import annotations
 
 import asyncio
-import datetime as dt
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from functools import partial
 from ipaddress import IPv4Network
 from typing import Any, Final
@@ -38,9 +37,8 @@ from control.api.cluster.service import ClusterHandlers
 from control.api.cluster.snapshots import SnapshotHandlers
 from control.api.cluster.users import UserHandlers
 from control.api.context import ApiContext, ClusterNetwork
-from control.api.customresources.controller import DefinitionController
 from control.api.customresources.serving import CustomResources
-from control.api.flowcontrol import FlowControl, upkeep
+from control.api.flowcontrol import FlowControl
 from control.api.grpc.forwarding import LeaderClient
 from control.api.grpc.forwarding_server import ForwardingServicer
 from control.api.grpc.server import BridgedServer, GrpcServer, Register
@@ -53,8 +51,6 @@ from control.api.local import LocalTransport
 from control.api.metrics import resource
 from control.api.metrics.custom import CustomMetrics
 from control.api.pythonpolicies.admission import PythonPolicies
-from control.api.pythonpolicies.controllers import PolicyControllers
-from control.api.pythonpolicies.extender import PolicyExtender
 from control.api.reports import Reports
 from control.api.rest import RestServer
 from control.api.rest.aggregation import Aggregation
@@ -68,51 +64,43 @@ from control.api.simulations import Settings, Simulations
 from control.api.webhooks.admission import WebhooksAndPolicies
 from control.api.webhooks.client import WebhookClient
 from control.api.webhooks.conversion import converter_of
-from control.api.webhooks.typechecking import check_policies
 from control.autoscale.metrics_cache import MetricsCache
 from control.autoscale.prometheus import prometheus_of
 from control.ca.files import PkiFolder
 from control.ca.tokens import JoinTokens
 from control.config import MemberConfig
 from control.controllers import manager
-from control.controllers.auth import certificates, serviceaccounts, serviceaccounttokens
-from control.controllers.manager import ControllerManager
-from control.controllers.network import announcer, loadbalancer
 from control.controllers.network.addresspool import parse_pool
-from control.controllers.nodes import nodelifecycle
-from control.controllers.workloads import podautoscaler
 from control.duplex import Duplex
 from control.identity import Caller
 from control.images.contents import Contents
 from control.images.names import ImageNames
 from control.images.peers import Peers
 from control.images.service import ImageRegistry
-from control.ingress.controller import run_ingress_controller
 from control.insight.state import Collector
 from control.insight.state.collector import CONTENT_TYPE as STATE_TYPE
 from control.insight.targets import CONTENT_TYPE as TARGETS_TYPE
 from control.insight.targets import ROLES, Targets
-from control.member import apiaddress, backups, bootstrap, startup
+from control.member import backups, startup
 from control.member.certificate import ServingCertificate
 from control.member.clusterview import ClusterView
 from control.member.health import checks
+from control.member.leader import LeaderTasks
 from control.member.storage import backend
+from control.member.supervision import supervise
 from control.raft.metrics import ClusterMetrics
 from control.registry import REGISTRY
 from control.registry.custom.kinds import Converter
 from control.rpc import CallerResolver, Metadata
-from control.scheduler.offers import Offers
 from control.sessions import servicers
 from control.sessions.heartbeats import Heartbeats
 from control.sessions.service import SessionService
 from control.sessions.settings import SessionSettings
 from control.store.encryption import DecryptionError, ValueCipher, key_ids_on_disk
 from control.store.etcd.store import EtcdStore
-from control.store.interface import KeyValue, StoreError
-from steersman._shared.cancellation import is_cancelled
+from control.store.interface import KeyValue
 from steersman.client import AsyncClient
 from steersman.clock import Clock, Entropy
-from steersman.errors import ApiError
 from steersman.v1 import (
     cluster_pb2,
     cluster_pb2_grpc,
@@ -130,11 +118,7 @@ log = logging.getLogger("control.member")
 STATE_PATH: Final = "/metrics/state"  # what kube-state-metrics would export
 TARGETS_PATH: Final = "/metrics/targets"  # below it, by role, what Prometheus' discovery in Kubernetes would find
 STOP_GRACE_S: Final = 1.0  # for calls under way when the member stops; watches are ended by the store
-RESTART_PAUSE_S: Final = 1.0  # before a leader's part that failed is started again
-FORGET_TOKENS_S: Final = 3600.0  # between looks for join tokens that have expired
 ANNOUNCE_EVERY_S: Final = 30.0  # how often a member makes sure that its addresses are known
-
-Part = Callable[[], Awaitable[None]]
 
 
 class Member:
@@ -153,8 +137,6 @@ class Member:
         )
         self._authority = self._pki.authority(clock)
         self._tasks: list[asyncio.Task[Any]] = []
-        self._controllers: ControllerManager | None = None  # while this member leads
-        self._prepared_term = 0  # the term that this member began to lead with everything in place
 
         self._cipher = ValueCipher(startup.encryption_keys(self._pki, config), entropy, config.encrypt)
         self.store = backend(config, self._pki, clock, entropy, self.registry, self._cipher)
@@ -267,12 +249,31 @@ class Member:
         self.sessions.issue_token = self._authentication.requests.for_pod
         self.sessions.take_samples = self.metrics_cache.update
         self.handlers.reasons.open_stream = self.sessions.connect
+        self.sessions.count_requests = self._flows.dispatched
         self.sessions.admit = access.admit
         self.sessions.review_access = partial(
             kubeletaccess.review, self._authentication.authenticator, self.context.authorizer
         )
         self.sessions.bootstrap.member_names = lambda: self.members.announced
         self.sessions.bootstrap.pki = PkiFolder(config.pki_dir)
+        self._leader = LeaderTasks(
+            config=config,
+            context=self.context,
+            store=self.store,
+            handlers=self.handlers,
+            client=self.client,
+            caller=self.caller,
+            members=self.members,
+            addresses=self._addresses(),
+            sessions=self.sessions,
+            tokens=self._tokens,
+            authority=self._authority,
+            authentication=self._authentication,
+            aggregation=self._aggregation,
+            policies=self._policies,
+            metrics_cache=self.metrics_cache,
+            prometheus=self._prometheus,
+        )
         self._grpc: GrpcServer | None = None
         self._bridged: BridgedServer | None = None
         self._bootstrap: GrpcServer | None = None
@@ -320,7 +321,7 @@ class Member:
         )
         encryption = EncryptionServicer(self._encryption, self._link, callers, self.clock)
         scheduling = SchedulingServicer(
-            SchedulingHandlers(self.context, self.handlers, self._offers), self._link, callers, self.clock
+            SchedulingHandlers(self.context, self.handlers, self._leader.offers), self._link, callers, self.clock
         )
         simulation = SimulationServicer(self._simulations, self._reports, callers, self._calls)
         if self._auditor is not None:
@@ -355,7 +356,7 @@ class Member:
             ("revocations", self._authentication.revocations.follow),
             ("watch permissions", self.handlers.watching.open.follow),
             ("announcement", self._announce),
-            ("leader", lambda: self.leadership.while_leading(lambda: self._supervise("leader tasks", self._lead))),
+            ("leader", lambda: self.leadership.while_leading(lambda: supervise("leader tasks", self._leader.run))),
             ("follower sessions", self.sessions.follow),
             ("certificate", lambda: self._certificate.keep(self._reload_rest)),
             ("encryption", self._follow_key_file),
@@ -366,7 +367,7 @@ class Member:
             ("aggregation", self._aggregation.follow),
             ("remote apis", self._aggregation.explore),
         ):
-            self._tasks.append(asyncio.create_task(self._supervise(name, part), name=name))
+            self._tasks.append(asyncio.create_task(supervise(name, part), name=name))
         log.info(
             "member %s is listening: gRPC on %s, node joins on %s, REST on %s",
             config.name,
@@ -398,122 +399,6 @@ class Member:
             self._auditor.close()
         log.info("member %s stopped", self.config.name)
 
-    async def _supervise(self, name: str, part: Part) -> None:
-        """Run a part until cancelled; start it again when it fails."""
-        while True:
-            try:
-                await part()
-                log.warning("%s exited: restarting it", name)
-            except asyncio.CancelledError:
-                if is_cancelled():
-                    raise
-                log.warning("%s was cancelled unexpectedly: restarting it", name)  # as gRPC does
-            except (ApiError, StoreError) as error:
-                log.info("%s: %s: retrying", name, error)
-            except Exception:
-                log.exception("%s failed: restarting it", name)
-            if is_cancelled():  # it failed just when it was to end
-                raise asyncio.CancelledError
-            await asyncio.sleep(RESTART_PAUSE_S)
-
-    # --- leading ---
-
-    async def _lead(self) -> None:
-        """What the leader does, until cancelled."""
-        config = self.config
-        await self._note_addresses()
-        await bootstrap.ensure(
-            self.client, config.service_cidr, config.dns_ip, balance_on_nodes=not config.load_balancer_addresses
-        )
-        await self.sessions.lease.load()
-        self._prepared_term = self.leadership.term
-        parts: dict[str, Part] = {
-            "join tokens": self._keep_tokens,
-            "node sessions": partial(
-                self.sessions.lead,
-                partial(
-                    run_ingress_controller,
-                    self.client,
-                    self.clock,
-                    acme=config.acme,
-                    exclusive_hosts=config.profile.exclusive_hosts,
-                    has_pool=bool(config.load_balancer_addresses),
-                ),
-            ),
-            "controllers": self._run_controllers,
-            "python policies": PolicyControllers(
-                self._policies, self.handlers, self.client, self.clock, self.entropy
-            ).run,
-            "api endpoints": lambda: bootstrap.keep_api_published(
-                self.client, self.store, self.members, self.store.raft.status
-            ),
-            "api address": lambda: apiaddress.keep(
-                self.client, self.store, self.members, self.store.raft.status, config.api_address
-            ),
-            "services": lambda: bootstrap.keep_services(self.client, self.store, config.service_cidr, config.dns_ip),
-            "definitions": lambda: bootstrap.keep_definitions(self.client),
-            "api services": lambda: self._aggregation.reconcile(
-                self.handlers, self.caller, lambda: self.members.announced
-            ),
-            "flow control defaults": lambda: upkeep.keep(self.client),
-            "flow schemas": lambda: upkeep.report_dangling(self.context, self.client),
-            "admission policies": lambda: check_policies(self.context, self.client),
-            "custom resource definitions": DefinitionController(self.context, self.handlers, self.caller).run,
-        }
-        tasks = [asyncio.create_task(self._supervise(name, part), name=name) for name, part in parts.items()]
-        try:
-            await asyncio.gather(*tasks)
-        finally:
-            for task in tasks:
-                task.cancel()
-            await asyncio.gather(*tasks, return_exceptions=True)
-            self.metrics_cache.clear()
-
-    async def _keep_tokens(self) -> None:
-        """Take in the first join token and forget those that have expired; nothing else waits for it."""
-        if self.config.initial_join_token_file is not None:
-            await self._tokens.adopt_file(self.config.initial_join_token_file)
-        while True:
-            await self._tokens.forget_ended()
-            await self.sessions.bootstrap.forget_deleted()
-            await asyncio.sleep(FORGET_TOKENS_S)
-
-    async def _run_controllers(self) -> None:
-        """Run new controllers and a new scheduler: nodes' silence counts from now."""
-        root_ca = self.context.root_ca
-        pool = parse_pool(self.config.load_balancer_addresses)
-        options = (
-            announcer.Options(self.heartbeats, pool, lambda: self.sessions.lease.assumed_s),
-            certificates.Options(self._sign_certificate),
-            loadbalancer.Options(pool),
-            nodelifecycle.Options(self.heartbeats, lambda: self.sessions.lease.assumed_s),
-            podautoscaler.Options(
-                self.metrics_cache, self._prometheus, self._ask_adapter, self.config.autoscaler_sync_s
-            ),
-            serviceaccounts.Options(root_ca),
-            serviceaccounttokens.Options(root_ca, self._authentication.accounts.issue_legacy),
-        )
-        self._controllers = ControllerManager(
-            self.client,
-            self.clock,
-            self.entropy,
-            options,
-            kinds_changed=lambda: self.context.registry.changed,
-            extender=PolicyExtender(self.context, self._policies),
-        )
-        try:
-            await self._controllers.run()
-        finally:
-            self._controllers = None
-
-    def _offers(self) -> Offers | None:
-        """What other schedulers see, while this member leads."""
-        scheduler = self._controllers.scheduler if self._controllers is not None else None
-        return scheduler.offers if scheduler is not None else None
-
-    def _sign_certificate(self, request: bytes, usages: Sequence[str], seconds: float) -> bytes:
-        return self._authority.sign_request(request, usages, dt.timedelta(seconds=seconds))
-
     # --- every member ---
 
     async def _announce(self) -> None:
@@ -526,9 +411,6 @@ class Member:
                     "Cluster", "Announce", request, self.caller, self._cluster.announce, ANNOUNCE_EVERY_S
                 )
             await asyncio.sleep(ANNOUNCE_EVERY_S)
-
-    async def _note_addresses(self) -> None:
-        await self.members.write(self.config.name, self._addresses(), self.caller.user)
 
     def _addresses(self) -> MemberAddresses:
         return MemberAddresses(self.config.advertised_grpc, self.config.advertised_rest)
@@ -579,10 +461,6 @@ class Member:
         """What there is to scrape, as this member has it."""
         return TARGETS_TYPE, await self._targets.page(role)
 
-    async def _ask_adapter(self, group: str, versions: Sequence[str], path: str) -> tuple[int, bytes] | None:
-        """What a server beside the cluster measures, for the autoscaler."""
-        return await self._aggregation.read(group, versions, path, self.caller)
-
     async def _ask_usage(self, request: pb.ListRequest, caller: Caller) -> pb.ListResponse:
         """What the leader knows of usage."""
         answer: pb.ListResponse = await self._link.call(
@@ -598,7 +476,7 @@ class Member:
             checks(
                 self.context,
                 self.store.raft.status,
-                lambda: self._prepared_term,
+                lambda: self._leader.prepared_term,
                 {
                     "custom resources": lambda: self._custom_resources.caught_up,
                     "aggregation": lambda: self._aggregation.caught_up,

@@ -11,7 +11,7 @@ import hashlib
 import logging
 import math
 import zlib
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 from typing import Final, Protocol
@@ -35,6 +35,8 @@ SESSIONS_PER_S: Final = 100.0
 MAX_STARTING_SESSIONS: Final = 32  # at once; the others wait, and count as heard from
 MAX_WAITING_SESSIONS: Final = 200  # as many as can begin while an agent waits for its Welcome, minus a margin
 REFERRAL_SHARE: Final = 0.25  # of the lease: an agent that has not reached its follower by then may use any member
+HAND_OVERS_AT_ONCE: Final = 25  # sessions that the leader passes to followers in one round, which takes a second
+AT_ONCE_S: Final = 0.001  # as `reconnect_seconds`, where 0 means "unchanged"
 NODE_FIELDS: Final = ("lease_seconds", "heartbeat_seconds", "pod_cidr", "members", "reconnect_seconds")  # of a Welcome
 
 TakeSamples = Callable[[str, node_pb2.ResourceSamples], None]  # is called with a node's name and measurements
@@ -69,6 +71,7 @@ class _Presence:
         lease_s: the longest lease that this session has granted.
         confirmed: whether a heartbeat has shown that the agent received the Welcome.
         known_members: the members' addresses that the agent knows.
+        stays: the agent came to the leader because it did not reach its follower.
     """
 
     endpoint: Endpoint
@@ -76,6 +79,7 @@ class _Presence:
     lease_s: float
     confirmed: bool = False
     known_members: tuple[str, ...] = ()
+    stays: bool = False
 
 
 def settings_digest(welcome: node_pb2.Welcome) -> bytes:
@@ -90,8 +94,11 @@ def settings_digest(welcome: node_pb2.Welcome) -> bytes:
 class Coordinator:
     """The sessions of all members, during one term of leadership.
 
+    Args:
+        address_of: a member's gRPC address. It is only a guess until that member has announced it, so it is not kept.
+
     Attributes:
-        followers: the gRPC addresses of the followers that serve sessions, by name.
+        followers: the names of the followers that serve sessions.
     """
 
     def __init__(
@@ -103,10 +110,12 @@ class Coordinator:
         lease: NodeLease,
         settings: SessionSettings,
         members: Callable[[], Sequence[str]],
+        address_of: Callable[[str], str],
         take_samples: TakeSamples | None = None,
         take_certificate: TakeCertificate | None = None,
     ) -> None:
-        self.followers: dict[str, str] = {}
+        self.followers: set[str] = set()
+        self._address_of = address_of
         self._take_samples = take_samples
         self._take_certificate = take_certificate
         self._members = members  # addresses of those there are now
@@ -119,6 +128,8 @@ class Coordinator:
         self._added_cidrs: tuple[str, ...] = ()
         self._presences: dict[str, _Presence] = {}
         self._referred: dict[str, float] = {}  # since when nodes are sent to a follower; on the event loop's clock
+        self._leaving: dict[str, _Presence] = {}  # the leader's own sessions that the next round hands over
+        self._streaming: Collection[str] = ()  # nodes that had streams through the leader in the last round
         self._beginning = asyncio.Semaphore(MAX_STARTING_SESSIONS)
         self._queue = 0
         self._booked_until = 0.0  # by agents that were asked to retry; on the event loop's clock
@@ -156,13 +167,14 @@ class Coordinator:
         """Begin a session and send its Welcome. Raises ApiError."""
         node = endpoint.hello.node_name
         self._heartbeats.beat(node, endpoint.follower)
+        stays = self._follower_for(node) is not None
         self._refer(node, endpoint.follower)
         if self._take_certificate is not None:
             await self._take_certificate(node, endpoint.certificate)
         pod_cidr, since = await self._admit(node, endpoint.hello.node_json)
         self._end(node, ApiError("Conflict", f'node "{node}" opened a new session'))
         self._referred.pop(node, None)
-        presence = _Presence(endpoint, since, self._lease.granted_s, known_members=tuple(self._members()))
+        presence = _Presence(endpoint, since, self._lease.granted_s, known_members=tuple(self._members()), stays=stays)
         self._presences[node] = presence
         endpoint.send(node_pb2.GatewayMessage(welcome=self._welcome(presence, pod_cidr)))
 
@@ -206,19 +218,40 @@ class Coordinator:
         if (presence := self._presences.pop(node, None)) is not None:
             presence.endpoint.end(problem)
 
-    def _refer(self, node: str, asked: str) -> None:
-        """Spread the nodes over the followers. Raises ReferralError unless the member that was `asked` may serve it.
+    # --- which member serves a node ---
 
-        A node is not sent to the member on its own host, because the leader could not tell that they failed together.
+    def hand_over(self, streaming: Collection[str]) -> None:
+        """One round of moving the leader's own sessions to the followers, where they would outlive this leader.
+
+        The nodes that are `streaming` logs, an exec or a connection stay, because moving would end those streams.
         """
+        leaving, self._leaving, self._streaming = self._leaving, {}, streaming
+        for node, presence in leaving.items():
+            if self._presences.get(node) is presence and node not in streaming and (name := self._follower_for(node)):
+                self._end(node, ReferralError(self._address_of(name)))
+
+    def _should_leave(self, node: str, presence: _Presence) -> bool:
+        if presence.endpoint.follower or presence.stays or node in self._streaming:
+            return False
+        # While a member is down, the remaining follower would end up with all sessions.
+        is_complete = len(self.followers) >= len(self._members()) - 1
+        has_room = len(self._leaving) < HAND_OVERS_AT_ONCE and not self._queue
+        return is_complete and has_room and self._follower_for(node) is not None
+
+    def _follower_for(self, node: str) -> str | None:
+        """Never the member on the node's own host, because the leader could not tell that they failed together."""
         names = sorted(name for name in self.followers if name != node and self._heartbeats.is_relaying(name))
-        chosen = names[zlib.crc32(node.encode()) % len(names)] if names else asked
+        return names[zlib.crc32(node.encode()) % len(names)] if names else None
+
+    def _refer(self, node: str, asked: str) -> None:
+        """Spread the nodes over the followers. Raises ReferralError unless the member that was `asked` may serve it."""
+        chosen = self._follower_for(node) or asked
         if chosen == asked:
             self._referred.pop(node, None)
             return
         now = asyncio.get_running_loop().time()
         if now - self._referred.setdefault(node, now) < REFERRAL_SHARE * self._lease.granted_s:
-            raise ReferralError(self.followers[chosen])
+            raise ReferralError(self._address_of(chosen))
 
     async def _admit(self, node: str, node_json: bytes) -> tuple[str, int]:
         """Let an agent in when there is time for it: after an outage all come at once. Returns what `ensure_node`
@@ -289,6 +322,9 @@ class Coordinator:
             heartbeat_seconds=self._period(presence),
             reconnect_seconds=self._spread(),
         )
+        if self._should_leave(node, presence):  # now, when its lease is longest
+            self._leaving[node] = presence
+            ack.reconnect_seconds = AT_ONCE_S
         members = tuple(self._members())
         if members != presence.known_members:  # or the agent would look for the control plane where it was
             presence.known_members = members

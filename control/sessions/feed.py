@@ -52,6 +52,7 @@ from control.sessions.networkpolicies import KINDS as OF_POLICIES
 from control.sessions.networkpolicies import PolicyScope
 from control.sessions.published import PodPeerDocument, ProxyHostDocument, ProxyPortsDocument, Published
 from control.sessions.shared import Mark, Part, SharedState, deleted, watch_event
+from control.store.barrier import Barrier
 from control.store.encryption import DecryptionError
 from control.store.interface import Store
 from control.watchdog.cache import GuardedCache
@@ -112,6 +113,7 @@ class Feeds:
 
     def __init__(self, client: AsyncClient, store: Store, sleep: Sleep = asyncio.sleep) -> None:
         self._store = store
+        self._barrier = Barrier(store)
         self._followers = [Follower(store, kind, self._config_changed, sleep) for kind in NAMED.values()]
         self.pods: Cache[PodDocument] = GuardedCache(
             client,
@@ -188,7 +190,7 @@ class Feeds:
 
     async def caught_up(self) -> None:
         """Wait until the caches show every write that was acknowledged before the call. Raises StoreError."""
-        revision = await self._store.barrier()
+        revision = await self._barrier.wait()
         for cache in self._watched_caches:
             if cache.revision < revision:
                 # The cache of a quiet kind learns the revision only from a progress notification.

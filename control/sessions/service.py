@@ -23,6 +23,7 @@ from control.ca.tokens import JoinTokens
 from control.ca.users import UserRecords
 from control.duplex import Duplex
 from control.identity import Caller
+from control.pacing import PacedDuplex
 from control.rpc import CallerResolver
 from control.sessions import relay_pb2
 from control.sessions.bootstrap import Bootstrap
@@ -151,6 +152,7 @@ class SessionService:
         self.take_samples = take_samples
         self.admit: Admit | None = None  # None: nobody is asked
         self.review_access: ReviewAccess | None = None
+        self.count_requests: Callable[[], int] = lambda: 0  # to the API, which bulk transfers give way to
         self._term: _Term | None = None
         self._gateway = SharedGateway(client, store, entropy)
         self._serves_as_follower = False
@@ -193,6 +195,7 @@ class SessionService:
                 self.lease,
                 self.settings,
                 self._cluster.member_addresses,
+                self._cluster.member_address,
                 self.take_samples,
                 self.bootstrap.connected,
             )
@@ -213,6 +216,7 @@ class SessionService:
                     while True:
                         await asyncio.sleep(ADAPT_PERIOD_S)
                         await self._update_settings(coordinator)
+                        coordinator.hand_over(gateway.bridges.nodes)
             finally:
                 self._term = None
                 gateway.sessions.detach(coordinator)
@@ -266,14 +270,17 @@ class SessionService:
     @property
     def member_to_ask(self) -> str:
         """For an agent that is refused: the leader's address, unless this member serves sessions itself."""
-        gateway = self._gateway.current
-        return "" if gateway is not None and gateway.sessions.has_leader else self._cluster.leader_address()
+        return "" if self._serves_sessions else self._cluster.leader_address()
+
+    @property
+    def _serves_sessions(self) -> bool:
+        return self._gateway.current is not None and self._gateway.current.sessions.has_leader
 
     async def serve_session(self, node: str, hello: node_pb2.Hello, context: Any, certificate: bytes) -> None:
         """Serve an agent's session to its end. Raises ApiError."""
         self.heartbeats.beat(node)  # also if this member cannot serve it yet: a node that tries to connect is not lost
         gateway = self.gateway()
-        if self._serves_as_follower and gateway.sessions.has_leader:
+        if self._serves_as_follower and self._serves_sessions:
             # The agent may come from a member that was ahead. Older state would make it stop a new pod.
             try:
                 async with asyncio.timeout(CATCH_UP_S):
@@ -284,7 +291,7 @@ class SessionService:
 
     async def serve_relay(self, follower: str, context: Any) -> None:
         """Serve a follower's relay to its end. Raises ApiError."""
-        await self.term().relays.serve(follower, self._cluster.member_address(follower), context)
+        await self.term().relays.serve(follower, context)
 
     async def renew(self, renewal: relay_pb2.Renewal) -> node_pb2.JoinResponse:
         """Renew a node's certificate, at the leader. Raises ApiError."""
@@ -374,6 +381,9 @@ class SessionService:
         Raises:
             ApiError: there is no such pod or container, it runs nowhere yet, its node or the leader does not answer.
         """
+        return PacedDuplex(await self._open_stream(start, forwarded=forwarded), self.count_requests, self.clock)
+
+    async def _open_stream(self, start: Frame, *, forwarded: bool) -> Duplex:
         if not self.leading and (target := self._local_target(start)) is not None:
             return await self.gateway().bridges.connect(target)
         await self.led()
@@ -387,9 +397,7 @@ class SessionService:
         channel = self._cluster.leader_channel()
         if channel is None:
             raise unavailable("the control plane has no leader at the moment: try again")
-        gateway = self._gateway.current
-        is_relaying = gateway is not None and gateway.sessions.has_leader
-        if is_relaying and (address := (await ask(channel, "Locate", start)).address):
+        if self._serves_sessions and (address := (await ask(channel, "Locate", start)).address):
             return await open_over_own(self._cluster.new_channel(address), start)
         return await open_over(channel, start)
 

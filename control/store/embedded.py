@@ -375,7 +375,7 @@ class EmbeddedStore(Store):
         while True:
             if self.revision != announced:
                 announced = self.revision
-                self._applied.hub.progress()
+                self.progress()
                 while self.index.refresh(REFRESH_KEYS):
                     await asyncio.sleep(0)
             await asyncio.sleep(PROGRESS_S)

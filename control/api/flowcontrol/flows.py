@@ -60,6 +60,10 @@ class FlowControl:
         self._tallies: dict[tuple[str, str], Tally] = {}  # by level and FlowSchema
         metrics.register(FlowMetrics(self._levels, self._tallies))
 
+    def dispatched(self) -> int:
+        """How many requests this member has admitted. The count falls when a FlowSchema is deleted."""
+        return sum(tally.dispatched for tally in self._tallies.values())
+
     async def follow(self) -> None:
         """Follow both kinds until cancelled."""
         changes: Any = self._store.watch(PREFIX, self._store.revision)

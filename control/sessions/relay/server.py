@@ -32,12 +32,12 @@ class Relays:
         self._lease = lease
         self._streams: dict[str, _Stream] = {}
 
-    async def serve(self, follower: str, address: str, context: Any) -> None:
+    async def serve(self, follower: str, context: Any) -> None:
         """Serve a follower's stream until it ends, the follower opens another one, or the term ends."""
         if (previous := self._streams.get(follower)) is not None:
             previous.close()
         stream = self._streams[follower] = _Stream(follower, self._coordinator)
-        self._coordinator.followers[follower] = address
+        self._coordinator.followers.add(follower)
         log.info("member %s serves node sessions", follower)
         writer = StreamWriter(context)
         work = self._read(stream, context), self._write(stream, writer), stream.closed.wait()
@@ -49,7 +49,7 @@ class Relays:
         finally:
             stream.close()
             if self._streams[follower] is stream:
-                del self._coordinator.followers[follower]
+                self._coordinator.followers.remove(follower)
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)

@@ -438,7 +438,7 @@ class EtcdStore(Store):
         while True:
             if self.revision != announced:
                 announced = self.revision
-                self._applied.hub.progress()
+                self.progress()
                 while self.index.refresh(REFRESH_KEYS):
                     await asyncio.sleep(0)
             # A watch can fall silent without an error; nobody may be reading here who would notice, and watchers must

@@ -51,9 +51,13 @@ async def test_sessions_outlive_the_leader_and_move_when_their_follower_dies(wor
 
             start(leader)
             await world.led(*NAMES)
-            (victim,) = set(followers) - {second}
-            world.member(victim).end(signal.SIGKILL)
             await world.until(lambda: record.lost == 4 and all(node.connected for node in nodes))
+            (victim,) = set(followers) - {second}
+            assert serving(second) == 4, "the new leader has handed its sessions over, and has begun no others"
+
+            at_victim = serving(victim)
+            world.member(victim).end(signal.SIGKILL)
+            await world.until(lambda: record.lost == 4 + at_victim and all(node.connected for node in nodes))
             await scaled(client, 16)
             assert await called_lost(client) == 0
     finally:

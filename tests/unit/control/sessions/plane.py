@@ -115,6 +115,7 @@ def coordinator(plane: Plane, heartbeats: Heartbeats | None = None, **settings: 
         plane.lease,
         SessionSettings(**settings),
         lambda: plane.members,
+        lambda name: f"{name}:7443",
     )
 
 

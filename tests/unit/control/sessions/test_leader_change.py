@@ -88,7 +88,7 @@ async def test_a_member_that_finds_no_leader_lets_its_agents_go(plane: Plane, mo
 async def test_nodes_are_referred_to_the_followers_until_they_fail_to_reach_them(plane: Plane, monkeypatch) -> None:
     heartbeats = Heartbeats(plane.clock)
     leader = coordinator(plane, heartbeats)
-    leader.followers.update({"control-2": "b:7443", "control-3": "c:7443", "silent": "d:7443"})
+    leader.followers.update({"control-2", "control-3", "silent"})
     for follower in ("control-2", "control-3"):
         heartbeats.relayed(follower, 8.0)
 
@@ -99,8 +99,10 @@ async def test_nodes_are_referred_to_the_followers_until_they_fail_to_reach_them
             return error.address
         return ""
 
-    assert {await referral(f"node-{number}") for number in range(10)} == {"b:7443", "c:7443"}
-    assert [await referral("control-2"), await referral("control-3")] == ["c:7443", "b:7443"], "not on their own hosts"
+    assert {await referral(f"node-{number}") for number in range(10)} == {"control-2:7443", "control-3:7443"}
+    assert [await referral("control-2"), await referral("control-3")] == ["control-3:7443", "control-2:7443"], (
+        "not on their own hosts"
+    )
     monkeypatch.setattr(coordinator_module, "REFERRAL_SHARE", 0)
     assert await referral("node-1") == ""
 
@@ -134,3 +136,50 @@ async def test_a_follower_publishes_the_proxy_configuration_of_the_leader(plane:
     assert [sent.key for sent in second.documents if sent.json] == ["http/b"]
     assert mirrored.documents == hosts.documents
     assert follower.for_proxies == {("Secret", "default/tls")}
+
+
+def with_followers(plane: Plane, leader, heartbeats: Heartbeats, *names: str) -> None:
+    plane.members = ["control-1:7443", "control-2:7443", "control-3:7443"]
+    for name in names:
+        leader.followers.add(name)
+        heartbeats.relayed(name, 8.0)
+
+
+async def test_the_leader_hands_its_sessions_over_a_few_at_a_time(plane: Plane, monkeypatch) -> None:
+    monkeypatch.setattr(coordinator_module, "HAND_OVERS_AT_ONCE", 1)
+    heartbeats = Heartbeats(plane.clock)
+    leader = coordinator(plane, heartbeats)
+    member = sessions(plane, leader)
+    first, second = Agent(plane, member, "node-1"), Agent(plane, member, "node-2")
+    await asyncio.gather(first.receive("welcome"), second.receive("welcome"))
+    with_followers(plane, leader, heartbeats, "control-2", "control-3")
+
+    assert (await first.heartbeat()).reconnect_seconds == pytest.approx(coordinator_module.AT_ONCE_S)
+    await second.heartbeat()
+    leader.hand_over(())
+
+    with pytest.raises(ReferralError, match=r"control-[23]:7443"):
+        await first.session
+    await second.heartbeat()
+    leader.hand_over(())
+    with pytest.raises(ReferralError):
+        await second.session
+
+
+@pytest.mark.parametrize("reason", ["it has a stream", "a member is down", "it cannot reach its follower"])
+async def test_a_session_stays_with_the_leader_if(reason: str, plane: Plane, monkeypatch) -> None:
+    monkeypatch.setattr(coordinator_module, "REFERRAL_SHARE", 0)
+    heartbeats = Heartbeats(plane.clock)
+    leader = coordinator(plane, heartbeats)
+    followers = ["control-2"] if reason == "a member is down" else ["control-2", "control-3"]
+    if reason == "it cannot reach its follower":
+        with_followers(plane, leader, heartbeats, *followers)
+    agent = Agent(plane, sessions(plane, leader), "node-1")
+    await agent.receive("welcome")
+    with_followers(plane, leader, heartbeats, *followers)
+
+    await agent.heartbeat()
+    leader.hand_over({"node-1"} if reason == "it has a stream" else ())
+
+    assert leader.endpoint("node-1") is not None
+    assert (await agent.heartbeat()).reconnect_seconds != pytest.approx(coordinator_module.AT_ONCE_S)

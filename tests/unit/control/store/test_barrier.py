@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from control.api.barrier import Barrier
+from control.store.barrier import Barrier
 
 
 async def settle() -> None:

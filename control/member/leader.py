@@ -1,0 +1,167 @@
+"""What only the leader runs: node sessions, the controllers, the scheduler, and the upkeep of built-in objects."""
+
+from __future__ import annotations
+
+import asyncio
+import datetime as dt
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final
+
+from control.api.authentication.methods import Authentication
+from control.api.cluster.members import MemberAddresses, Members
+from control.api.context import ApiContext
+from control.api.customresources.controller import DefinitionController
+from control.api.flowcontrol import upkeep
+from control.api.handlers import Handlers
+from control.api.pythonpolicies.admission import PythonPolicies
+from control.api.pythonpolicies.controllers import PolicyControllers
+from control.api.pythonpolicies.extender import PolicyExtender
+from control.api.rest.aggregation import Aggregation
+from control.api.webhooks.typechecking import check_policies
+from control.autoscale.metrics_cache import MetricsCache
+from control.autoscale.prometheus import Prometheus
+from control.ca.certificates import CertificateAuthority
+from control.ca.tokens import JoinTokens
+from control.config import MemberConfig
+from control.controllers.auth import certificates, serviceaccounts, serviceaccounttokens
+from control.controllers.manager import ControllerManager
+from control.controllers.network import announcer, loadbalancer
+from control.controllers.network.addresspool import parse_pool
+from control.controllers.nodes import nodelifecycle
+from control.controllers.workloads import podautoscaler
+from control.identity import Caller
+from control.ingress.controller import run_ingress_controller
+from control.member import apiaddress, bootstrap
+from control.member.supervision import Part, supervise
+from control.scheduler.offers import Offers
+from control.sessions.service import SessionService
+from control.store.backend import Backend
+from steersman.client import AsyncClient
+
+FORGET_TOKENS_S: Final = 3600.0  # between checks for join tokens that have expired
+
+
+@dataclass(kw_only=True)
+class LeaderTasks:
+    """The member calls `run` for each term in which it leads."""
+
+    config: MemberConfig
+    context: ApiContext
+    store: Backend
+    handlers: Handlers
+    client: AsyncClient
+    caller: Caller
+    members: Members
+    addresses: MemberAddresses
+    sessions: SessionService
+    tokens: JoinTokens
+    authority: CertificateAuthority
+    authentication: Authentication
+    aggregation: Aggregation
+    policies: PythonPolicies
+    metrics_cache: MetricsCache
+    prometheus: Prometheus | None
+    prepared_term: int = field(default=0, init=False)  # the last term that began with everything in place
+    _controllers: ControllerManager | None = field(default=None, init=False)
+
+    async def run(self) -> None:
+        """What the leader does, until cancelled."""
+        config = self.config
+        await self.members.write(config.name, self.addresses, self.caller.user)
+        await bootstrap.ensure(
+            self.client, config.service_cidr, config.dns_ip, balance_on_nodes=not config.load_balancer_addresses
+        )
+        await self.sessions.lease.load()
+        self.prepared_term = self.context.leadership.term
+        parts: dict[str, Part] = {
+            "join tokens": self._keep_tokens,
+            "node sessions": partial(
+                self.sessions.lead,
+                partial(
+                    run_ingress_controller,
+                    self.client,
+                    self.context.clock,
+                    acme=config.acme,
+                    exclusive_hosts=config.profile.exclusive_hosts,
+                    has_pool=bool(config.load_balancer_addresses),
+                ),
+            ),
+            "controllers": self._run_controllers,
+            "python policies": PolicyControllers(
+                self.policies, self.handlers, self.client, self.context.clock, self.context.entropy
+            ).run,
+            "api endpoints": lambda: bootstrap.keep_api_published(
+                self.client, self.store, self.members, self.store.raft.status
+            ),
+            "api address": lambda: apiaddress.keep(
+                self.client, self.store, self.members, self.store.raft.status, config.api_address
+            ),
+            "services": lambda: bootstrap.keep_services(self.client, self.store, config.service_cidr, config.dns_ip),
+            "definitions": lambda: bootstrap.keep_definitions(self.client),
+            "api services": lambda: self.aggregation.reconcile(
+                self.handlers, self.caller, lambda: self.members.announced
+            ),
+            "flow control defaults": lambda: upkeep.keep(self.client),
+            "flow schemas": lambda: upkeep.report_dangling(self.context, self.client),
+            "admission policies": lambda: check_policies(self.context, self.client),
+            "custom resource definitions": DefinitionController(self.context, self.handlers, self.caller).run,
+        }
+        tasks = [asyncio.create_task(supervise(name, part), name=name) for name, part in parts.items()]
+        try:
+            await asyncio.gather(*tasks)
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+            self.metrics_cache.clear()
+
+    async def _keep_tokens(self) -> None:
+        """Take in the first join token and forget those that have expired; nothing else waits for it."""
+        if self.config.initial_join_token_file is not None:
+            await self.tokens.adopt_file(self.config.initial_join_token_file)
+        while True:
+            await self.tokens.forget_ended()
+            await self.sessions.bootstrap.forget_deleted()
+            await asyncio.sleep(FORGET_TOKENS_S)
+
+    async def _run_controllers(self) -> None:
+        """Run new controllers and a new scheduler: nodes' silence counts from now."""
+        root_ca = self.context.root_ca
+        pool = parse_pool(self.config.load_balancer_addresses)
+        options = (
+            announcer.Options(self.sessions.heartbeats, pool, lambda: self.sessions.lease.assumed_s),
+            certificates.Options(self._sign_certificate),
+            loadbalancer.Options(pool),
+            nodelifecycle.Options(self.sessions.heartbeats, lambda: self.sessions.lease.assumed_s),
+            podautoscaler.Options(
+                self.metrics_cache, self.prometheus, self._ask_adapter, self.config.autoscaler_sync_s
+            ),
+            serviceaccounts.Options(root_ca),
+            serviceaccounttokens.Options(root_ca, self.authentication.accounts.issue_legacy),
+        )
+        self._controllers = ControllerManager(
+            self.client,
+            self.context.clock,
+            self.context.entropy,
+            options,
+            kinds_changed=lambda: self.context.registry.changed,
+            extender=PolicyExtender(self.context, self.policies),
+        )
+        try:
+            await self._controllers.run()
+        finally:
+            self._controllers = None
+
+    def offers(self) -> Offers | None:
+        """What other schedulers see, while this member leads."""
+        scheduler = self._controllers.scheduler if self._controllers is not None else None
+        return scheduler.offers if scheduler is not None else None
+
+    def _sign_certificate(self, request: bytes, usages: Sequence[str], seconds: float) -> bytes:
+        return self.authority.sign_request(request, usages, dt.timedelta(seconds=seconds))
+
+    async def _ask_adapter(self, group: str, versions: Sequence[str], path: str) -> tuple[int, bytes] | None:
+        """What a server beside the cluster measures, for the autoscaler."""
+        return await self.aggregation.read(group, versions, path, self.caller)

@@ -1,0 +1,37 @@
+"""Keeps the parts of a member running: one that fails is started again, and never takes the others with it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from control.store.interface import StoreError
+from steersman._shared.cancellation import is_cancelled
+from steersman.errors import ApiError
+
+log = logging.getLogger("control.member")
+
+RESTART_PAUSE_S: Final = 1.0
+
+Part = Callable[[], Awaitable[None]]
+
+
+async def supervise(name: str, part: Part) -> None:
+    """Run a part until cancelled; start it again when it fails."""
+    while True:
+        try:
+            await part()
+            log.warning("%s exited: restarting it", name)
+        except asyncio.CancelledError:
+            if is_cancelled():
+                raise
+            log.warning("%s was cancelled unexpectedly: restarting it", name)  # as gRPC does
+        except (ApiError, StoreError) as error:
+            log.info("%s: %s: retrying", name, error)
+        except Exception:
+            log.exception("%s failed: restarting it", name)
+        if is_cancelled():  # it failed just when it was to end
+            raise asyncio.CancelledError
+        await asyncio.sleep(RESTART_PAUSE_S)
