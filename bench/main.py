@@ -30,12 +30,20 @@ PARTS = (
     "balancers",
     "why",
 )
+USAGE = f"""\
+Usage: bench/run [PART]... [--json]    measure these parts, or all of them
+       bench/run peers [--help]        compare with Kubernetes, Nomad and Docker Swarm
+
+Parts: {", ".join(PARTS)}"""
 
 
 def main() -> None:
     arguments = sys.argv[1:]
     if arguments[:1] == ["peers"]:  # it has options and a table of its own, and needs other systems' programs
         importlib.import_module("bench.peers.main").peers(arguments[1:], prog_name="bench/run peers")
+    if "--help" in arguments:
+        print(USAGE)
+        return
     as_json = "--json" in arguments
     wanted = [argument for argument in arguments if argument != "--json"] or list(PARTS)
     unknown = [part for part in wanted if part not in PARTS]

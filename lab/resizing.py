@@ -41,13 +41,20 @@ async def add_host(topology: Topology, role: str, progress: Progress, *, timeout
                 await _add_member(topology, host, client, progress)
     except TimeoutError:
         raise LabError(
-            f"{host.name} was not ready within {timeout:g} s. Its logs are in "
+            f"{host.name} was not ready within {timeout:g} s. {_last_log_line(topology, host)}Its logs are in "
             f"{topology.host_directory(host) / 'log'}. To remove it, run `steer lab remove-host --name "
             f"{topology.name} {host.name}`"
         ) from None
     except ApiError as error:
         raise LabError(f"{host.name} was not added: {error.message}") from None
     return host
+
+
+def _last_log_line(topology: Topology, host: Host) -> str:
+    """The last line that the host's agent or member has logged. It usually says what the host is waiting for."""
+    log = topology.host_directory(host) / "log" / f"{host.role}.log"
+    lines = log.read_text(errors="replace").splitlines() if log.exists() else []
+    return f"It last logged:\n  {lines[-1]}\n" if lines else ""
 
 
 async def _add_node(topology: Topology, host: Host, client: AsyncClient, progress: Progress) -> None:

@@ -60,11 +60,14 @@ def _obstacle(kind: type[System], row: Row) -> Missing | None:
 
 def _run_row(system: System, row: Row, size: Size) -> Outcome:
     began = CLOCK.monotonic()
+    outcome: Outcome
     try:
-        outcome: Outcome = row.run(system, size)
+        outcome = values = row.run(system, size)
+        figures = zip(values, row.measures, strict=True)
+        summary = ", ".join(f"{report.rounded(value)} {measure.unit}" for value, measure in figures)
     except FAILURES as error:
-        outcome = Missing(f"{row.name}: {error}", failed=True)
-    _progress(f"{system.name}: {row.name} took {CLOCK.monotonic() - began:.0f} s: {outcome}")
+        outcome, summary = Missing(f"{row.name}: {error}", failed=True), f"failed: {error}"
+    _progress(f"{system.name}: {row.name} took {CLOCK.monotonic() - began:.0f} s: {summary}")
     return outcome
 
 
@@ -115,7 +118,7 @@ def _prepare_environment(programs: Sequence[Path]) -> None:
     type=click.Choice([row.name for row in ROWS]),
     help="Run only this row. Can be repeated.",
 )
-@click.option("--small", is_flag=True, help="Do very little work, to check that the rows run.")
+@click.option("--small", is_flag=True, help="Do very little work, to check that the rows run. The figures mean little.")
 @click.option(
     "--programs",
     multiple=True,

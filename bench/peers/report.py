@@ -28,6 +28,10 @@ def lead(measure: Measure, ours: float, theirs: float) -> float:
     return ours / theirs if measure.more_is_better else theirs / ours
 
 
+def rounded(value: float) -> str:
+    return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+
+
 def lines(rows: Sequence[Row], outcomes: Outcomes, size: Size) -> list[dict[str, Any]]:
     """One JSON object for each measure."""
     documents = []
@@ -59,8 +63,7 @@ def table(documents: Sequence[Mapping[str, Any]], systems: Sequence[str]) -> str
         if why := line["missing"].get(system):
             number = notes.setdefault(f"{system}: {why['reason']}", len(notes) + 1)
             return f"{'FAILED' if why['failed'] else 'none'} [{number}]"
-        value = line["values"][system]
-        figure = f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
+        figure = rounded(line["values"][system])
         return f"{figure} ({line['lead'][system]:.2f})" if system in line["lead"] else figure
 
     def goal(line: Mapping[str, Any]) -> str:
@@ -76,4 +79,5 @@ def table(documents: Sequence[Mapping[str, Any]], systems: Sequence[str]) -> str
     cells.insert(1, ["-" * width for width in widths])
     text = ["| " + " | ".join(map(str.ljust, line, widths)) + " |" for line in cells]
     text += ["", "In parentheses: how many times better Steersman is. Below 1, the peer is ahead."]
+    text += [f"The goal is the lead over {GOAL_PEER} that the project aims for, in a run of full size."]
     return "\n".join([*text, *(f"[{number}] {note}" for note, number in notes.items())])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
 
 import grpc.aio
 
@@ -12,6 +12,12 @@ from control.sessions.streams import METHODS, OPEN_TIMEOUT_S, SESSION_WAIT_S, Fr
 from steersman._shared.frames import FrameQueue
 from steersman.errors import ApiError, unavailable
 from steersman.v1 import streams_pb2, streams_pb2_grpc
+
+CONNECT_S: Final = 5.0
+SILENT_MEMBER: Final = (
+    "the control plane member that the node is connected to does not respond: "
+    "try again in a few seconds, when the node has moved to another member"
+)
 
 
 async def open_over(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex:
@@ -23,12 +29,14 @@ async def open_over(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex:
 async def open_over_own(channel: grpc.aio.Channel, start: Frame) -> RemoteDuplex:
     """Open a stream at a follower, over a new channel that is closed with the stream. Raises ApiError."""
     try:
+        async with asyncio.timeout(CONNECT_S):
+            await channel.channel_ready()
         async with asyncio.timeout(OPEN_TIMEOUT_S + SESSION_WAIT_S):
             duplex = await open_over(channel, start)
     except BaseException as error:
         await channel.close()
         if isinstance(error, TimeoutError):
-            raise unavailable("the member that the node is connected to does not respond: try again") from None
+            raise unavailable(SILENT_MEMBER) from None
         raise
     duplex.own_channel = channel
     return duplex

@@ -40,14 +40,16 @@ LISTED_VOLUMES = 10
     "control_flags",
     multiple=True,
     metavar="FLAG",
-    help="Extra flag for steer-control, such as --control-flag=--log-level=DEBUG. Can be repeated.",
+    help="Extra flag for steer-control, such as --control-flag=--log-level=DEBUG. Can be repeated. "
+    "For an existing lab, the flags that you pass replace all earlier ones.",
 )
 @click.option(
     "--node-flag",
     "node_flags",
     multiple=True,
     metavar="FLAG",
-    help="Extra flag for steer-node, such as --node-flag=--max-pods=50. Can be repeated.",
+    help="Extra flag for steer-node, such as --node-flag=--max-pods=50. Can be repeated. "
+    "For an existing lab, the flags that you pass replace all earlier ones.",
 )
 @click.option(
     "--store",

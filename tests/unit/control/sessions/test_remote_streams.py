@@ -2,9 +2,14 @@
 
 import asyncio
 
+import grpc.aio
+import pytest
+
+from control.sessions import remotestreams
 from control.sessions.remotestreams import RemoteDuplex
 from control.sessions.streams import Frame
 from steersman._shared.frames import FRAME_BYTES
+from steersman.errors import ApiError
 from tests.patience import until
 
 
@@ -42,3 +47,11 @@ async def test_input_for_a_call_that_has_ended_is_discarded_without_blocking():
         await duplex.send(Frame(stdin=bytes(FRAME_BYTES)))
     assert not call.written
     await duplex.close()
+
+
+async def test_a_follower_that_is_down_is_named_as_the_cause(tmp_path, monkeypatch):
+    monkeypatch.setattr(remotestreams, "CONNECT_S", 0.01)
+    channel = grpc.aio.insecure_channel(f"unix://{tmp_path}/absent")
+
+    with pytest.raises(ApiError, match="member that the node is connected to does not respond: try again"):
+        await remotestreams.open_over_own(channel, Frame(exec={"pod": "web"}))
