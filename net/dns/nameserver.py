@@ -33,6 +33,9 @@ log = logging.getLogger(__name__)
 
 PORT: Final = 53
 BACKLOG: Final = 256  # connections that wait while a process starts
+# The default holds about 250 queries. Each query that a burst drops costs its client a timeout of five seconds.
+RECEIVE_BUFFER_BYTES: Final = 2 << 20
+SO_RCVBUFFORCE: Final = 33
 IP_FREEBIND: Final = 15  # listen though the address may come back only with the next repair
 RETRY_S: Final = 1.0  # before a process that ended is started again
 GREETING_TIMEOUT_S: Final = 10.0  # for a running process's greeting
@@ -208,6 +211,8 @@ def _listen(address: tuple[str, int]) -> Sockets:
             channel.setsockopt(socket.SOL_IP, IP_FREEBIND, 1)
             if kind == socket.SOCK_STREAM:
                 channel.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            else:
+                _enlarge_buffer(channel)
             channel.bind(address)
         made[1].listen(BACKLOG)
     except OSError:
@@ -215,6 +220,13 @@ def _listen(address: tuple[str, int]) -> Sockets:
             channel.close()
         raise
     return Sockets(*made)
+
+
+def _enlarge_buffer(datagrams: socket.socket) -> None:
+    try:
+        datagrams.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, RECEIVE_BUFFER_BYTES)
+    except PermissionError:  # in a user namespace, net.core.rmem_max is the limit
+        datagrams.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
 
 
 @contextmanager

@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 from dnslib import QTYPE, DNSRecord
 
+from net.dns.nameserver import SO_RCVBUFFORCE
 from net.kernel.links import NetworkError
 from net.plan import pod_link
 from tests.integration.net.packets import answering, tcp, udp
@@ -352,6 +353,27 @@ async def test_every_question_is_answered_while_agents_and_dns_servers_come_and_
 
 
 @pytest.mark.dns(1)
+async def test_a_burst_of_a_thousand_questions_waits_for_a_busy_dns_server(world):
+    host = world.hosts[0]
+    await world.in_netns(host.netns, ask, "kubernetes.default.svc.cluster.local")
+    (server,) = map(int, dns_servers(host))
+
+    def burst() -> set[int]:
+        with socket.socket(type=socket.SOCK_DGRAM) as client:
+            client.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 4 << 20)
+            client.settimeout(PATIENCE_S)
+            question = DNSRecord.question("kubernetes.default.svc.cluster.local").pack()
+            os.kill(server, signal.SIGSTOP)
+            try:
+                for number in range(1000):
+                    client.sendto(number.to_bytes(2) + question[2:], ("10.96.0.10", 53))
+            finally:
+                os.kill(server, signal.SIGCONT)
+            return {int.from_bytes(client.recv(512)[:2]) for _ in range(1000)}
+
+    assert await world.in_netns(host.netns, burst) == set(range(1000))
+
+
 async def test_a_dns_server_makes_room_for_an_agent_that_answers_names_itself(world):
     host = world.hosts[0]
     lock = host.state / "lock"
