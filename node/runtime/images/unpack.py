@@ -252,22 +252,9 @@ class _Pull:
             timeout=30,
         )
         try:
-            applied = await self._client.diff.Apply(
-                diff_pb2.ApplyRequest(
-                    diff=types_pb2.Descriptor(
-                        media_type=DETECTED if layer["mediaType"] == UNCOMPRESSED else layer["mediaType"],
-                        digest=layer["digest"],
-                        size=int(layer["size"]),
-                    ),
-                    mounts=prepared.mounts,
-                ),
-                metadata=self._metadata,
-                timeout=UNPACK_S,
-            )
-            if applied.applied.digest != diff_id:
+            if (digest := await self._apply(layer, prepared.mounts)) != diff_id:
                 raise RegistryError(
-                    f"layer {layer['digest']} unpacks to {applied.applied.digest}, but the image configuration "
-                    f"expects {diff_id}"
+                    f"layer {layer['digest']} unpacks to {digest}, but the image configuration expects {diff_id}"
                 )
             commit = self._client.snapshots.Commit(
                 snapshots_pb2.CommitSnapshotRequest(snapshotter=snapshotter, name=chain_id, key=key),
@@ -280,6 +267,20 @@ class _Pull:
             await asyncio.shield(self._discard(key))
             raise
         await self._discard(key)
+
+    async def _apply(self, layer: Mapping[str, Any], mounts: Sequence[types_pb2.Mount]) -> str:
+        """Extract a layer into a snapshot, and return the digest of its uncompressed content."""
+        media_type = DETECTED if layer["mediaType"] == UNCOMPRESSED else layer["mediaType"]
+        descriptor = types_pb2.Descriptor(media_type=media_type, digest=layer["digest"], size=int(layer["size"]))
+        request = diff_pb2.ApplyRequest(diff=descriptor, mounts=mounts)
+        try:
+            answer = await self._client.diff.Apply(request, metadata=self._metadata, timeout=UNPACK_S)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is not grpc.StatusCode.UNKNOWN:  # the other codes are about containerd, not the layer
+                raise
+            reason = " ".join((error.details() or "").split())
+            raise RegistryError(f"cannot unpack layer {layer['digest']}: {reason}") from error
+        return str(answer.applied.digest)
 
     async def _discard(self, key: str) -> None:
         request = snapshots_pb2.RemoveSnapshotRequest(snapshotter=self._client.snapshotter, key=key)

@@ -1,6 +1,7 @@
 """Images from registries into containerd: from a real registry, and from one that misbehaves."""
 
 import asyncio
+import json
 import os
 from dataclasses import replace
 
@@ -139,6 +140,15 @@ async def test_a_wrong_digest_is_refused_and_does_not_spoil_the_next_pull(bench,
         await bench.runtime.pull(name)
     mock.habit = lambda _exchange: False
     assert (await bench.runtime.pull(name)).digest == built.digest
+
+
+async def test_a_layer_that_cannot_be_unpacked_is_named(bench, mock):
+    built = noisy_image("truncated")
+    layer = replace(built.layers[0], data=built.layers[0].data[:-1000])
+    document = json.loads(built.manifest.data) | {"layers": [layer.descriptor]}
+    manifest = replace(built.manifest, data=json.dumps(document).encode())
+    with pytest.raises(RuntimeFailure, match=rf"cannot unpack layer {layer.digest}: [^\n]+\Z"):
+        await bench.runtime.pull(mock.add("truncated", manifest, built, layer))
 
 
 async def test_a_compressed_layer_that_is_labelled_uncompressed_is_unpacked(bench, mock):
