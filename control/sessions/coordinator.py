@@ -36,6 +36,7 @@ MAX_STARTING_SESSIONS: Final = 32  # at once; the others wait, and count as hear
 MAX_WAITING_SESSIONS: Final = 200  # as many as can begin while an agent waits for its Welcome, minus a margin
 REFERRAL_SHARE: Final = 0.25  # of the lease: an agent that has not reached its follower by then may use any member
 HAND_OVERS_AT_ONCE: Final = 25  # sessions that the leader passes to followers in one round, which takes a second
+QUIET_ROUNDS: Final = 3  # without additional sessions, before any is handed over: it would queue behind the newcomers
 AT_ONCE_S: Final = 0.001  # as `reconnect_seconds`, where 0 means "unchanged"
 NODE_FIELDS: Final = ("lease_seconds", "heartbeat_seconds", "pod_cidr", "members", "reconnect_seconds")  # of a Welcome
 
@@ -130,6 +131,8 @@ class Coordinator:
         self._referred: dict[str, float] = {}  # since when nodes are sent to a follower; on the event loop's clock
         self._leaving: dict[str, _Presence] = {}  # the leader's own sessions that the next round hands over
         self._streaming: Collection[str] = ()  # nodes that had streams through the leader in the last round
+        self._most_sessions = 0
+        self._quiet_rounds = 0  # since the number of sessions last reached a new maximum
         self._beginning = asyncio.Semaphore(MAX_STARTING_SESSIONS)
         self._queue = 0
         self._booked_until = 0.0  # by agents that were asked to retry; on the event loop's clock
@@ -225,6 +228,8 @@ class Coordinator:
 
         The nodes that are `streaming` logs, an exec or a connection stay, because moving would end those streams.
         """
+        self._quiet_rounds = 0 if len(self._presences) > self._most_sessions else self._quiet_rounds + 1
+        self._most_sessions = max(self._most_sessions, len(self._presences))
         leaving, self._leaving, self._streaming = self._leaving, {}, streaming
         for node, presence in leaving.items():
             if self._presences.get(node) is presence and node not in streaming and (name := self._follower_for(node)):
@@ -235,7 +240,7 @@ class Coordinator:
             return False
         # While a member is down, the remaining follower would end up with all sessions.
         is_complete = len(self.followers) >= len(self._members()) - 1
-        has_room = len(self._leaving) < HAND_OVERS_AT_ONCE and not self._queue
+        has_room = len(self._leaving) < HAND_OVERS_AT_ONCE and self._quiet_rounds >= QUIET_ROUNDS
         return is_complete and has_room and self._follower_for(node) is not None
 
     def _follower_for(self, node: str) -> str | None:

@@ -145,6 +145,11 @@ def with_followers(plane: Plane, leader, heartbeats: Heartbeats, *names: str) ->
         heartbeats.relayed(name, 8.0)
 
 
+def let_rounds_pass(leader) -> None:
+    for _ in range(1 + coordinator_module.QUIET_ROUNDS):
+        leader.hand_over(())
+
+
 async def test_the_leader_hands_its_sessions_over_a_few_at_a_time(plane: Plane, monkeypatch) -> None:
     monkeypatch.setattr(coordinator_module, "HAND_OVERS_AT_ONCE", 1)
     heartbeats = Heartbeats(plane.clock)
@@ -153,6 +158,7 @@ async def test_the_leader_hands_its_sessions_over_a_few_at_a_time(plane: Plane, 
     first, second = Agent(plane, member, "node-1"), Agent(plane, member, "node-2")
     await asyncio.gather(first.receive("welcome"), second.receive("welcome"))
     with_followers(plane, leader, heartbeats, "control-2", "control-3")
+    let_rounds_pass(leader)
 
     assert (await first.heartbeat()).reconnect_seconds == pytest.approx(coordinator_module.AT_ONCE_S)
     await second.heartbeat()
@@ -166,7 +172,9 @@ async def test_the_leader_hands_its_sessions_over_a_few_at_a_time(plane: Plane, 
         await second.session
 
 
-@pytest.mark.parametrize("reason", ["it has a stream", "a member is down", "it cannot reach its follower"])
+@pytest.mark.parametrize(
+    "reason", ["it has a stream", "nodes are joining", "a member is down", "it cannot reach its follower"]
+)
 async def test_a_session_stays_with_the_leader_if(reason: str, plane: Plane, monkeypatch) -> None:
     monkeypatch.setattr(coordinator_module, "REFERRAL_SHARE", 0)
     heartbeats = Heartbeats(plane.clock)
@@ -177,6 +185,8 @@ async def test_a_session_stays_with_the_leader_if(reason: str, plane: Plane, mon
     agent = Agent(plane, sessions(plane, leader), "node-1")
     await agent.receive("welcome")
     with_followers(plane, leader, heartbeats, *followers)
+    if reason != "nodes are joining":
+        let_rounds_pass(leader)
 
     await agent.heartbeat()
     leader.hand_over({"node-1"} if reason == "it has a stream" else ())
